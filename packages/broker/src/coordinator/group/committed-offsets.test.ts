@@ -11,7 +11,7 @@ const PLACES = ['t', 'u'].flatMap((topic) => [0, 1].map((partition) => ({ topic,
 
 type Offsets = GroupOffsets
 
-/** One batch of the log; `at` picks group, topic and partition. */
+/** A batch in the log. `at` selects the group, topic and partition. */
 type Batch =
   | { readonly kind: 'commit' | 'delete' | 'transactional'; readonly at: number }
   | { readonly kind: 'end'; readonly outcome: 'commit' | 'abort' }
@@ -41,7 +41,7 @@ function told(offsets: Offsets, groupId: string): unknown {
   return [offsets.fetch(groupId, topics, false), all.sort()]
 }
 
-test('fetched offsets match the log below the high watermark, for any high watermark', () => {
+test('OffsetFetch returns exactly the offsets that are in the log below the high watermark', () => {
   fc.assert(
     fc.property(fc.array(batch, { maxLength: 30 }), fc.array(fc.nat(3), { maxLength: 30 }), (batches, steps) => {
       const live = new GroupOffsets()

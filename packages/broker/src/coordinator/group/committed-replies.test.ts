@@ -301,7 +301,7 @@ class ClassicClient implements Client {
   }
 
   #request = 0
-  /** Whether no other request was sent since. */
+  /** Whether the member has sent no other request since this one. */
   #asked(): () => boolean {
     const request = ++this.#request
     return () => request === this.#request
@@ -417,7 +417,7 @@ function live(seed: number): number {
   return life.told
 }
 
-test('a failover reverts no state that a client has seen, and each partition has one consumer', async () => {
+test('a failover never reverts state that a client has seen, and each partition has only one consumer', async () => {
   let told = 0
   const isWhole = await eachSeed({ file: import.meta.url, count: SEEDS }, (seed) => {
     told += live(seed)

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Counter } from './counts-by-key.ts'
 
-test('a key is removed when its count is 0, and the count is never negative', () => {
+test('removes a key when its count reaches 0, and never lets a count become negative', () => {
   const counter = new Counter<string>()
   counter.add('a', 2)
   counter.add('b')

@@ -16,7 +16,7 @@ import type { StreamsContext } from './streams/streams-group-context.ts'
 export type ListFilters = RequestOf<typeof ListGroups>
 export type DeletedGroup = ResponseInputOf<typeof DeleteGroups>['results'][number]
 
-/** An empty filter matches every group. An unknown state or type matches none. */
+/** Filters groups by state and type. An empty filter matches every group, and an unknown state or type matches no group. */
 export function filterGroups(
   groups: readonly ListedGroup[],
   { statesFilter, typesFilter }: ListFilters,
@@ -92,7 +92,8 @@ function deletionError(group: Group | undefined): ErrorName | null {
 }
 
 /**
- * Kafka ignores case and surrounding whitespace in filters. It matches the state NotReady only as `not_ready`, which is accepted here too.
+ * Normalizes a filter value. Kafka ignores case and surrounding whitespace in filters. Kafka matches the state NotReady only as
+ * `not_ready`, so that spelling is accepted here too.
  */
 function folded(text: string): string {
   const name = text.trim().toLowerCase()

@@ -6,10 +6,10 @@ import { imageWith } from './testing/transcript.ts'
 
 /** The next expiry check runs right after this time. */
 const BEFORE_A_WEEK_MS = WEEK_MS - CHECK_INTERVAL_MS
-/** Well below the maximum batch size. */
+/** This limit is well below the maximum batch size. */
 const PIECE_BYTES_MAX = 300_000
 
-test('the offsets of a group without members expire by their commit time, and the last one removes the group', () => {
+test('offsets of a group without members expire based on commit time, and the group is removed with its last offset', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit()
   fixture.transcript.advance(BEFORE_A_WEEK_MS)
@@ -31,7 +31,7 @@ test('the offsets of a group without members expire by their commit time, and th
   assert.deepEqual([fixture.list(), fixture.machine.groups.size], [[], 0])
 })
 
-test('the retention time of a commit overrides the broker’s, even after a failover', () => {
+test('the retention time in an OffsetCommit request overrides the broker’s setting, even after a failover', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit({ retentionTimeMs: CHECK_INTERVAL_MS * 2, apiVersion: 4 })
   fixture.restart()
@@ -86,7 +86,7 @@ test('an open transaction prevents its offsets and their group from expiring', (
   assert.deepEqual([fixture.fetch(), fixture.list()], [[], []])
 })
 
-test('offsets of subscribed topics are retained, and the others expire', () => {
+test('offsets of subscribed topics are retained, and offsets of other topics expire', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit()
   fixture.commit({ topic: 'u' })
@@ -99,7 +99,7 @@ test('offsets of subscribed topics are retained, and the others expire', () => {
   assert.deepEqual(fixture.list(), ['g consumer Stable "consumer"'])
 })
 
-test('rejected tombstones are retried in the next pass', () => {
+test('tombstones that the log rejects are retried in the next cleanup pass', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit()
   fixture.transcript.advance(WEEK_MS - 1)
@@ -129,7 +129,7 @@ test('thousands of expired groups are removed in batches within the size limit',
   )
 })
 
-test('an offset committed for a long-empty group has the full retention period', () => {
+test('an offset committed to a group that has long been empty is retained for the full retention period', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit({ partition: 1 })
   fixture.joined()
@@ -143,7 +143,7 @@ test('an offset committed for a long-empty group has the full retention period',
   assert.deepEqual(fixture.fetch(), [])
 })
 
-test('the old offset of an idle partition survives a restart of the only consumer', () => {
+test('the old offset of an idle partition does not expire while the group’s only consumer restarts', () => {
   const fixture = new GroupMachineFixture()
   fixture.consumerHeartbeat()
   fixture.commit({ memberId: 'member', generation: 2 })

@@ -34,8 +34,8 @@ export class Cleanup {
   /** Groups that the current pass has not checked yet. */
   #unseen: string[] = []
   /**
-   * The names of deleted topics whose offsets have not been removed yet. The value is a sequence number: offsets from that number on belong
-   * to a newer topic of the same name, and are retained.
+   * The deleted topics whose offsets have not been removed yet, by name. The value is a commit sequence number: offsets with that number or
+   * a higher one belong to a newer topic of the same name, and are retained.
    */
   readonly #deletedTopics = new Map<string, number>()
 
@@ -43,7 +43,7 @@ export class Cleanup {
     this.#options = options
   }
 
-  /** Must be called once, when the machine is loaded. Each pass starts the timer of the next one. */
+  /** Schedules the next cleanup pass. Must be called once, when the state machine is loaded; after that, each pass schedules the next. */
   nextPass(): Step {
     return step({ timers: [this.#expiryTimer(this.#options.checkIntervalMs(), (nowMs) => this.#beginPass(nowMs))] })
   }
@@ -72,7 +72,7 @@ export class Cleanup {
       const isBare = this.#expire(group, tombstones, nowMs)
       // The group's remaining offsets are handled in the next slice.
       if (tombstones.isFull) this.#unseen.push(group.groupId)
-      // A share group's progress is not stored as committed offsets, and must outlive its members.
+      // An empty share group is not removed: its progress is not stored as committed offsets, and must outlive its members.
       else if (isBare && group.isEmpty() && group.kind !== 'share') {
         const { records, ...end } = this.#options.removal(group)
         tombstones.takeAll(records)
@@ -87,7 +87,7 @@ export class Cleanup {
     return step({ timers: [this.#expiryTimer(0, (nowMs) => this.#continuePass(nowMs))] })
   }
 
-  /** Returns whether the group has no offsets left afterwards. */
+  /** Adds tombstones for the group's expired offsets. Returns whether the group has no offsets left afterwards. */
   #expire(group: AnyGroup, tombstones: TombstoneBatch, nowMs: number): boolean {
     const { offsets, retentionMs } = this.#options
     const expired = offsets.expired(group, { nowMs, retentionMs: retentionMs(group.groupId) })
@@ -123,7 +123,10 @@ export class Cleanup {
   }
 }
 
-/** Collects the tombstones of one step, up to a size that fits comfortably into one batch. The rest follow once these are applied. */
+/**
+ * Collects the tombstones of one step, up to a size that is well below the batch size limit. The remaining tombstones are written after
+ * these have been applied.
+ */
 class TombstoneBatch {
   readonly records: CoordinatorRecord[] = []
   #bytes = 0

@@ -21,7 +21,7 @@ async function loaded(fixture: BrokerFixture, client: RawClient): Promise<void> 
     if ((await listed(client)) !== 'COORDINATOR_LOAD_IN_PROGRESS') return
     await fixture.time.run(1)
   }
-  assert.fail('The groups are eventually loaded')
+  assert.fail('The groups were not loaded in time')
 }
 
 async function listed(client: RawClient): Promise<string> {
@@ -51,7 +51,7 @@ async function fetched(client: RawClient): Promise<number | string> {
   return group!.errorCode === 0 ? group!.topics[0]!.partitions[0]!.committedOffset : errorName(group!.errorCode)
 }
 
-test('the first request for a coordinator creates the topic; before that no broker is the coordinator', async () => {
+test('the first coordinator lookup creates __consumer_offsets, and no broker is the coordinator before that', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   await fixture.createTopic(client, 't')
@@ -83,7 +83,7 @@ test('offsets and members survive a restart of the broker', async () => {
   assert.equal(String(synced.assignment), 'a')
 })
 
-test('deleting __consumer_offsets removes all groups, and new ones can be created', async () => {
+test('deleting __consumer_offsets removes all groups, and new groups can be created afterwards', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   await fixture.createTopic(client, 't')
@@ -108,7 +108,7 @@ test('deleting a topic removes its offsets', async () => {
   assert.equal(await fetched(client), -1)
 })
 
-test('a commit whose disk write stalls fails in time, and takes effect once it is written', async () => {
+test('an offset commit times out if its disk write stalls, and takes effect once the write completes', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   await fixture.createTopic(client, 't')

@@ -1,4 +1,4 @@
-/** The group coordinator's responses while its log appends records but commits none, as below min.insync.replicas. */
+/** Tests the group coordinator's responses while its log appends records but commits none, as happens below min.insync.replicas. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { errorName } from '@ottla/protocol'
@@ -42,7 +42,7 @@ async function fetched(
   return group!.errorCode === 0 ? group!.topics[0]!.partitions[0]!.committedOffset : errorName(group!.errorCode)
 }
 
-test('while nothing is committed, clients see the last committed offsets and groups', async () => {
+test('while the high watermark stalls, clients see the last committed offsets and groups', async () => {
   const { fixture, client } = await open()
   await using _ = fixture
   for (const groupId of ['g', 'h']) {
@@ -55,7 +55,7 @@ test('while nothing is committed, clients see the last committed offsets and gro
   sendCommit(consumer, 'new', 2)
   await fixture.time.settle()
   assert.deepEqual([await fetched(client, 'g'), await fetched(client, 'h'), await fetched(client, 'new')], [1, 1, -1])
-  assert.equal(await fetched(client, 'h', { requireStable: true }), 1, 'h has no commit in flight')
+  assert.equal(await fetched(client, 'h', { requireStable: true }), 1, 'group h has no commit in flight')
   const { groups } = await client.ask(ListGroups, 4, { statesFilter: [] })
   assert.deepEqual(groups.map(({ groupId }) => groupId).sort(), ['g', 'h'])
   const successor = await fixture.connect()
@@ -90,7 +90,7 @@ test('a member of a consumer group may fetch and commit offsets before it receiv
   assert.equal(await fetched(client, 'g', { memberId: 'm', memberEpoch: 0 }), 'STALE_MEMBER_EPOCH')
 })
 
-test('an unchanged heartbeat receives its response while offset commits are waiting', async () => {
+test('responds to a heartbeat without changes while offset commits wait for replication', async () => {
   const { fixture, client } = await open()
   await using _ = fixture
   const join = { ...MEMBER, groupId: 'g', memberEpoch: 0, subscribedTopicNames: ['t'] }

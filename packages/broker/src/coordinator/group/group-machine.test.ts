@@ -15,7 +15,7 @@ test('a group that has only offsets is empty and has no protocol type', () => {
   assert.deepEqual(fixture.list(), ['g classic Empty ""'])
 })
 
-test('groups are filtered by state and type, in any letter case; unknown values match no group', () => {
+test('ListGroups filters by state and type case-insensitively, and an unknown filter value matches no group', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit({ group: 'simple' })
   fixture.joined({ group: 'classic' })
@@ -34,7 +34,7 @@ test('groups are filtered by state and type, in any letter case; unknown values 
   assert.deepEqual(fixture.list({ types: ['share', 'nonsense'] }), [])
 })
 
-test('each API describes groups of its own protocol only', () => {
+test('each describe API returns GROUP_ID_NOT_FOUND for groups of another protocol', () => {
   const fixture = new GroupMachineFixture()
   fixture.joined({ group: 'classic' })
   fixture.consumerHeartbeat({ groupId: 'new' })
@@ -55,7 +55,7 @@ test('each API describes groups of its own protocol only', () => {
   assert.deepEqual(consumer('none'), ['', 'GROUP_ID_NOT_FOUND', 'Group none not found.'])
 })
 
-test('an empty group is deleted with its offsets, in order, and a group with members is not', () => {
+test('deletes an empty group after its offsets, and rejects the deletion of a group with members', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit()
   fixture.commitInTransaction(70)
@@ -77,7 +77,7 @@ test('an empty group is deleted with its offsets, in order, and a group with mem
   assert.deepEqual([fixture.fetch(), fixture.machine.groups.size], [[], 2])
 })
 
-test('an empty consumer group is deleted completely', () => {
+test('deleting an empty consumer group removes all of its records', () => {
   const fixture = new GroupMachineFixture()
   fixture.consumerHeartbeat()
   fixture.consumerHeartbeat({ memberEpoch: -1 })
@@ -87,7 +87,7 @@ test('an empty consumer group is deleted completely', () => {
   assert.equal(fixture.machine.groups.size, 0)
 })
 
-test('a deleted group from an older Apache Kafka does not reappear after compaction', () => {
+test('a deleted group that an older Apache Kafka version wrote does not reappear after compaction', () => {
   const fixture = new GroupMachineFixture()
   fixture.transcript.append(groupRecord('consumerGroupMetadata', { groupId: 'g' }, { epoch: 4 }))
   fixture.transcript.append(groupRecord('consumerGroupPartitionMetadata', { groupId: 'g' }, { topics: [] }))
@@ -98,7 +98,7 @@ test('a deleted group from an older Apache Kafka does not reappear after compact
   assert.deepEqual(fixture.list(), [])
 })
 
-test('the first join creates a group, unless its record is rejected', () => {
+test('the first join creates a group, unless the log rejects the group’s record', () => {
   const fixture = new GroupMachineFixture()
   fixture.transcript.rejectNext('COORDINATOR_NOT_AVAILABLE')
   fixture.join()
@@ -148,7 +148,7 @@ test('an empty classic group is replaced when the first consumer protocol member
   assert.deepEqual(fixture.list(), ['g consumer Stable "consumer"'])
 })
 
-test('a rejected heartbeat neither creates nor removes a group', () => {
+test('a rejected heartbeat does not create a new group or remove an existing one', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit()
   assert.equal(fixture.consumerHeartbeat({ memberEpoch: 3 }).error, 'GROUP_ID_NOT_FOUND')
@@ -158,7 +158,7 @@ test('a rejected heartbeat neither creates nor removes a group', () => {
   assert.deepEqual([fixture.list(), fixture.machine.groups.size], [['g classic Empty ""'], 1])
 })
 
-test('groups are independent of each other', () => {
+test('changes to one group do not affect other groups', () => {
   const fixture = new GroupMachineFixture()
   const { memberId, generationId } = fixture.joined({ group: 'a' })
   fixture.joined({ group: 'b' })
@@ -182,7 +182,7 @@ test('records of unknown types are ignored', () => {
   assert.equal(fixture.machine.groups.size, 0)
 })
 
-test('when the machine is unloaded, pending requests fail with NOT_COORDINATOR', () => {
+test('pending requests fail with NOT_COORDINATOR when the state machine is unloaded', () => {
   const fixture = new GroupMachineFixture()
   const { memberId } = fixture.join().reply
   const waiting = fixture.join(memberId)

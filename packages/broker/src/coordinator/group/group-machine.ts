@@ -96,8 +96,8 @@ export interface GroupMachineOptions {
   /** Asks the share coordinator to initialize share-partition states for a share group. */
   readonly initializeShares: (initialization: Initialization) => void
   /**
-   * Shared by the machines of a broker, because a stale request can arrive after its partition was reloaded. By default, the machine
-   * creates its own.
+   * The detector of stale requests. All state machines of a broker share it, because a stale request can arrive after its partition was
+   * reloaded. By default, the state machine creates its own.
    */
   readonly staleRequests?: StaleRequests
 }
@@ -181,7 +181,10 @@ export class GroupMachine implements Machine {
     return this.#cleanup.imageChanged(change)
   }
 
-  /** Responses about a group reveal only its members, so they wait only for the records of those members to be committed. */
+  /**
+   * Returns the high watermark that a response about the group must wait for. Such a response reveals only the group's members, so it waits
+   * only until the records of those members are committed.
+   */
   requiredHighWatermark(groupId: string): number {
     return this.#groups.uncommitted.endOf(groupId)
   }
@@ -196,13 +199,13 @@ export class GroupMachine implements Machine {
     if (group?.kind === 'share' || group?.isEmpty() === false) {
       return replied(ticket, joinRejection(caller.apiVersion, 'INCONSISTENT_GROUP_PROTOCOL'))
     }
-    // A group that does not exist has not issued any member id.
+    // The member id is unknown, because a group that does not exist cannot have issued it.
     if (memberId !== '') return replied(ticket, joinRejection(caller.apiVersion, 'UNKNOWN_MEMBER_ID', memberId))
     const created = new ClassicGroup(groupId, this.#environment)
     return this.#withNewGroup(created, createGroup(created, call, nowMs), group)
   }
 
-  /** Handles SyncGroup. This request and the next two do not apply to share and streams groups, whose members use other protocols. */
+  /** Handles SyncGroup. SyncGroup, Heartbeat and LeaveGroup do not apply to share and streams groups, whose members use other protocols. */
   sync(call: SyncCall, nowMs: number): Step {
     const group = this.#groups.get(call.request.groupId)
     if (group?.kind === 'classic') return syncGroup(group, call, nowMs)
@@ -350,8 +353,8 @@ export class GroupMachine implements Machine {
   }
 
   /**
-   * `joined`, the step of the first member, creates the group unless the member was rejected. `replaced` is an empty group that previously
-   * had the id.
+   * Creates the group with the step of its first member (`joined`), unless that member was rejected. `replaced` is the empty group that
+   * previously had the same id, if any.
    */
   #withNewGroup(group: AnyGroup, joined: Step, replaced: AnyGroup | undefined): Step {
     if (joined.records.length === 0) return joined

@@ -38,7 +38,7 @@ test('each record type has Kafka’s type number and value version', () => {
   }
 })
 
-test('records and tombstones survive a round trip', () => {
+test('records and tombstones are unchanged after encoding and decoding', () => {
   const value = { ...GROUP, members: [MEMBER] }
   const decoded = decodeGroupRecord(groupRecord('groupMetadata', { group: 'g' }, value))
   assert.deepEqual(decoded, { type: 'groupMetadata', key: { group: 'g' }, value })
@@ -46,7 +46,7 @@ test('records and tombstones survive a round trip', () => {
   assert.deepEqual(tombstone, { type: 'offsetCommit', key: OFFSET_KEY, value: null })
 })
 
-test('a decoded record shares no memory with its bytes', () => {
+test('a decoded record shares no memory with the buffer that it was decoded from', () => {
   const record = groupRecord('groupMetadata', { group: 'g' }, { ...GROUP, members: [MEMBER] })
   const decoded = decodeGroupRecord(record)
   record.value!.fill(0)
@@ -66,7 +66,7 @@ test('legacy offset records decode as offset commits', () => {
   assert.equal(decodeGroupRecord({ key, value: null })?.value, null)
 })
 
-test('records of unknown types are ignored; malformed records are not', () => {
+test('decoding ignores records of unknown types, and throws on malformed records', () => {
   for (const type of [9, 18, 1000]) {
     assert.equal(decodeGroupRecord({ key: Buffer.from([type >> 8, type & 255]), value: null }), null)
   }

@@ -74,7 +74,7 @@ const TYPES = {
   offsetCommit: { key: OffsetCommitKey, value: OffsetCommitValue, version: 4 },
   groupMetadata: { key: GroupMetadataKey, value: GroupMetadataValue, version: 3 },
   consumerGroupMetadata: { key: ConsumerGroupMetadataKey, value: ConsumerGroupMetadataValue, version: 0 },
-  /** Kafka has not written this type since 4.1. It is removed with its group. */
+  /** Kafka has not written this record type since 4.1. An existing record is deleted together with its group. */
   consumerGroupPartitionMetadata: {
     key: ConsumerGroupPartitionMetadataKey,
     value: ConsumerGroupPartitionMetadataValue,
@@ -151,7 +151,7 @@ const TYPES = {
   streamsGroupTopology: { key: StreamsGroupTopologyKey, value: StreamsGroupTopologyValue, version: 0 },
 } as const
 
-/** The only version with a per-offset expiry time. */
+/** The only version of the offset commit value that has a per-offset expiry time. */
 const OFFSET_VERSION_WITH_EXPIRY = 1
 
 export type GroupRecordType = keyof typeof TYPES
@@ -227,7 +227,7 @@ function hasExpiry(type: GroupRecordType, value: object): boolean {
   return type === 'offsetCommit' && ((value as ValueInput<'offsetCommit'>).expireTimestamp ?? -1) !== -1
 }
 
-/** Before 0.9, Kafka used a different type number for the same key. */
+/** Decodes an offset commit from Kafka before 0.9, which used a different type number for the same key format. */
 function decodeLegacyOffset({ key, value }: CoordinatorRecord): GroupRecord {
   const legacy = value === null ? null : decodeVersioned(LegacyOffsetCommitValue, value)
   return {

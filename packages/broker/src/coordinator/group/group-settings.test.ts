@@ -21,7 +21,7 @@ function reader(settings: { readonly [name: string]: string } = {}, image: Metad
   return new GroupSettingsReader({ config: () => config, image: () => image })
 }
 
-test('the defaults are those of Kafka', () => {
+test('the default group settings match Kafka’s defaults', () => {
   assert.deepEqual(reader().of('g'), {
     minSessionTimeoutMs: 6000,
     maxSessionTimeoutMs: 1_800_000,
@@ -54,7 +54,7 @@ test('the defaults are those of Kafka', () => {
   })
 })
 
-test('settings of a group apply to that group alone', () => {
+test('a group-level setting overrides the broker’s setting only for that group', () => {
   const values = new Map([
     ['consumer.session.timeout.ms', '50000'],
     ['share.heartbeat.interval.ms', '7000'],
@@ -75,7 +75,7 @@ test('settings of a group apply to that group alone', () => {
   assert.deepEqual([standbyReplicas, rackAwareTags], [1, ['zone', 'host']])
 })
 
-test('a new image and a new configuration take effect immediately', () => {
+test('a new metadata image or broker configuration takes effect immediately', () => {
   let [config, image] = [brokerConfig(), withFeature(0)]
   const settings = new GroupSettingsReader({ config: () => config, image: () => image })
   assert.equal(settings.of('g').consumerProtocolEnabled, false)
@@ -87,7 +87,7 @@ test('a new image and a new configuration take effect immediately', () => {
   assert.equal(settings.of('g').consumerProtocolEnabled, false)
 })
 
-test('assignors are identified by name, even if a Kafka setting lists their classes', () => {
+test('assignors are identified by short name, even if the setting lists Kafka’s class names', () => {
   const prefix = 'org.apache.kafka.coordinator.group.assignor'
   const settings = reader({ 'group.consumer.assignors': `${prefix}.RangeAssignor,uniform` })
   assert.deepEqual(settings.of('g').consumerAssignors, ['range', 'uniform'])

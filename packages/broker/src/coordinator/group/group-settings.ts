@@ -4,7 +4,7 @@ import type { BrokerConfig } from '@ottla/config'
 import { assignorName, GROUP_RESOURCE_KEYS, groupValue } from '@ottla/config'
 import { dynamicConfig, hasShareGroups, hasStreamsGroups, type MetadataImage } from '@ottla/metadata'
 
-/** Named after Kafka's settings, in the same units. */
+/** The settings of a group. They have the same names and units as Kafka's settings. */
 export interface GroupSettings {
   readonly minSessionTimeoutMs: number
   readonly maxSessionTimeoutMs: number
@@ -99,7 +99,7 @@ export class GroupSettingsReader {
 
   #own(name: string, values: ReadonlyMap<string, string>): number {
     const key = GROUP_RESOURCE_KEYS.get(name)
-    assert(key !== undefined, `Groups have a setting "${name}"`)
+    assert(key !== undefined, `"${name}" must be a known group setting`)
     return Number(groupValue(key, values, this.#config()))
   }
 }

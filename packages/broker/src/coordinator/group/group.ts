@@ -17,7 +17,7 @@ import type { GroupSettings } from './group-settings.ts'
  */
 export const FIRST_EPOCH = 1
 
-/** The parts of a broker that a group machine uses. All functions are synchronous and have no side effects. */
+/** The parts of the broker that a group state machine uses. All functions are synchronous and have no side effects. */
 export interface MachineEnvironment {
   /** The latest published metadata image. */
   image(): MetadataImage
@@ -27,9 +27,9 @@ export interface MachineEnvironment {
   newUuid(): string
 }
 
-/** A group's dependencies: those of its machine, plus the machine's view of the log. */
+/** The dependencies of a group: the environment of its state machine, plus the state machine's view of the log. */
 export interface GroupEnvironment extends MachineEnvironment {
-  /** The high watermark at which the group's current members are committed, or 0 if they already are. */
+  /** The high watermark that the log must reach for the group's current members to be committed, or 0 if they are already committed. */
   requiredHighWatermark(groupId: string): number
 }
 
@@ -81,12 +81,12 @@ export interface CommitCheck {
   readonly error: ErrorName | null
   /** Returns the error for a single partition. If omitted, every partition may be committed. */
   readonly partitionError?: (topic: CommittedTopic, partition: number) => ErrorName | null
-  /** A commit may renew the session of its member. */
+  /** The timers to restart, because a commit may renew the member's session. */
   readonly timers: readonly TimerStart[]
 }
 
 export interface FetchRequest {
-  /** Clients that are not members send null, and a negative epoch. */
+  /** The member id. A client that is not a member sends null, together with a negative epoch. */
   readonly memberId: string | null
   readonly memberEpoch: number
 }
@@ -113,7 +113,10 @@ export interface Group {
   /** The topics that live members subscribe to, or null if unknown. */
   subscribedTopics(): ReadonlySet<string> | null
   offsetAging(): OffsetAging
-  /** Receives all records of this group's types, except the tombstone that removes the group itself from the machine. */
+  /**
+   * Applies a record of this group. It is called for every record except the tombstone that removes the group itself from the state
+   * machine.
+   */
   apply(record: GroupRecord, origin: RecordOrigin): void
   /** The records that remove the group from the log. They do not include its offsets. */
   tombstones(): CoordinatorRecord[]

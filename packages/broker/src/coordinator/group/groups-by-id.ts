@@ -14,7 +14,7 @@ import { StreamsGroup } from './streams/streams-group.ts'
 
 export type AnyGroup = ClassicGroup | ConsumerGroup | ShareGroup | StreamsGroup
 
-/** The records whose tombstone removes a group from the machine. */
+/** The record types whose tombstone removes a group from the state machine. */
 const GROUP_ENDS: ReadonlySet<GroupRecord['type']> = new Set([
   'groupMetadata',
   'consumerGroupMetadata',
@@ -52,7 +52,7 @@ export class Groups {
     return this.#byId.get(groupId)
   }
 
-  /** The committed state of each group. */
+  /** Lists all groups with their committed state. */
   list(): StateRead<ListedGroup[]> {
     const reply: ListedGroup[] = []
     let requiredHighWatermark = 0
@@ -100,7 +100,7 @@ export class Groups {
     return new StreamsGroup({ groupId, environment: this.#environment, watch: this.#watch })
   }
 
-  /** Committed offsets create a group, even without members. */
+  /** Creates the group if it does not exist, because a committed offset creates a group even if it has no members. */
   keepForOffsets(groupId: string, endOffset: number): void {
     if (this.#byId.has(groupId)) return
     this.#changing(groupId, endOffset)

@@ -1,4 +1,4 @@
-/** Heartbeat validation that consumer, share and streams groups share. The checks throw ProtocolError. */
+/** Heartbeat validation that is common to consumer, share and streams groups. Each check throws ProtocolError if it fails. */
 import { ProtocolError } from '@ottla/protocol'
 import { answerError, type Step, step, type Ticket } from '../runtime/state-machine.ts'
 import type { Caller, GroupKind } from './group.ts'
@@ -45,9 +45,9 @@ export function instanceInUse(holder: { readonly memberId: string }, { memberId,
 }
 
 /**
- * Also accepts the previous epoch, because the response with the new epoch may have been lost. Kafka additionally requires that the request
- * lists only partitions of the new assignment. Ottla does not, because librdkafka does not always list any, and nothing depends on the
- * listed partitions.
+ * Validates the member epoch. The previous epoch is also accepted, because the response with the new epoch may have been lost. Kafka
+ * additionally requires that such a request lists only partitions of the new assignment. Ottla does not, because librdkafka does not always
+ * list its partitions, and nothing here depends on the listed partitions.
  */
 export function checkEpoch(
   kind: GroupKind,
@@ -61,7 +61,7 @@ export function checkEpoch(
   throw new ProtocolError('FENCED_MEMBER_EPOCH', message)
 }
 
-/** Whether a static member is rejoining. It then reuses its own slot under a new member id. */
+/** Whether a static member is rejoining. It replaces its old member id, so it needs no additional capacity in the group. */
 export function isReturning(
   { state }: StaticMembers<unknown>,
   memberEpoch: number,
@@ -95,9 +95,9 @@ export class MemberConnections {
   readonly #newest = new Map<string, number>()
 
   /**
-   * Whether the request arrived on an older connection than another request from the member. A member uses one connection, and opens a new
-   * one only when the old one breaks, so a request on an older connection reflects an earlier state. A partition that the request omits had
-   * not been assigned yet; the member has not revoked it. Kafka cannot distinguish such a request from a current one.
+   * Whether the request arrived on an older connection than another request from the same member. A member opens a new connection only when
+   * its old one breaks, so such a request reflects an earlier state. If it omits a partition, that means that the partition had not been
+   * assigned yet, not that the member has revoked it. Kafka cannot distinguish such a request from a current one.
    */
   isStaleRequest(
     memberId: string,

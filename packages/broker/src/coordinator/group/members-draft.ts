@@ -31,7 +31,7 @@ export interface MemberRecords<Member, Target> {
    * without its member.
    */
   tombstones(key: MemberKey): CoordinatorRecord[]
-  /** Marks the targets as complete for the epoch. */
+  /** Builds the record that marks the target assignment as complete for the epoch. */
   targetEpoch(groupId: string, assignmentEpoch: number): CoordinatorRecord
 }
 
@@ -84,7 +84,7 @@ export class MembersDraft<Member extends AssignedMember, Target> {
 
   remove(member: Member): void {
     const { memberId } = member
-    assert(this.#state.members.has(memberId), `Member "${memberId}" exists when it is removed`)
+    assert(this.#state.members.has(memberId), `Member "${memberId}" must exist to be removed`)
     this.#removed.set(memberId, member)
     this.#put.delete(memberId)
     this.records.push(...this.#forms.tombstones(this.#keyOf(memberId)))
@@ -104,7 +104,7 @@ export class MembersDraft<Member extends AssignedMember, Target> {
     return member
   }
 
-  /** The caller writes the record of the new epoch, because that record differs between group types. */
+  /** Bumps the group epoch. The caller must write the record of the new epoch, because that record differs between group types. */
   protected raiseGroupEpoch(): number {
     this.#groupEpoch++
     return this.#groupEpoch

@@ -54,14 +54,14 @@ interface OffsetOwner {
   readonly staleRequests: StaleRequests
 }
 
-/** Every topic in the request has a name, even if the client sent topic ids. */
+/** An OffsetCommit request in which every topic has a name, even if the client sent topic ids. */
 export type CommitCall = Call<OffsetCommitRequest, CommitReply>
 
 type OffsetCommitRequest = Omit<RequestOf<typeof OffsetCommit>, 'unlessSubscribed'> & {
   readonly unlessSubscribed?: boolean
 }
 
-/** Every topic in the request has both a name and an id, whichever the client sent. */
+/** A TxnOffsetCommit request in which every topic has both a name and an id, regardless of which one the client sent. */
 export type TransactionalCommitCall = Call<
   RequestOf<typeof TxnOffsetCommit> & { readonly guard: StepTransaction['guard'] },
   CommitReply
@@ -151,14 +151,14 @@ function checkCommit(group: Group | undefined, request: CommitRequest, nowMs: nu
   return { error, timers: [] }
 }
 
-/** A cluster link may commit offsets under the same rule as OffsetDelete: only while no member subscribes to their topics. */
+/** Validates an offset commit by a cluster link. As for OffsetDelete, it is allowed only while no member subscribes to the topics. */
 function checkUnsubscribed(group: Group | undefined, topics: CommitTopics): CommitCheck {
   if (group === undefined) return { error: null, timers: [] }
   const isConsumed = topics.some(({ name }) => isSubscribed(group, name))
   return { error: deletionError(group) ?? (isConsumed ? 'GROUP_SUBSCRIBED_TO_TOPIC' : null), timers: [] }
 }
 
-/** A missing group has no offsets. That is not an error. */
+/** Handles OffsetFetch. For a group that does not exist, it returns no offsets and no error. */
 export function fetchOffsets(
   { groups, offsets, environment }: OffsetOwner,
   request: FetchGroupRequest,

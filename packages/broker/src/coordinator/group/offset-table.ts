@@ -7,15 +7,15 @@ import type { Uuid } from '@ottla/metadata'
 
 export interface CommittedOffset {
   readonly offset: number
-  /** -1 if the client did not send it. */
+  /** The leader epoch of the committed offset, or -1 if the client did not send it. */
   readonly leaderEpoch: number
   readonly metadata: string
   readonly commitTimestampMs: number
   /** The expiry time of a commit that has its own retention time; otherwise -1. */
   readonly expireTimestampMs: number
-  /** ZERO_UUID if the client sent the topic's name. */
+  /** The topic id, or ZERO_UUID if the client identified the topic by name. */
   readonly topicId: Uuid
-  /** Increases with each commit in the log, so the commit with the larger number is the later one. */
+  /** A sequence number that increases with each commit in the log. It determines which of two commits is later. */
   readonly sequence: number
 }
 

@@ -32,7 +32,7 @@ test('a commit writes one record, and a fetch returns the committed offset', () 
   })
 })
 
-test('an offset that was never committed is -1 without an error, even in a missing group', () => {
+test('fetching an offset that was never committed returns -1 without an error, even if the group does not exist', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit({ partition: 1 })
   assert.deepEqual(fixture.fetch({ partitions: [0, 1, 99] }), ['t-0=-1', 't-1=5', 't-99=-1'])
@@ -40,7 +40,7 @@ test('an offset that was never committed is -1 without an error, even in a missi
   assert.deepEqual(fixture.fetch({ group: 'other' }), [])
 })
 
-test('commits survive a failover, and the latest one wins', () => {
+test('the latest committed offset is restored after a failover', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit({ offset: 5 })
   fixture.commit({ offset: 4 })
@@ -73,7 +73,7 @@ test('a commit with a generation for a missing group is rejected, with an error 
   assert.equal(fixture.commit({ generation: -1, memberId: 'm' }), 'NONE')
 })
 
-test('members commit in their generation; other clients cannot commit while there are members', () => {
+test('members can commit with their current generation, and non-members cannot commit while the group has members', () => {
   const fixture = new GroupMachineFixture()
   const { memberId, generationId } = fixture.joined()
   assert.equal(fixture.commit({ memberId, generation: generationId! + 1 }), 'ILLEGAL_GENERATION')
@@ -128,7 +128,7 @@ test('transactional offsets take effect when the transaction commits, and never 
   assert.deepEqual(fixture.fetch({ partitions: [0, 1] }), ['t-0=2', 't-1=-1'])
 })
 
-test('a fetch of stable offsets reports those that an open transaction of the same group may change', () => {
+test('a fetch with requireStable returns UNSTABLE_OFFSET_COMMIT for offsets of the group in an open transaction', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit()
   fixture.commit({ partition: 1 })
@@ -155,7 +155,7 @@ test('if an offset is committed inside and outside of a transaction, the later r
   assert.deepEqual(fixture.fetch(), ['t-0=1'])
 })
 
-test('deleted offsets are removed, also those of open transactions, with one tombstone for each', () => {
+test('OffsetDelete writes one tombstone per offset, and also removes offsets in open transactions', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit()
   fixture.commitInTransaction(70)
@@ -176,7 +176,7 @@ test('deleted offsets are removed, also those of open transactions, with one tom
   assert.deepEqual([fixture.fetch(), fixture.machine.offsetCount], [[], 0])
 })
 
-test('offsets that a member may need are not deleted', () => {
+test('OffsetDelete does not delete offsets of topics that a member may be subscribed to', () => {
   const fixture = new GroupMachineFixture()
   assert.equal(fixture.deleteOffsets([0]).errorCode, 69)
   fixture.commit()
@@ -191,7 +191,7 @@ test('offsets that a member may need are not deleted', () => {
   assert.deepEqual(fixture.fetch(), ['t-0=5'])
 })
 
-test('deleting a topic removes its offsets in all groups, also those of open transactions', () => {
+test('deleting a topic removes its offsets from all groups, including offsets in open transactions', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit()
   fixture.commit({ group: 'other', partition: 3 })
@@ -219,7 +219,7 @@ test('the tombstones for the offsets of a deleted topic are retried if the log r
   assert.deepEqual(fixture.fetch(), [])
 })
 
-test('the offsets of a new topic are retained when those of a deleted topic with the same name are removed', () => {
+test('removing the offsets of a deleted topic preserves the offsets of a new topic with the same name', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit()
   fixture.commit({ partition: 1 })
@@ -231,7 +231,7 @@ test('the offsets of a new topic are retained when those of a deleted topic with
   assert.deepEqual(fixture.fetch(), ['t-1=7'])
 })
 
-test('a stale duplicate of a commit does not rewind the offsets, but a client that retries can', () => {
+test('a stale duplicate of a commit does not rewind offsets, but a deliberate retry by the client does', () => {
   for (const member of [false, true]) {
     const fixture = new GroupMachineFixture()
     if (member) fixture.consumerHeartbeat()

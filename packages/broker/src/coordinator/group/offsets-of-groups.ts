@@ -28,9 +28,9 @@ type FetchedPartition = FetchedTopics[number]['partitions'][number]
 export interface Commit {
   readonly groupId: string
   readonly topics: CommitTopics
-  /** -1 to use the broker's retention time. */
+  /** The retention time of these offsets, or -1 to use the broker's retention time. */
   readonly retentionTimeMs: number
-  /** Measured in UTF-16 code units, although the name of the setting says bytes. */
+  /** The maximum length of offset metadata. It is measured in UTF-16 code units, although the setting's name says bytes. */
   readonly metadataLengthMax: number
   /** Identifies the partitions that the member may not commit. */
   readonly check?: Pick<CommitCheck, 'partitionError'>
@@ -38,7 +38,7 @@ export interface Commit {
 
 interface OpenTransaction {
   readonly offsets: OffsetTable
-  /** Includes groups whose offsets were deleted in the meantime. */
+  /** The groups that have offsets in the transaction, including groups whose offsets have since been deleted. */
   readonly groupIds: Set<string>
 }
 
@@ -47,7 +47,7 @@ type OffsetsBefore = Map<string, Map<number, CommittedOffset | undefined>>
 
 /** How to read the offsets of a group. */
 export interface OffsetsReading {
-  /** Null to read the current values. */
+  /** The last committed values of offsets that uncommitted records have changed, or null to read the current values. */
   readonly before: OffsetsBefore | null
   readonly requiredHighWatermark: number
 }
@@ -88,8 +88,9 @@ export class GroupOffsets {
   }
 
   /**
-   * With `requireStable`, which a consumer sets when it takes over a partition, the reader receives the current values and waits until they
-   * are committed. Otherwise the reader receives the committed values.
+   * Determines how to read the group's offsets. A consumer sets `requireStable` when it takes over a partition; it then receives the latest
+   * values, and the response waits until their records are committed. Otherwise the response contains the values whose records are already
+   * committed.
    */
   reading(groupId: string, requireStable: boolean): OffsetsReading {
     if (requireStable) return { before: null, requiredHighWatermark: this.#uncommitted.endOf(groupId) }
@@ -130,7 +131,10 @@ export class GroupOffsets {
     if (outcome === 'commit') this.#materialize(pending.offsets, endOffset)
   }
 
-  /** The response lists all partitions. No record is written for a partition with an error. */
+  /**
+   * Returns the records and the response for an offset commit. The response lists all partitions, but no record is written for a partition
+   * with an error.
+   */
   commit(commit: Commit, nowMs: number): { records: CoordinatorRecord[]; reply: CommitReply } {
     const errorOf = (topic: CommittedTopic, { partitionIndex, committedMetadata }: CommitPartition): ErrorName => {
       const error = commit.check?.partitionError?.(topic, partitionIndex) ?? null
@@ -181,8 +185,8 @@ export class GroupOffsets {
   }
 
   /**
-   * `topicIdOf` returns the id of the topic that currently has the name, or ZERO_UUID if there is none. Offsets of an earlier topic with
-   * the same name are omitted.
+   * Returns all offsets of the group, except those of a deleted topic whose name has been reused. `topicIdOf` returns the id of the topic
+   * that currently has the name, or ZERO_UUID if there is none.
    */
   fetchAll(groupId: string, topicIdOf: (name: string) => Uuid, requireStable: boolean): FetchedTopics {
     return [...this.#readAll(groupId, this.reading(groupId, requireStable))].flatMap(([name, partitions]) => {
@@ -234,8 +238,8 @@ export class GroupOffsets {
   }
 
   /**
-   * Yields tombstones for the offsets of deleted topics in all groups. `gone` maps each topic name to a sequence number; later offsets are
-   * retained.
+   * Yields tombstones for the offsets of deleted topics in all groups. `gone` maps each topic name to a commit sequence number; offsets
+   * that were committed later are retained.
    */
   *tombstonesOfTopics(gone: ReadonlyMap<string, number>): Generator<CoordinatorRecord> {
     const groupIds = new Set([...this.#committed.groupIds(), ...this.#openTransactions.keys()])

@@ -2,20 +2,20 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { StaleRequests } from './stale-requests.ts'
 
-/** For each of these connections in order, whether a request that would undo a change is rejected. */
+/** Sends a request that would undo a change on each of these connections in order, and returns whether each was rejected. */
 function rejections(...connections: number[]): boolean[] {
   const copies = new StaleRequests()
   return connections.map((connectionId) => copies.isRejected('client', { connectionId }, true))
 }
 
-test('stale duplicates from two connections are both rejected, even back to back', () => {
+test('rejects stale duplicates from two different older connections, even if they arrive consecutively', () => {
   assert.deepEqual(rejections(1, 2, 3, 2, 1), [false, false, false, true, true])
 })
 
-test('a client that still uses older connections is served when it retries on them', () => {
+test('accepts a request that a client retries on an older connection that it still uses', () => {
   assert.deepEqual(rejections(3, 1, 2, 1, 2), [false, true, true, false, false])
 })
 
-test('an earlier rejection admits no stale duplicate after the client has used its newest connection again', () => {
+test('rejects a stale duplicate again after the client has used its newest connection since the last rejection', () => {
   assert.deepEqual(rejections(2, 1, 2, 1), [false, true, false, true])
 })

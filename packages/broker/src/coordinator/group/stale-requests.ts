@@ -1,13 +1,13 @@
 /**
- * Detects stale requests: the client considered its connection broken and retried on a newer one, and the original request arrives
- * afterwards. Tracks the most recent connection of each client of a broker. This state is not in the log.
+ * Detects stale requests. A request is stale if the client considered its connection broken and retried on a newer connection before the
+ * original request arrived. The broker tracks the most recent connection of each client; this state is not in the log.
  *
- * A client may also use several connections at once, so a request on an older connection is rejected only once. A client that still uses
- * that connection retries on it.
+ * A client may also use several connections at once, so a request on an older connection is rejected only once. If the client still uses
+ * that connection, it retries there and the retry is accepted.
  */
 import type { Caller } from './group.ts'
 
-/** Only recent requests can be overtaken, so a bounded number of clients is tracked. */
+/** The maximum number of tracked clients. A bound is safe because only recent requests can be overtaken by a retry. */
 const CLIENTS_MAX = 10_000
 const REJECTED_CONNECTIONS_MAX = 8
 
@@ -35,7 +35,10 @@ export class StaleRequests {
   }
 }
 
-/** Each connection is rejected once, because stale duplicates from several connections may arrive in succession. */
+/**
+ * Returns true the first time that it is called for a connection. Rejections are tracked per connection, because stale duplicates from
+ * several connections may arrive in succession.
+ */
 function rejectOnce(rejected: number[], connectionId: number): boolean {
   const at = rejected.indexOf(connectionId)
   if (at >= 0) rejected.splice(at, 1)

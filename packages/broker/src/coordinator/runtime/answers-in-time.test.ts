@@ -1,6 +1,6 @@
 /**
- * A coordinator that appends nothing while under min ISR, such as the transaction coordinator, responds immediately however the ISR
- * changes, because its clients time out after the 30 seconds for which a commit may wait.
+ * A coordinator that rejects appends while under min ISR, such as the transaction coordinator, must respond immediately regardless of ISR
+ * changes. A commit may wait for 30 seconds, and its clients would time out by then.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -11,7 +11,7 @@ const SEEDS = 40
 const STEPS = 60
 const TOO_FEW = { replicas: [1, 2], minInSyncReplicas: 2 }
 
-test('no request waits while the partition is under min ISR, and acknowledged state persists', async () => {
+test('requests fail immediately while the partition is under min ISR, and acknowledged state is not lost', async () => {
   await eachSeed({ file: import.meta.url, count: SEEDS }, async (seed) => {
     const fixture = await CoordinatorFixture.open({ seed, appendsUnderMinIsr: false })
     const { random, disk } = fixture

@@ -42,7 +42,7 @@ test('a marker that waits for a slow replica does not block requests for other t
   assert.deepEqual(order, ['partitions', 'markers'])
 })
 
-test('a marker that no replica confirms in time does not fail the requests of other transactions', async () => {
+test('a transaction marker that times out waiting for replication does not fail the requests of other transactions', async () => {
   const time = new FakeTime()
   const network = new MemoryNetwork({ timers: time, distanceMs: () => 1 })
   const broker = await FakeBroker.start(network.join('other'), 9092)
@@ -66,7 +66,7 @@ test('a marker that no replica confirms in time does not fail the requests of ot
   assert.deepEqual(outcomes, ['stuck: answered', 'next: answered'])
 })
 
-test('an abandoned marker does not arrive later, when the next transaction of its producer is open', async () => {
+test('an abandoned transaction marker is not delivered later, during the producer’s next transaction', async () => {
   const time = new FakeTime()
   const network = new MemoryNetwork({ timers: time, distanceMs: () => 1 })
   const broker = await FakeBroker.start(network.join('other'), 9092)
@@ -95,10 +95,10 @@ test('a restarted broker is contacted on a new connection, even if the old one a
     await time.settle()
     await asked
   }
-  assert.equal(broker.count(ApiVersions), 2, 'the first request of each connection')
+  assert.equal(broker.count(ApiVersions), 2, 'ApiVersions is sent once per connection')
 })
 
-test('if a coordinator treats this broker as a client, the broker reconnects and no transaction is rejected', async () => {
+test('reconnects without failing a transaction if the coordinator treats the inter-broker connection as a client connection', async () => {
   const time = new FakeTime()
   const network = new MemoryNetwork({ timers: time })
   const broker = await FakeBroker.start(network.join('other'), 9092)
@@ -116,5 +116,5 @@ test('if a coordinator treats this broker as a client, the broker reconnects and
   const second = lines.ask(2, AddPartitionsToTxn, { transactions: [] })
   await time.settle()
   await second
-  assert.equal(broker.count(ApiVersions), 2, 'the first request of each connection')
+  assert.equal(broker.count(ApiVersions), 2, 'ApiVersions is sent once per connection')
 })

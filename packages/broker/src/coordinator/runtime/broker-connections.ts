@@ -1,7 +1,7 @@
 /**
  * Connections to other brokers for short requests. There is one connection per broker and API, opened on the first request and closed on
- * the first failure. A broker responds to the requests of a connection in order, so on a shared connection one API would wait for the
- * slowest replica that another API waits for. The callers build the requests and handle retries.
+ * the first failure. A broker responds to the requests of a connection in order, so on a shared connection a request that waits for a slow
+ * replica would block the requests of other APIs. The callers build the requests and handle retries.
  */
 
 import type { Network } from '@ottla/base/network'
@@ -23,14 +23,15 @@ interface Place {
   readonly host: string
   readonly port: number
   /**
-   * Identifies the process that listens at this address. Each process requires its own proof that this side is a broker (peer-network.ts).
+   * Identifies the broker process that listens at this address. This broker must prove to each new process that it is a broker
+   * (peer-network.ts).
    */
   readonly incarnation: string
 }
 
 /**
- * A leader responds within `MARKER_TIMEOUT_MS`, and so does a coordinator. The response must arrive before this timeout, because a request
- * that times out closes the connection, and all other requests in flight on it lose their responses.
+ * The request timeout. It exceeds `MARKER_TIMEOUT_MS`, within which leaders and coordinators respond, because a request that times out
+ * closes the connection, and all other requests in flight on it then lose their responses.
  */
 const REQUEST_TIMEOUT_MS = MARKER_TIMEOUT_MS + 5_000
 
@@ -88,7 +89,7 @@ export class BrokerConnections implements AsyncDisposable {
       timers,
       clientId,
       signal: end.signal,
-      // Up to transaction version 1, a delayed marker would end the producer's next transaction.
+      // Reset the connection on close, because up to transaction version 1 a delayed marker would end the producer's next transaction.
       resetsOnClose: true,
     })
     const line = { address, opened, end }
@@ -107,8 +108,9 @@ export class BrokerConnections implements AsyncDisposable {
 }
 
 /**
- * The connection was opened before this broker knew that the other broker enforces access control, so it presented no proof
- * (peer-network.ts). A producer that received this response would abandon its transaction.
+ * Whether the other broker treated this connection as a client's. That happens if the connection was opened before this broker knew that
+ * the other broker enforces access control, so that it did not prove that it is a broker (peer-network.ts). A producer that received this
+ * response would abandon its transaction.
  */
 function isTakenForClient(answer: object): boolean {
   return 'errorCode' in answer && answer.errorCode === errorCode('CLUSTER_AUTHORIZATION_FAILED')

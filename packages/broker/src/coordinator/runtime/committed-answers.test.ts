@@ -6,7 +6,7 @@ import type { LeaderRole } from '../../partition/leader/leader-role.ts'
 import { CommittedAnswers, GIVEN_AT_ONCE_MAX } from './committed-answers.ts'
 import { answer } from './state-machine.ts'
 
-/** `sure.untilMs` is the time until which the broker knows that it was the leader. */
+/** `sure.untilMs` is the latest time at which the broker is known to have been the leader. */
 function fixture() {
   const time = new FakeTime()
   const sure = { untilMs: Number.POSITIVE_INFINITY }
@@ -39,7 +39,7 @@ test('the responses of one step are spread over several event loop turns, even i
   assert.equal(time.pendingTurn, false)
 })
 
-test('a response waits until it is certain that no other broker was the coordinator', async () => {
+test('a response is delayed until the broker has confirmed that it was still the coordinator', async () => {
   const { time, sure, committed, outcomes, answers } = fixture()
   sure.untilMs = time.monotonicMs() - 1
   committed.send(answers('early'))
@@ -65,7 +65,7 @@ test('responses that are confirmed together are spread over several event loop t
   assert.equal(outcomes.length, GIVEN_AT_ONCE_MAX + 1)
 })
 
-test('if leadership is not confirmed within a second, the client rediscovers the coordinator', async () => {
+test('fails the request so that the client rediscovers the coordinator if leadership is not confirmed within a second', async () => {
   const { time, sure, committed, outcomes, answers } = fixture()
   sure.untilMs = time.monotonicMs() - 1
   committed.send(answers('a'))

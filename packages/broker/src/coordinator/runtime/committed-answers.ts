@@ -1,9 +1,11 @@
 /**
- * Sends a machine's responses once their state is committed, after one last check: that this broker was still the coordinator when it
- * decided them. If this broker has no session in the metadata store, another broker may have taken over, with members and offsets that this
- * one does not know. A replica that received a fetch response from this broker after the decision, and then fetched again, was not the
- * leader at the time of the decision. The responses therefore wait for such a fetch from every replica that could be elected. If these
- * fetches do not arrive, the clients rediscover the coordinator.
+ * Sends a state machine's responses once their state is committed, after confirming that this broker was still the coordinator when it
+ * computed them. If this broker has lost its session in the metadata store, another broker may have taken over, with members and offsets
+ * that this broker does not know.
+ *
+ * Follower fetches provide the confirmation. If a replica received a fetch response from this broker after the responses were computed, and
+ * then fetched again, that replica cannot have been the leader at that time. The responses therefore wait for such a fetch from every
+ * replica that could be elected. If these fetches do not arrive, the requests fail and the clients rediscover the coordinator.
  */
 import { type Clock, PerTurnQueue, type Timer, type Timers } from '@ottla/base/time'
 import { UNRESPONSIVE_FOLLOWER_MS } from '../../partition/leader/leader-epoch-state.ts'
@@ -24,7 +26,7 @@ export interface CommittedAnswersOptions {
 
 interface Doubtful {
   readonly answers: readonly Answer[]
-  /** Monotonic time. */
+  /** The monotonic time at which the responses were computed. */
   readonly decidedMs: number
 }
 
@@ -47,7 +49,7 @@ export class CommittedAnswers {
     this.#timer ??= this.#options.timers.after(CHECK_INTERVAL_MS, this.#check)
   }
 
-  /** Whether a response decided now would be sent immediately. */
+  /** Whether leadership is confirmed, so that a response computed now would be sent immediately. */
   get isSure(): boolean {
     return this.#wasLeaderAt(this.#options.clock.monotonicMs())
   }

@@ -4,19 +4,19 @@ import type { ImageChange } from '@ottla/metadata'
 import { CoordinatorFixture, recordOf, type ToyMachine, textOf } from '../../testing/coordinator-fixture.ts'
 import { step } from './state-machine.ts'
 
-test('loaded machines receive each image together with the previous one', async () => {
+test('each loaded state machine receives a new metadata image together with the previous image', async () => {
   const fixture = await CoordinatorFixture.open()
   const revisions = (machine: ToyMachine) => machine.events.filter((event) => event.startsWith('image'))
   fixture.machine().onImage = ({ image }) => step({ records: [recordOf('revision', String(image.revision))] })
   fixture.publish()
   fixture.publish({ partitions: 2 })
   assert.deepEqual(revisions(fixture.machine()), ['image 1 to 2', 'image 2 to 3'])
-  assert.equal(textOf(fixture.machine()), 'revision=3', 'images are events like any other')
+  assert.equal(textOf(fixture.machine()), 'revision=3', 'a new image is handled like any other event')
   await fixture.loaded()
   assert.deepEqual(revisions(fixture.machine(1)), [])
 })
 
-test('the difference between two images is computed once for all machines', async () => {
+test('the difference between two metadata images is computed only once for all state machines', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.publish({ partitions: 2 })
   await fixture.loaded()

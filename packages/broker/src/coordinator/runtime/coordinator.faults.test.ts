@@ -38,7 +38,7 @@ test('if the log fails, the coordinator stops, and pending requests fail with NO
   assert.equal(fixture.machines.length, 2, 'the machine is reloaded from the reopened log')
   const again = fixture.read()
   await fixture.settle()
-  assert.match(again.outcome, /^(a=1)?$/, 'either state is valid: the log decides')
+  assert.match(again.outcome, /^(a=1)?$/, 'either state is valid, depending on what the log contains')
   await fixture.stop()
 })
 
@@ -75,7 +75,7 @@ test('the coordinator also stops if the log fails during an append', async () =>
     step({
       records: [recordOf('b', 'x'.repeat(1500))],
       answers: [answer(ticket, 'written')],
-      rejected: () => assert.fail('An unloaded machine is not called'),
+      rejected: () => assert.fail('An unloaded state machine must not be called'),
     }),
   )
   await fixture.settle()
@@ -88,7 +88,7 @@ test('the coordinator also stops if the log fails during an append', async () =>
   assert.equal(textOf(fixture.machine()).includes('b='), false, 'nothing was applied')
 })
 
-test('the event of a timer is retried until the log accepts its records', async () => {
+test('a timer event is retried until the log accepts its records', async () => {
   const fixture = await CoordinatorFixture.open()
   let fired = 0
   const fire = () => {
@@ -108,7 +108,7 @@ test('the event of a timer is retried until the log accepts its records', async 
   assert.equal(fired, 5)
 })
 
-test('under min ISR, records are appended but responses wait', async () => {
+test('under min ISR, records are appended but their responses wait until the records are committed', async () => {
   const fixture = await CoordinatorFixture.open()
   const enough = fixture.partition().image
   fixture.submit(put(['a', '1']))
@@ -127,7 +127,7 @@ test('under min ISR, records are appended but responses wait', async () => {
   assert.equal(read.outcome, 'a=2', 'the appended records take effect once the replicas are back in sync')
 })
 
-test('a coordinator that appends nothing under min ISR fails requests immediately, including those already waiting', async () => {
+test('a coordinator that rejects appends under min ISR fails new and waiting requests immediately', async () => {
   const fixture = await CoordinatorFixture.open({ appendsUnderMinIsr: false })
   const inSync = { replicas: [1, 2], minInSyncReplicas: 2 }
   fixture.disk.holdSyncs()
@@ -149,7 +149,7 @@ test('a coordinator that appends nothing under min ISR fails requests immediatel
   assert.equal(later.outcome, 'a=1')
 })
 
-test('a coordinator also loads under min ISR, and exposes only committed state', async () => {
+test('a coordinator loads its partition even under min ISR, and exposes only committed state', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.submit(put(['a', '1']))
   await fixture.settle()
@@ -159,7 +159,7 @@ test('a coordinator also loads under min ISR, and exposes only committed state',
   await fixture.settle()
   await fixture.stop()
   fixture.start()
-  // A log from before a restart can lead only in a later epoch.
+  // After a restart, the broker can lead with this log only in a later leader epoch.
   fixture.publish({ leaderEpoch: 1, ...few })
   await fixture.time.until(fixture.partitions.opened())
   fixture.publish({ leaderEpoch: 2, ...few })
@@ -170,7 +170,7 @@ test('a coordinator also loads under min ISR, and exposes only committed state',
   assert.equal(read.outcome, 'waiting')
 })
 
-test('the timeout for a member’s next request starts when the response can be sent', async () => {
+test('a member’s timeout starts only when the response that it must react to can be sent', async () => {
   const fixture = await CoordinatorFixture.open()
   const fired: string[] = []
   const timer = (key: string, startsOnceCommitted: boolean) => {

@@ -14,7 +14,7 @@ import { PARKED_STEPS_MAX } from './parked-answers.ts'
 import { answer, step } from './state-machine.ts'
 
 const random = seededRandom('text')
-/** Compresses to about half its size. */
+/** This value compresses to about half its size. */
 const RANDOM_TEXT = Buffer.from(Array.from({ length: 2000 }, () => random.below(256))).toString('hex')
 
 /** An operation that responds without writing a record. */
@@ -30,7 +30,7 @@ function fail(message: string): never {
   throw new Error(message)
 }
 
-test('a step is decided and applied in the event loop turn of its request, and its response is sent when it is durable', async () => {
+test('a request is applied in the event loop turn in which it arrives, and its response is sent once the records are durable', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.disk.holdSyncs()
   const asked = fixture.submit(put(['a', '1'], ['b', '2']))
@@ -40,10 +40,10 @@ test('a step is decided and applied in the event loop turn of its request, and i
   assert.equal(asked.outcome, 'waiting')
   fixture.disk.releaseSyncs()
   await fixture.settle()
-  assert.equal(asked.outcome, '', 'the response reflects the state at the time of the decision')
+  assert.equal(asked.outcome, '', 'the response reflects the state at the time the request was handled')
 })
 
-test('repeatable records wait for no fsync, and become durable with the following records', async () => {
+test('records that are safe to lose are acknowledged without an fsync, and become durable with later records', async () => {
   const fixture = await CoordinatorFixture.open()
   const repeatable: ToyOperation = (machine, ticket) => ({
     ...put(['a', '1'])(machine, ticket, 0),
@@ -64,7 +64,7 @@ test('repeatable records wait for no fsync, and become durable with the followin
   assert.equal(textOf(fixture.machine()), 'a=1 b=2')
 })
 
-test('a machine can be read synchronously while its whole state is committed', async () => {
+test('a state machine can be read synchronously if its whole state is committed', async () => {
   const fixture = await CoordinatorFixture.open()
   assert.equal(fixture.coordinator.committedMachine('k'), fixture.machine())
   fixture.disk.holdSyncs()
@@ -78,7 +78,7 @@ test('a machine can be read synchronously while its whole state is committed', a
   assert.equal(fixture.coordinator.committedMachine('k'), null, 'this broker is not the leader')
 })
 
-test('a step without records responds immediately while everything is committed', async () => {
+test('a request that writes no records receives its response immediately if the whole log is committed', async () => {
   const fixture = await CoordinatorFixture.open()
   let given = ''
   const resolve = (reply: string): void => {
@@ -89,7 +89,7 @@ test('a step without records responds immediately while everything is committed'
   assert.equal(given, 'now', 'the response is sent synchronously')
 })
 
-test('the records of a transaction that has lost its marker are not committed with the next transaction of its producer', async () => {
+test('records of a transaction whose marker was lost are not committed by the producer’s next transaction', async () => {
   const fixture = await CoordinatorFixture.open()
   const putIn =
     (epoch: number, key: string): ToyOperation =>
@@ -127,7 +127,7 @@ test('a response that reflects uncommitted state waits for the commit', async ()
   )
 })
 
-test('the steps of one event loop turn share one write and one fsync, and respond in order', async () => {
+test('requests in one event loop turn share one write and one fsync, and receive their responses in order', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.submit(put(['n', 'first']))
   await fixture.settle()
@@ -153,7 +153,7 @@ test('acknowledged records survive a crash, with their timestamps', async () => 
   assert.deepEqual([origins[0]!.timestampMs + 500, origins[0]!.producerId], [origins[3]!.timestampMs, -1])
 })
 
-test('with LogAppendTime live records have the same timestamps as in a replay', async () => {
+test('with LogAppendTime, records have the same timestamps when first applied as when replayed', async () => {
   const fixture = await CoordinatorFixture.open({ configs: { 'message.timestamp.type': 'LogAppendTime' } })
   fixture.submit(put(['a', '1']))
   await fixture.settle()
@@ -171,7 +171,7 @@ test('records are stored with the configured codec', async () => {
   assert.equal(textOf(fixture.machine()).length, 10_002)
 })
 
-test('records that exceed the maximum message size, such as those of thousands of members, are compressed', async () => {
+test('compresses a batch that would exceed the maximum message size, such as one with thousands of members', async () => {
   const fixture = await CoordinatorFixture.open({ configs: { 'max.message.bytes': '1000' } })
   const asked = fixture.submit(put(['a', 'x'.repeat(10_000)]))
   await fixture.settle()
@@ -180,7 +180,7 @@ test('records that exceed the maximum message size, such as those of thousands o
   assert.equal(textOf(fixture.machine()).length, 10_002)
 })
 
-test('a request for a partition that another broker leads, or that is still loading, returns the right error', async () => {
+test('returns NOT_COORDINATOR if another broker leads the partition, and COORDINATOR_LOAD_IN_PROGRESS while it is loading', async () => {
   const fixture = new CoordinatorFixture()
   fixture.start()
   const early = fixture.submit(look)
@@ -199,7 +199,7 @@ test('a request for a partition that another broker leads, or that is still load
   )
 })
 
-test('a leader whose session expired rejects requests that another broker may be handling by now', async () => {
+test('a leader whose broker session has expired rejects requests, because another broker may be the coordinator by now', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.publish({ replicas: [1, 2] })
   const known = fixture.submit(look)
@@ -209,7 +209,7 @@ test('a leader whose session expired rejects requests that another broker may be
   assert.deepEqual([known.outcome, stale.outcome], ['', 'NOT_COORDINATOR'])
 })
 
-test('a leader without a session serves no in-memory state that another broker may have superseded', async () => {
+test('a leader without a broker session does not serve in-memory state that another broker may have superseded', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.publish({ replicas: [1, 2], isr: [1, 2] })
   await fixture.time.run(10)
@@ -225,7 +225,7 @@ test('a leader without a session serves no in-memory state that another broker m
   assert.equal(known.outcome, '')
 })
 
-test('rejected records are not applied, and the callers receive the error', async () => {
+test('records that the log rejects are not applied, and the callers receive the error', async () => {
   const fixture = await CoordinatorFixture.open({ configs: { 'max.message.bytes': '1000' } })
   const tooLarge = fixture.submit(put(['a', RANDOM_TEXT]))
   await fixture.settle()
@@ -233,10 +233,10 @@ test('rejected records are not applied, and the callers receive the error', asyn
   assert.deepEqual([fixture.partition().logEndOffset, textOf(fixture.machine())], [0, ''])
   const fits = fixture.submit(put(['a', '1']))
   await fixture.settle()
-  assert.equal(fits.outcome, '', 'the coordinator continues')
+  assert.equal(fits.outcome, '', 'the coordinator still accepts requests')
 })
 
-test('a machine can return a fallback step after a rejection', async () => {
+test('executes the state machine’s fallback step if the log rejects the records of a step', async () => {
   const fixture = await CoordinatorFixture.open({ configs: { 'max.message.bytes': '1000' } })
   const asked = fixture.submit<string>((_machine, ticket) =>
     step({
@@ -251,7 +251,7 @@ test('a machine can return a fallback step after a rejection', async () => {
   assert.equal(textOf(fixture.machine()), 'refused=UNKNOWN_SERVER_ERROR')
 })
 
-test('a request that is not committed in time fails, and the state can still be committed later', async () => {
+test('a request fails if its records are not committed in time, although they may still be committed later', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.disk.holdSyncs()
   const written = fixture.submit(put(['a', '1']))
@@ -265,12 +265,12 @@ test('a request that is not committed in time fails, and the state can still be 
   fixture.disk.releaseSyncs()
   await fixture.settle()
   assert.equal(read.outcome, 'a=1')
-  assert.equal(fixture.time.pendingTimers, 1, 'the timer of the parked responses, set for one that was already sent')
+  assert.equal(fixture.time.pendingTimers, 1, 'only the timer of the parked responses remains, although its response was already sent')
   await fixture.time.run(COMMIT_TIMEOUT_MS)
   assert.equal(fixture.machine().events.includes('unloaded'), false)
 })
 
-test('after a process pause, responses whose fsync has finished are sent', async () => {
+test('after a process pause, responses whose fsync has finished are sent instead of timing out', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.disk.holdSyncs()
   const written = fixture.submit(put(['a', '1']))
@@ -282,7 +282,7 @@ test('after a process pause, responses whose fsync has finished are sent', async
   assert.equal(written.outcome, '')
 })
 
-test('if another broker may have led, pending requests are rejected and the log is reloaded', async () => {
+test('rejects pending requests and reloads the log if another broker may have been the leader in between', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.submit(put(['a', '1']))
   await fixture.settle()
@@ -301,10 +301,10 @@ test('if another broker may have led, pending requests are rejected and the log 
   assert.equal(read.outcome, 'a=2')
   fixture.publish({ leaderEpoch: 2 })
   await fixture.settle()
-  assert.equal(fixture.machines.length, 2, 'the same epoch is the same tenure')
+  assert.equal(fixture.machines.length, 2, 'the partition is not reloaded within the same leader epoch')
 })
 
-test('if this broker also leads in the next epoch, pending requests remain and nothing is reloaded', async () => {
+test('keeps pending requests and does not reload if this broker is also the leader in the next epoch', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.disk.holdSyncs()
   const [written, waiting] = [fixture.submit(put(['a', '1'])), fixture.submit(wait)]
@@ -337,7 +337,7 @@ test('a partition is unloaded when its leadership moves away, and reloaded when 
   assert.equal(textOf(fixture.machine()), 'a=1')
 })
 
-test('a topic that was deleted and recreated starts empty', async () => {
+test('the state is empty after the internal topic is deleted and recreated', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.submit(put(['a', '1']))
   await fixture.settle()
@@ -355,7 +355,7 @@ test('a topic that was deleted and recreated starts empty', async () => {
   )
 })
 
-test('timers of an earlier tenure do not fire', async () => {
+test('timers from an earlier period of leadership do not fire', async () => {
   const fixture = await CoordinatorFixture.open()
   const startTimer = (key: string, afterMs: number): ToyOperation => {
     const fire = () => step({ records: [recordOf(key, 'fired')] })
@@ -388,7 +388,7 @@ test('background work runs between event loop turns, and newer work replaces old
     return (_machine, ticket) => step({ work: [{ key: 'work', run }], answers: [answer(ticket, 'begun')] })
   }
   fixture.submit(work('older', 3))
-  assert.equal(ran.length, 0, 'not in the turn of the request')
+  assert.equal(ran.length, 0, 'the work does not run in the event loop turn of the request')
   fixture.submit(work('newer', 3))
   await fixture.settle()
   assert.deepEqual(ran, ['newer', 'newer', 'newer'])
@@ -400,7 +400,7 @@ test('background work runs between event loop turns, and newer work replaces old
   assert.equal(ran.includes('lost'), false)
 })
 
-test('an error in a machine fails one request, and the machine is reloaded from the log', async () => {
+test('an exception in a state machine fails only that request, and the state machine is reloaded from the log', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.submit(put(['a', '1']))
   await fixture.settle()
@@ -425,7 +425,7 @@ test('an error in a machine fails one request, and the machine is reloaded from 
   assert.equal(after.outcome, 'a=1')
 })
 
-test('an error in a timer, in background work or in a new image also reloads the machine', async () => {
+test('an exception in a timer, in background work or while applying a new image reloads the state machine', async () => {
   const bugs: ((fixture: CoordinatorFixture) => void)[] = [
     (fixture) => void fixture.submit(() => step({ timers: [{ key: 't', afterMs: 1, fire: () => fail('a bug') }] })),
     (fixture) => void fixture.submit(() => step({ work: [{ key: 'w', run: () => failingWork() }] })),
@@ -469,7 +469,7 @@ test('a record that cannot be applied is not acknowledged, and the partition rej
   assert.equal(fixture.machines.length, 2, 'a failed replay is not retried')
 })
 
-test('a machine that fails right after loading is not reloaded in a loop', async () => {
+test('a state machine that throws right after loading is not reloaded in a loop', async () => {
   const makeMachine = () => new ToyMachine({ onLoaded: () => fail('a bug') })
   const fixture = await CoordinatorFixture.open({ makeMachine })
   await fixture.time.run(60_000)
@@ -478,7 +478,7 @@ test('a machine that fails right after loading is not reloaded in a loop', async
   assert.deepEqual([asked.outcome, fixture.machines.length], ['NOT_COORDINATOR', 1])
 })
 
-test('a machine that endlessly retries rejected records is unloaded', async () => {
+test('a state machine that retries rejected records endlessly is unloaded', async () => {
   const fixture = await CoordinatorFixture.open({ configs: { 'max.message.bytes': '1000' } })
   let rejections = 0
   const asked = fixture.submit<string>((_machine, ticket) => {
@@ -525,7 +525,7 @@ test('the number of parked responses is bounded while nothing is committed', asy
   assert.equal(later.outcome, 'a=1')
 })
 
-test('while too many responses are parked, a request still keeps its member alive, and succeeds if it needs no commit', async () => {
+test('while the limit of parked responses is reached, a request still renews its member’s session, and succeeds if it needs no commit', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.disk.holdSyncs()
   fixture.submit(put(['a', '1']))
@@ -547,7 +547,7 @@ test('while too many responses are parked, a request still keeps its member aliv
   assert.equal(fixture.partition().logEndOffset, logEndOffset)
 })
 
-test('after dispose, every request is completed and no timer is left', async () => {
+test('disposing the coordinator completes every request and cancels every timer', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.disk.holdSyncs()
   const startTimer: ToyOperation = (_machine, ticket) =>

@@ -28,7 +28,7 @@ import { MachineRunner, type RunnerEnd } from './machine-runner.ts'
 import { replay } from './replay.ts'
 import { answer, type Machine, type Operation, type StateRead, type Step, step } from './state-machine.ts'
 
-/** A load that takes longer is logged, because clients had to wait for it. */
+/** The duration above which a load is logged, because clients had to wait for it. */
 const SLOW_LOAD_MS = 1000
 /** The delay before a machine is reloaded after a bug, because the same bug may recur immediately. */
 const RELOAD_DELAY_MS = 1000
@@ -46,7 +46,7 @@ export interface CoordinatorParts extends WithProbes, Omit<InternalTopicOptions,
 export interface CoordinatorOptions<M extends Machine> extends CoordinatorParts {
   readonly topicName: string
   readonly makeMachine: (partitionIndex: number) => M
-  /** Called on each use, because settings can change at runtime. */
+  /** Returns the current settings. It is called on each use, because settings can change at runtime. */
   readonly settings: () => CoordinatorSettings
 }
 
@@ -92,7 +92,10 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
     this.#jobs = new SlicedJobs(options)
   }
 
-  /** Applies a new image, after the partitions have applied it. Synchronously ends lost tenures, notifies the machines and starts loads. */
+  /**
+   * Applies a new metadata image, after the partitions have applied it. Synchronously unloads partitions whose leadership was lost,
+   * notifies the state machines, and starts loading newly led partitions.
+   */
   publish(image: MetadataImage): void {
     if (this.#isDisposed) return
     const before = this.#image
@@ -208,7 +211,7 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
 
   #runnerOf(key: string): MachineRunner<M> | ErrorName {
     const partition = this.topic.partitionOf(key)
-    // If the topic does not exist, the client has not sent FindCoordinator.
+    // If the internal topic does not exist, the client cannot have sent FindCoordinator. NOT_COORDINATOR makes it do so.
     return partition === undefined ? 'NOT_COORDINATOR' : this.#runnerAt(partition.index)
   }
 
@@ -216,7 +219,8 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
     if (this.#isDisposed) return 'COORDINATOR_NOT_AVAILABLE'
     const tenure = this.#tenures.get(index)
     if (tenure === undefined || tenure.state === 'failed') return 'NOT_COORDINATOR'
-    // A new coordinator may have members and offsets that this state lacks, so an "unknown member" error could be wrong.
+    // Another broker may be the coordinator by now, with members and offsets that this state lacks, so even an "unknown member" error could
+    // be wrong.
     if (tenure.partition?.leaderRole?.isAbandoned === true) return 'NOT_COORDINATOR'
     return tenure.runner ?? 'COORDINATOR_LOAD_IN_PROGRESS'
   }
@@ -245,7 +249,7 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
     const tenure: Tenure<M> = { index, topicId, leaderEpoch, ended, state: 'opening', ...nothing }
     this.#tenures.set(index, tenure)
     const partition = this.#options.partitions.find(topicId, index)
-    // A partition that waits for a new leader epoch is loaded in that epoch, by another tenure.
+    // A partition that is still waiting for a new leader epoch is loaded later, when its tenure in that epoch begins.
     if (partition?.isLeader === true) this.#load(tenure, partition)
   }
 
@@ -293,7 +297,7 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
     const shared = { jobs: this.#jobs, semaphore: this.#loadSemaphore }
     const replayed = await replay({ partition, machine, ...shared, signal })
     if (signal.aborted) return
-    // The runner would not be notified, because the partition failed before the runner could subscribe to it.
+    // Check this here: if the partition failed before the runner could subscribe to it, the runner would never be notified.
     if (partition.isOffline) throw new Error('The log went offline while it was being read')
     const tookMs = Math.round(this.#options.clock.monotonicMs() - beganMs)
     if (tookMs > SLOW_LOAD_MS)
@@ -325,7 +329,7 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
     const wasActive = tenure.state === 'active'
     tenure.runner = null
     tenure.state = 'failed'
-    // A machine that fails in its first step would fail again on the same log.
+    // Do not reload a state machine that failed in its first step, because it would fail again on the same log.
     if (end !== 'broken' || !wasActive) return
     tenure.state = 'loading'
     this.#loadLater(tenure, partition, RELOAD_DELAY_MS)

@@ -1,6 +1,7 @@
 /**
- * Injects crashes, elections and slow disks at random times, and compares with a model that records every past state. A crash never reverts
- * the state in a response to a write or a read, and a loaded state is always one that a live machine had.
+ * Injects crashes, elections and slow disks at random times, and compares the result with a model that records every past state. A crash
+ * must never revert state that a response to a write or a read has exposed. A loaded state must always be one that the running state
+ * machine had at some point.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -14,7 +15,7 @@ const CRASH_POINTS = 60
 const ACTS = 150
 const KEYS = 5
 
-/** The possible states between two crashes: that of the log at startup, and one for each step since. */
+/** The possible states between two crashes: the state of the log at startup, and the state after each step since. */
 class Model {
   /** The machine's state after each number of steps. */
   #states: string[] = ['']
@@ -35,7 +36,7 @@ class Model {
     this.#toldOf = Math.max(this.#toldOf, steps)
   }
 
-  /** No exposed step is missing, and the state is one that has existed. */
+  /** Checks that no step that was exposed to a client is missing, and that the loaded state existed before. */
   loaded(text: string, seed: number): void {
     const steps = this.#states.lastIndexOf(text)
     assert.ok(steps >= 0, `seed ${seed}: the machine was never in the state "${text}"`)
@@ -127,7 +128,7 @@ class Run {
     return machine ?? this.fixture.makeMachine(0)
   }
 
-  /** Responses from before a crash that complete after it reach no client. */
+  /** A response that was pending at a crash and completes afterwards reaches no client. */
   #note(promise: Promise<number>, count: () => void): void {
     const life = this.#life
     promise.then(
@@ -141,7 +142,7 @@ class Run {
   }
 }
 
-test('a crash reverts no state that a client has seen, and a replay restores an earlier state', async () => {
+test('a crash never reverts state that a client has seen, and replay restores a state that existed before', async () => {
   let [writes, reads] = [0, 0]
   const isWhole = await eachSeed({ file: import.meta.url, count: SEEDS }, async (seed) => {
     const run = new Run(seed)

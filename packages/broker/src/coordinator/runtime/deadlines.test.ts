@@ -41,7 +41,7 @@ class Fixture {
   }
 }
 
-test('each deadline fires once, at its time, in order', async () => {
+test('deadlines fire once each, on time and in order', async () => {
   const one = new Fixture()
   one.start('late', 300)
   one.start('early', 100)
@@ -64,7 +64,7 @@ test('starting a timer with the same key moves the deadline earlier or later', a
   assert.deepEqual(one.fired, ['moved up at 50', 'moved twice at 300', 'moved on at 500'])
 })
 
-test('a cancelled deadline never fires and leaves nothing behind', async () => {
+test('a cancelled deadline never fires and retains no state', async () => {
   const one = new Fixture()
   for (let index = 0; index < 100; index++) one.start(`member ${index}`, 100 + index)
   for (let index = 0; index < 100; index += 2) one.deadlines.cancel(`member ${index}`)
@@ -91,7 +91,7 @@ test('10,000 live sessions need few real timers, and expire when the heartbeats 
   assert.equal(one.fired.length, 10_000)
 })
 
-test('after a pause the process reads its input and waits for the grace period before a session expires', async () => {
+test('after a process pause, a session expires only after pending input has been read and the grace period has passed', async () => {
   const one = new Fixture()
   one.start('reads', 10_000)
   one.start('comes back', 10_000)
@@ -109,7 +109,7 @@ test('after a pause the process reads its input and waits for the grace period b
   assert.deepEqual(one.fired.slice(1), ['reads at 70000', 'comes back at 71500'])
 })
 
-test('a deadline that starts in the grace period neither ends nor extends it', async () => {
+test('a deadline that is set during the grace period neither ends nor extends the grace period', async () => {
   const one = new Fixture()
   one.start('gone', 1000)
   one.time.stall(30_000)
@@ -122,7 +122,7 @@ test('a deadline that starts in the grace period neither ends nor extends it', a
   assert.deepEqual(one.fired, ['gone at 32000', 'short at 32000'])
 })
 
-test('a heartbeat that waited in the socket keeps its session alive', async () => {
+test('a heartbeat that is waiting in the socket buffer prevents its session from expiring', async () => {
   const one = new Fixture()
   one.start('member', 1000)
   one.time.advance(1000)
@@ -147,7 +147,7 @@ test('many simultaneous deadlines are spread over several event loop turns', () 
   assert.equal(one.fired.length, 10)
 })
 
-test('an event may start, cancel and clear deadlines', async () => {
+test('a deadline’s callback may start, cancel and clear deadlines', async () => {
   const one = new Fixture()
   for (const [index, key] of ['a', 'b', 'c', 'd'].entries()) one.start(key, 100 + index)
   one.onDue = ({ key }) => {
@@ -161,7 +161,7 @@ test('an event may start, cancel and clear deadlines', async () => {
   assert.equal(one.time.pendingTimers, 0)
 })
 
-test('after random starts, moves and cancellations, each deadline fires at the time that was set last', async () => {
+test('after random starts, moves and cancellations, each deadline fires at its most recently set time', async () => {
   await eachSeed({ file: import.meta.url, count: 50 }, async (seed) => {
     const random = seededRandom(seed)
     const one = new Fixture()

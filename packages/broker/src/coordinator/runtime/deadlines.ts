@@ -14,7 +14,7 @@ import { assert } from '@ottla/base'
 import type { Clock, Timer, Timers } from '@ottla/base/time'
 import type { TimerStart } from './state-machine.ts'
 
-/** If a timer fires later than this, the process was paused and served no client. */
+/** If the timer fires more than this many ms late, the process is assumed to have been paused and to have served no clients. */
 const STALL_MS = 1000
 const GRACE_MS = 2000
 /**
@@ -39,7 +39,7 @@ interface Deadline {
 
 export class Deadlines {
   readonly #options: DeadlinesOptions
-  /** Bounded by the machine's timer keys, and thus by its members and groups. */
+  /** The deadlines by key. Their number is bounded by the state machine's timer keys, and thus by its members and groups. */
   readonly #byKey = new Map<string, Deadline>()
   readonly #heap: Deadline[] = []
   #real: Timer | null = null
@@ -84,7 +84,7 @@ export class Deadlines {
   verify(): void {
     assert(this.#heap.length === this.#byKey.size, 'Every deadline is in the heap once')
     for (const [slot, deadline] of this.#heap.entries()) {
-      assert(deadline.slot === slot && deadline.orderMs <= deadline.dueMs, 'A deadline matches its heap slot')
+      assert(deadline.slot === slot && deadline.orderMs <= deadline.dueMs, 'Each deadline must know its heap slot, and must not be sorted later than it is due')
       const parent = this.#heap[(slot - 1) >> 1]
       assert(slot === 0 || parent!.orderMs <= deadline.orderMs, 'The heap property holds')
     }

@@ -22,7 +22,7 @@ async function offsetsTopic(settings: { readonly [name: string]: string } = {}) 
   return { broker, topic, commands, logger }
 }
 
-test('the topic is created once for all concurrent callers, with Kafka’s settings', async () => {
+test('concurrent callers create the internal topic only once, with Kafka’s settings', async () => {
   const { broker, topic, commands } = await offsetsTopic({ 'offsets.topic.segment.bytes': '1048576' })
   await using _ = broker
   assert.equal(topic.image, undefined)
@@ -43,7 +43,7 @@ test('the topic is created once for all concurrent callers, with Kafka’s setti
   assert.equal(commands.length, 1)
 })
 
-test('a configured replication factor is not lowered: the creation fails, and the reason is logged', async () => {
+test('fails the creation and logs the reason instead of lowering a configured replication factor', async () => {
   const { broker, topic, commands, logger } = await offsetsTopic({ 'offsets.topic.replication.factor': '2' })
   await using _ = broker
   assert.equal(await topic.createdPartitionOf('g'), undefined)
@@ -55,7 +55,7 @@ test('a configured replication factor is not lowered: the creation fails, and th
   )
 })
 
-test('a topic that another broker has created meanwhile is used', async () => {
+test('uses the internal topic if another broker has created it concurrently', async () => {
   const { broker, topic } = await offsetsTopic()
   await using _ = broker
   const making = topic.createdPartitionOf('g')

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { ErrorName } from '@ottla/protocol'
 import { isLoss, mappedWriteError } from './machine-runner.ts'
 
-test('clients receive Kafka’s errors when the log rejects records', () => {
+test('maps log append errors to the same client errors as Kafka', () => {
   const expected: readonly (readonly [ErrorName, ErrorName, boolean])[] = [
     ['UNKNOWN_TOPIC_OR_PARTITION', 'COORDINATOR_NOT_AVAILABLE', false],
     ['NOT_ENOUGH_REPLICAS', 'COORDINATOR_NOT_AVAILABLE', false],

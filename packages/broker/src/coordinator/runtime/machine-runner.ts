@@ -47,8 +47,8 @@ import {
 } from './state-machine.ts'
 
 /**
- * The step that a machine returns after a rejection may contain records that are rejected too. More consecutive rejections than this
- * indicate a bug.
+ * The maximum number of consecutive rejections. The fallback step that a state machine returns after a rejection may be rejected too, but
+ * more rejections than this indicate a bug.
  */
 const REJECTIONS_MAX = 3
 /** The codec for batches that are too large uncompressed. Member records compress well, so groups with thousands of members fit. */
@@ -139,7 +139,8 @@ export class MachineRunner<M extends Machine> {
     const handle = (): Step => {
       const decided = operation(this.machine, ticket, this.#nowMs())
       if (decided.records.length > 0) {
-        // While nothing is committed, parked responses accumulate. Members whose requests are rejected are still treated as alive.
+        // While nothing is committed, parked responses accumulate, so requests are rejected at the limit. A member whose request is
+        // rejected still has its session renewed.
         return this.#parked.isFull ? rejectionOf(decided, 'COORDINATOR_NOT_AVAILABLE') : decided
       }
       if (key === undefined || decided.requiredHighWatermark !== null) return decided
@@ -197,7 +198,7 @@ export class MachineRunner<M extends Machine> {
       const error = this.#writeOrReject(next)
       if (error === null) break
       if (isLoss(error)) return this.#lose(next)
-      assert(rejections < REJECTIONS_MAX, 'A machine writes new records after a rejection only a few times in a row')
+      assert(rejections < REJECTIONS_MAX, 'A state machine must not keep writing new records after repeated rejections')
       next = rejectionOf(next, mappedWriteError(error))
     }
     for (const key of next.cancelled) this.#cancelTimer(key)
@@ -206,7 +207,7 @@ export class MachineRunner<M extends Machine> {
     this.#answer(next)
   }
 
-  /** Returns null if the records were appended and applied. */
+  /** Appends and applies the step's records. Returns null on success, and otherwise the error. */
   #writeOrReject(step: Step): ErrorName | null {
     try {
       return this.#write(step)
@@ -227,7 +228,7 @@ export class MachineRunner<M extends Machine> {
     if (rejection !== null) return rejection
     const place = { buffer: batch, at: 0, end: batch.length }
     const guard = transaction?.guard === undefined ? {} : { guard: transaction.guard }
-    // `internal` requests an fsync as `acks=all` does, but has no waiter: `wake` is called when the records are committed.
+    // `internal` requests an fsync, as `acks=all` does, but does not wait for it: `wake` is called when the records are committed.
     const acks = areRecordsRepeatable ? 0 : 'internal'
     const result = this.#partition.append({ ...place, acks, timeoutMs: Infinity, ...guard })
     if (result.kind === 'refused') {
@@ -259,7 +260,7 @@ export class MachineRunner<M extends Machine> {
    * tickets when it is unloaded.
    */
   #lose(rejected: Step): void {
-    // If the log failed during the append, it has already ended this runner. An unloaded machine must not decide anything.
+    // If the log failed during the append, the failure has already ended this runner. The unloaded state machine must not be called again.
     const last = (this.#hasEnded ? null : rejected.rejected?.('NOT_COORDINATOR')) ?? step()
     for (const { ticket } of [...rejected.answers, ...last.answers]) ticket.reject(new ProtocolError('NOT_COORDINATOR'))
     this.end('lost')
@@ -360,7 +361,7 @@ export class MachineRunner<M extends Machine> {
     }
   }
 
-  /** Wall-clock time, for records. Durations are measured by the timers. */
+  /** Returns the wall-clock time, which is stored in records. Durations are measured by the timers instead. */
   #nowMs(): number {
     return this.#options.clock.wallMs()
   }

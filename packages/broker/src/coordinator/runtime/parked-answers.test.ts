@@ -35,7 +35,7 @@ test('responses are sent in order, when the state that they reflect is committed
   assert.equal(parked.count, 0)
 })
 
-test('parked responses expire in order with one timer, even after the timeout was lowered', async () => {
+test('parked responses time out in order using a single timer, even after the timeout setting was lowered', async () => {
   const { time, parked, outcomes, answers } = fixture()
   parked.park(answers('a'), 1, 500)
   await time.run(100)
@@ -60,7 +60,7 @@ test('a response that has timed out is not sent later', async () => {
   assert.deepEqual(outcomes, ['a NOT_COORDINATOR', 'b NOT_COORDINATOR'])
 })
 
-test('each response in a long queue is sent once', () => {
+test('each response in a long queue is sent exactly once', () => {
   const { parked, outcomes, answers } = fixture()
   for (let index = 0; index < 5000; index++) {
     parked.park(answers(String(index)), index, 100)

@@ -87,7 +87,8 @@ export class ParkedAnswers {
     const { clock, timers } = this.#options
     const afterMs = Math.ceil(this.#queue[this.#head]!.deadlineMs - clock.monotonicMs())
     this.#timer = timers.after(Math.max(0, afterMs), () => {
-      // After a process pause, timers fire first. By the end of the event loop turn, completed fsyncs have been reported too.
+      // After a process pause, timers fire before I/O callbacks. Wait until the end of the event loop turn, when completed fsyncs have been
+      // reported too.
       timers.endOfTurn(() => this.#expire())
     })
   }

@@ -1,6 +1,6 @@
 /**
- * Holds the timers of a machine that start only when the responses of their step may be sent, because a member's timeout must not run
- * before the member can know what to do. Like the responses, the timers are parked in increasing offset order.
+ * Holds the timers of a state machine that start only when the responses of their step may be sent. A member's timeout must not start
+ * before the member has received the response that it must react to. Like the responses, the timers are parked in increasing offset order.
  */
 import type { TimerStart } from './state-machine.ts'
 

@@ -15,7 +15,7 @@ function marker(commit: boolean, { producerId = 7, producerEpoch = 3 } = {}): Bu
   return buildEndTransactionBatch({ commit, producerId, producerEpoch, coordinatorEpoch: 0, timestampMs: 1 })
 }
 
-test('a log of many segments, read in many slices, is applied once and in order', async () => {
+test('replays a log of many segments in many time slices, applying each record once and in order', async () => {
   const fixture = await CoordinatorFixture.open({ configs: { 'segment.bytes': '100000' } })
   const value = 'x'.repeat(500)
   for (let round = 0; round < 80; round++) {
@@ -31,7 +31,7 @@ test('a log of many segments, read in many slices, is applied once and in order'
   assert.equal(fixture.machine().events.length, 4001)
 })
 
-test('transactional records are applied with their producer, and their markers in log order', async () => {
+test('replays transactional records with their producer id, and applies transaction markers in log order', async () => {
   const fixture = await CoordinatorFixture.open()
   await fixture.appendBatch(transactionBatch('kept'))
   await fixture.appendBatch(transactionBatch('open', { producerId: 8, producerEpoch: 1 }))
@@ -59,7 +59,7 @@ test('transactional records are applied with their producer, and their markers i
   )
 })
 
-test('a machine may retain the bytes of its records', async () => {
+test('a state machine may retain the buffers of replayed records without them being overwritten', async () => {
   const kept: Buffer[] = []
   class Keeper extends ToyMachine {
     override apply(...[record, origin]: Parameters<ToyMachine['apply']>): void {
@@ -110,7 +110,7 @@ test('a corrupt batch fails the load, and the error reports its offset', async (
   assert.deepEqual(fixture.machine().events, ['apply a=1'], 'the machine was never notified that it is loaded')
   fixture.publish({ leaderEpoch: 1 })
   await fixture.settle()
-  assert.equal(fixture.errors().length, 2, 'the next tenure retries')
+  assert.equal(fixture.errors().length, 2, 'the load is retried when the broker is next elected')
 })
 
 test('a record without a key fails the load', async () => {
@@ -120,7 +120,7 @@ test('a record without a key fails the load', async () => {
   assert.deepEqual(fixture.errors(), [LOAD_FAILED])
 })
 
-test('an unreadable log is retried until it is readable', async () => {
+test('retries loading an unreadable log until it becomes readable', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.submit(put(['a', '1']))
   await fixture.settle()
@@ -142,7 +142,7 @@ test('an unreadable log is retried until it is readable', async () => {
   assert.deepEqual(fixture.errors(), [LOAD_FAILED, LOAD_FAILED])
 })
 
-test('a resignation during a load aborts the load, and the next tenure loads from the start', async () => {
+test('losing leadership during a load aborts the load, and the next load starts from the beginning', async () => {
   const fixture = await CoordinatorFixture.open()
   for (let index = 0; index < 300; index++) fixture.submit(put([`k${index}`, '1'], [`l${index}`, '1']))
   await fixture.settle()
@@ -160,7 +160,7 @@ test('a resignation during a load aborts the load, and the next tenure loads fro
   assert.deepEqual(
     first!.machine.events.filter((event) => !event.startsWith('apply')),
     [],
-    'neither loaded nor unloaded',
+    'the state machine was notified neither of loading nor of unloading',
   )
   fixture.publish({ leaderEpoch: 2 })
   await fixture.loaded()
@@ -182,7 +182,7 @@ test('the failure of an abandoned load is not logged', async () => {
   assert.deepEqual([fixture.errors(), fixture.coordinator.ledPartitions()], [[], []])
 })
 
-test('two elections before the log is open cause only one load', async () => {
+test('the partition is loaded only once if two leader elections occur before its log is open', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.submit(put(['a', '1']))
   await fixture.settle()
@@ -196,7 +196,7 @@ test('two elections before the log is open cause only one load', async () => {
   assert.deepEqual(fixture.machine().events, ['apply a=1', 'loaded at 0'])
 })
 
-test('many partitions each load their own log', async () => {
+test('each of many partitions loads its state from its own log', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.publish({ partitions: 30 })
   await fixture.time.until(fixture.partitions.opened())
@@ -219,7 +219,7 @@ test('a slow load is logged', async () => {
   assert.deepEqual([told[0]!.fields['records'], told[0]!.fields['tookMs']], [1, 1500])
 })
 
-test('a leader elected during a truncation loads only what is left of the log', async () => {
+test('a leader that is elected during a log truncation loads only the records that remain after it', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.submit(put(['a', '1']))
   await fixture.settle()

@@ -28,7 +28,7 @@ import type { PartitionListener } from '../../partition/leader/partition-request
 import type { Partition } from '../../partition/partition.ts'
 import type { Machine } from './state-machine.ts'
 
-/** Small enough that a read still fits into one log block after an index lookup has added its bytes. */
+/** The maximum size of one read. It leaves enough space in one log block for the extra bytes that an index lookup adds to the read. */
 const READ_BYTES_MAX = 1000 * 1024
 /** The number of records per time slice; applying them takes tens of microseconds. */
 const SLICE_RECORDS = 64
@@ -42,7 +42,7 @@ export interface ReplayOptions {
   readonly partition: Partition
   readonly machine: Machine
   readonly jobs: SlicedJobs
-  /** Held while log blocks are in memory. */
+  /** The semaphore that a load holds while it has log blocks in memory. */
   readonly semaphore: Semaphore
   readonly signal: AbortSignal
 }
@@ -89,7 +89,10 @@ async function replayUpTo(endOffset: number, options: ReplayOptions): Promise<Re
   return replayed
 }
 
-/** Resolves when the log accepts appends, or when it is clear that it never will; in that case the next read throws the cause. */
+/**
+ * Resolves when the log accepts appends, or when it is clear that it never will. In the second case, the next read throws the underlying
+ * error.
+ */
 async function usable(partition: Partition, signal: AbortSignal): Promise<void> {
   const { promise, resolve } = deferred<void>()
   const check = (): void => {
@@ -175,6 +178,6 @@ function* applyRecords(batch: Buffer, { machine, offset, replayed, signal }: Rea
 
 /** Copies the key and value, because the log reuses its memory and a machine may retain them. */
 function ownedRecord({ offset, key, value }: LogRecord): { key: Buffer; value: Buffer | null } {
-  assert(key !== null, `The record at offset ${offset} has a key`)
+  assert(key !== null, `The record at offset ${offset} must have a key`)
   return { key: Buffer.from(key), value: value && Buffer.from(value) }
 }

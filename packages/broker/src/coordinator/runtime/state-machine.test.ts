@@ -8,12 +8,12 @@ function starting(key: string, afterMs: number): Step {
   return step({ timers: [{ key, afterMs, fire: () => step() }] })
 }
 
-test('if two steps use the same timer, the later step takes precedence', () => {
+test('when merged steps use the same timer, the later step takes precedence', () => {
   const both = together([starting('a', 1), starting('b', 1), step({ cancelled: ['a'] }), starting('b', 2)])
   assert.deepEqual([started(both), both.cancelled], [['b in 2'], ['a']])
 })
 
-test('more steps can be merged than a function call can take arguments', () => {
+test('merges more steps than the maximum number of arguments of a function call', () => {
   const groups = Array.from({ length: 200_000 }, () => step())
   assert.deepEqual(started(together([...groups, starting('last', 1)])), ['last in 1'])
 })

@@ -51,7 +51,7 @@ export interface Ticket<Reply> {
   readonly reject: (error: ProtocolError) => void
 }
 
-/** A response that has been decided. It is sent when the state that it reflects is committed. */
+/** A response that has been computed but not sent yet. It is sent when the state that it reflects is committed. */
 export interface Answer {
   readonly ticket: Ticket<never>
   readonly reply: unknown
@@ -63,8 +63,8 @@ export interface TimerStart {
   readonly key: string
   readonly afterMs: number
   /**
-   * If true, the timer starts when the step's responses may be sent, because a member's timeout must not run before the member can know
-   * what to do.
+   * If true, the timer starts only when the step's responses may be sent. A member's timeout must not start before the member has received
+   * the response that it must react to.
    */
   readonly startsOnceCommitted?: boolean
   /** Called when the timer expires. The runner executes the returned step like that of a request. */
@@ -73,7 +73,7 @@ export interface TimerStart {
 
 /** Work that is too long for one event loop turn. It runs in time slices, and its completion is an event for the machine. */
 export interface BackgroundWork {
-  /** New work replaces older work with the same key. */
+  /** The key of the work. New work replaces older work with the same key. */
   readonly key: string
   /** Each `yield` ends a slice. A slice takes a few milliseconds at most. */
   readonly run: () => Generator<void, (nowMs: number) => Step>
@@ -138,8 +138,9 @@ export interface Machine {
   /** Called when the broker has a new metadata image. */
   imageChanged(change: ImageChange, nowMs: number): Step
   /**
-   * The high watermark at which all state that responses about this key reflect is committed. Responses wait for it if their step has no
-   * records and specifies no other offset. If a machine omits this method, they wait for its whole state to be committed.
+   * Returns the high watermark that responses about this key must wait for, at which all state that they reflect is committed. It applies
+   * to steps that have no records and specify no other offset. If a state machine omits this method, responses wait until its whole state
+   * is committed.
    */
   requiredHighWatermark?(key: string): number
   /** For tests and the simulator: asserts the invariants that hold between events. May scan the whole state. */
@@ -173,8 +174,8 @@ export function answerError(ticket: Ticket<never>, error: ProtocolError): Answer
 }
 
 /**
- * A value for `rejected` that sends the error to the callers but still starts the timers, because the request proved that its member is
- * alive.
+ * Returns a `rejected` callback that sends the error to the callers but still starts the timers, because the request shows that its member
+ * is alive.
  */
 export function rejectedAlive({ answers }: Pick<Step, 'answers'>, timers: readonly TimerStart[]): Step['rejected'] {
   return (error) =>

@@ -1,10 +1,10 @@
 /**
- * Collects the records of a step, up to a size that fits comfortably into one batch. The rest are left for another step, which follows
- * immediately.
+ * Collects the records of a step, up to a size that is well below the batch size limit. The remaining records are written by another step,
+ * which follows immediately.
  */
 import type { CoordinatorRecord } from './state-machine.ts'
 
-/** A quarter of the default `message.max.bytes`. */
+/** The maximum size of the records in one step: a quarter of the default `message.max.bytes`. */
 const STEP_BYTES_MAX = 262_144
 
 export class StepRecords {

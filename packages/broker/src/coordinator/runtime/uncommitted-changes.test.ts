@@ -4,7 +4,7 @@ import { Uncommitted } from './uncommitted-changes.ts'
 
 const was = (value: string) => () => ({ value })
 
-test('a key has its old value until its first change is committed; then readers wait for the last change', () => {
+test('readers see a key’s old value until its first change is committed, and then wait for its last change to be committed', () => {
   const uncommitted = new Uncommitted<{ value: string }>()
   uncommitted.committed(10)
   uncommitted.changing('a', 11, was('first'))
@@ -16,14 +16,14 @@ test('a key has its old value until its first change is committed; then readers 
   assert.deepEqual([uncommitted.read('a'), uncommitted.count], [{ before: null, requiredHighWatermark: 0 }, 0])
 })
 
-test('committed changes are not retained, as in the replay of a long log', () => {
+test('does not track changes that are already committed, as during the replay of a long log', () => {
   const uncommitted = new Uncommitted<{ value: string }>()
   uncommitted.committed(10)
   assert.equal(uncommitted.changing('a', 10, was('old')), null)
   assert.equal(uncommitted.count, 0)
 })
 
-test('after a failover, old values are not read, because clients may have seen the new ones', () => {
+test('does not return old values after a failover, because clients may have seen the new values', () => {
   const uncommitted = new Uncommitted<{ value: string }>()
   uncommitted.changing('a', 1, was('old'))
   uncommitted.takeOver()
@@ -33,7 +33,7 @@ test('after a failover, old values are not read, because clients may have seen t
   assert.deepEqual(uncommitted.read('b'), { before: { value: 'own' } })
 })
 
-test('a key has one entry, however long the high watermark stalls', () => {
+test('stores only one entry per key, no matter how long the high watermark stalls', () => {
   const uncommitted = new Uncommitted<{ value: string }>()
   for (let end = 1; end <= 1000; end++) uncommitted.changing(`k${end % 3}`, end, was(`${end}`))
   assert.equal(uncommitted.count, 3)

@@ -41,17 +41,17 @@ export class Uncommitted<Before extends object> {
   }
 
   /**
-   * Must be called after replay. The changes so far were read from the log. The previous coordinator may have committed these records and
-   * exposed them to clients, so the values before them must no longer be read.
+   * Must be called after replay. The previous coordinator may have committed the replayed records and exposed them to clients, so readers
+   * must no longer receive the values from before those records.
    */
   takeOver(): void {
     for (const change of this.#changes.values()) change.firstEndOffset = COMMITTED
   }
 
   /**
-   * Must be called before a record changes the key; `endOffset` is the offset after the record's batch. Returns the value from before the
-   * first uncommitted change, which `look` captures at that change. Returns null if the record is already committed, as most are during
-   * replay.
+   * Must be called before a record changes the key; `endOffset` is the offset after the record's batch. Returns the key's value from before
+   * its first uncommitted change, which is captured by calling `look` at that first change. Returns null if the record is already
+   * committed, as most records are during replay.
    */
   changing(key: string, endOffset: number, look: () => Before): Before | null {
     if (endOffset <= this.#committedOffset) return null

@@ -19,7 +19,7 @@ interface Logged {
   readonly endOffset: number
 }
 
-/** A machine whose records are replicated immediately, and a log from which the next machine is loaded. */
+/** A state machine whose records are replicated immediately, together with the log from which the next state machine is loaded. */
 class Fixture {
   readonly partitionCounts = new Map([[TOPIC, 2]])
   readonly log: Logged[] = []
@@ -132,7 +132,7 @@ test('a leader that reads the state fences the writes of earlier leaders, even a
   }
 })
 
-test('after a reinitialization, the leader has to read the state again', () => {
+test('rejects a leader’s writes after a reinitialization until it has read the state again', () => {
   const fixture = new Fixture()
   fixture.initialize(1)
   fixture.read(7)
@@ -144,7 +144,7 @@ test('after a reinitialization, the leader has to read the state again', () => {
   assert.deepEqual([startOffset, stateEpoch, batches, deliveryCompleteCount], [100, 2, [], 0])
 })
 
-test('a stale duplicate of the request that created a state does not reset it', () => {
+test('a stale duplicate of the initialization request does not reset the state', () => {
   const fixture = new Fixture()
   fixture.initialize(1, -1)
   fixture.write({ startOffset: 3, batches: [ACCEPTED] })
@@ -154,7 +154,7 @@ test('a stale duplicate of the request that created a state does not reset it', 
   assert.equal((fixture.read(9) as SharePartitionState).startOffset, -1)
 })
 
-test('an uninitialized state can be neither read nor written, and its summary has unknown values', () => {
+test('rejects reads and writes of an uninitialized state, and reports unknown values in its summary', () => {
   const fixture = new Fixture()
   assert.deepEqual([fixture.read(0), fixture.write({})], ['INVALID_REQUEST', 'INVALID_REQUEST'])
   assert.equal(fixture.summary(), NO_STATE)
@@ -239,7 +239,7 @@ test('the states of a deleted topic are deleted, even if the topic was deleted d
   assert.equal(fixture.log.length, 0)
 })
 
-test('after any history, a machine that is loaded from the remaining log has the same states', async () => {
+test('after any sequence of operations, replaying the pruned log restores the same states', async () => {
   await eachSeed({ file: import.meta.url, count: 200 }, (seed) => {
     const fixture = new Fixture()
     const random = seededRandom(seed)
@@ -270,7 +270,7 @@ test('a state that is too large for one record is stored in slices, and survives
   fixture.initialize(1, 0)
   const [writes, runs] = [40, 5_000]
   for (let write = 0; write < writes; write++) {
-    // Each write finishes records scattered across the partition.
+    // Each write finishes records that are scattered across the partition.
     const offsets = Array.from({ length: runs }, (_, i) => 1 + 2 * (i * writes + write))
     fixture.write({ startOffset: 0, batches: offsets.map((at) => ({ ...ACCEPTED, firstOffset: at, lastOffset: at })) })
     assert.ok(fixture.log.every(({ record }) => record.value!.length < 600_000))

@@ -58,7 +58,7 @@ export interface ShareMachineOptions extends WithProbes {
   readonly onOldRecords: (neededOffset: number) => void
 }
 
-/** As in the protocol, an epoch of -1 is not checked. */
+/** A request to write state. As in the protocol, an epoch of -1 disables the corresponding check. */
 export interface WriteRequest extends Omit<StateUpdate, 'writerEpoch'> {
   readonly id: SharePartitionId
   readonly stateEpoch: number
@@ -67,7 +67,7 @@ export interface WriteRequest extends Omit<StateUpdate, 'writerEpoch'> {
 export interface InitializeRequest {
   readonly id: SharePartitionId
   readonly stateEpoch: number
-  /** If UNKNOWN, the partition leader chooses the start offset from the group's settings. */
+  /** The start offset. If it is UNKNOWN, the partition leader chooses it from the group's settings. */
   readonly startOffset: number
 }
 
@@ -130,7 +130,7 @@ export class ShareMachine implements Machine {
         return
       }
       case 'update':
-        // The snapshot before this update was deleted, because a later snapshot follows.
+        // Ignore this update: the snapshot before it has been pruned, because a later snapshot follows in the log.
         if (known === undefined) return
         known.state = updated(known.state, decoded.update, this.#runsMax)
         known.leaderEpoch = Math.max(known.leaderEpoch, decoded.update.leaderEpoch)
@@ -159,7 +159,7 @@ export class ShareMachine implements Machine {
   verify(): void {
     for (const [key, { id, state, leaderEpoch, stateEpoch, snapshotOffset }] of this.#entries) {
       assert(coordinatorKey(id) === key, `The state of ${key} is stored under its own key`)
-      assert(leaderEpoch >= state.leaderEpoch && stateEpoch >= state.stateEpoch, `The epochs of ${key} do not decrease`)
+      assert(leaderEpoch >= state.leaderEpoch && stateEpoch >= state.stateEpoch, `The epochs of ${key} must not decrease`)
       assert(snapshotOffset < this.#endOffset, `The snapshot of ${key} is in the log`)
       const isInOrder = state.batches.every(
         (batch, i) => i === 0 || state.batches[i - 1]!.lastOffset < batch.firstOffset,
@@ -183,7 +183,7 @@ export class ShareMachine implements Machine {
       stateEpoch,
       leaderEpoch: 0,
       startOffset,
-      // No record after a known start offset is finished yet.
+      // If the start offset is known, the count starts at 0, because no record after it is finished yet.
       deliveryCompleteCount: startOffset === UNKNOWN ? UNKNOWN : 0,
       createdMs: nowMs,
       writtenMs: nowMs,
@@ -258,7 +258,10 @@ export class ShareMachine implements Machine {
     return partition < (this.#options.partitionCountOf(topicId) ?? 0)
   }
 
-  /** A snapshot replaces the update, unless the snapshot contains only a slice, because the update may finish records in other slices. */
+  /**
+   * Returns the records for a write. When a snapshot is due, it is written instead of the update. If the snapshot contains only a slice,
+   * both are written, because the update may finish records in other slices.
+   */
   #records({ id, state, updates }: Entry, update: StateUpdate, nowMs: number): CoordinatorRecord[] {
     if (updates < this.#options.settings().updatesPerSnapshot) return [updateRecord(id, state.snapshotEpoch, update)]
     const snapshotEpoch = state.snapshotEpoch + 1
@@ -294,7 +297,7 @@ export class ShareMachine implements Machine {
     const records = new StepRecords()
     const hasMuchToDelete = this.#endOffset - this.#neededOffset >= 2 * this.#entries.size
     for (const { id, state } of hasMuchToDelete ? this.#entries.values() : []) {
-      // A snapshot from the future was written before the clock was set back.
+      // A snapshot with a future timestamp was written before the clock was set back, so use the absolute age.
       const isOld = Math.abs(nowMs - state.writtenMs) >= this.#options.settings().coldSnapshotMs
       const snapshot = { ...state, snapshotEpoch: state.snapshotEpoch + 1, writtenMs: nowMs }
       if (isOld && !records.take(snapshotRecord(id, snapshot, this.#runsMax))) break
@@ -315,7 +318,8 @@ export class ShareMachine implements Machine {
   #nextDeletion(): TimerStart {
     const fire = (): Step => {
       const neededOffset = this.#neededOffset
-      // Modelled as a response, because responses are sent only once the snapshots that supersede the records are replicated.
+      // The notification is modelled as a response, so that it is delivered only once the snapshots that supersede the old records are
+      // replicated.
       const notification = { resolve: () => this.#options.onOldRecords(neededOffset), reject: () => undefined }
       return step({ answers: [answer(notification, null)], timers: [this.#nextDeletion()] })
     }

@@ -3,8 +3,9 @@
  * Kafka's formats. A snapshot contains the whole state, and an update contains changes since the last snapshot. A snapshot tombstone
  * deletes the state. All functions are pure.
  *
- * If the finished records do not fit into one snapshot, each snapshot contains the next slice of them. Finished records stay finished, so
- * the state is the union of one round of slices and the updates since the first slice of that round.
+ * If the set of finished records does not fit into one snapshot, it is split into slices, and each snapshot contains the next slice. A
+ * round is a sequence of snapshots that covers all slices. Finished records stay finished, so the state is the union of one round of slices
+ * and the updates since the first slice of that round.
  */
 import { OffsetSet } from '@ottla/base'
 import { decodeKey, decodeVersioned, encodeKey, encodeVersioned, keyTypeOf } from '@ottla/protocol'
@@ -31,9 +32,12 @@ export function coordinatorKey({ groupId, topicId, partition }: SharePartitionId
 
 /** An unknown offset or count. */
 export const UNKNOWN = -1
-/** This many runs of finished records take 570 KB as state batches, which fits into a 1 MB record together with the other fields. */
+/**
+ * The maximum number of runs of finished records in a plain snapshot. They take 570 KB as state batches, which fits into a 1 MB record
+ * together with the other fields.
+ */
 export const PLAIN_RUNS_MAX = 30_000
-/** The size limit of a slice, in bytes per run that a plain snapshot may contain. */
+/** Determines the size limit of a slice: this many bytes for each run that a plain snapshot may contain. */
 const SLICE_BYTES_PER_RUN = 8
 
 export interface SharePartitionState extends StoredRecords {
@@ -89,7 +93,10 @@ export interface StateUpdate {
   readonly dueIndex?: Buffer | null
 }
 
-/** A stale write with a lower start offset changes neither the start offset nor the fields that depend on it. */
+/**
+ * Applies an update to the state. A stale write with a lower start offset changes neither the start offset nor the fields that depend on
+ * it.
+ */
 export function updated(
   state: SharePartitionState,
   update: StateUpdate,
@@ -164,7 +171,7 @@ export function decodeShareStateRecord({ key, value }: CoordinatorRecord): Share
     }
     return { id, kind: 'snapshot', state, slice: finished && OffsetSet.decode(finished) }
   }
-  // An update has no tombstone.
+  // Update records are never deleted by a tombstone, so a null value is ignored.
   if (type !== ShareUpdateKey.type || value === null) return null
   const {
     stateBatches: batches,
@@ -178,7 +185,7 @@ export function decodeShareStateRecord({ key, value }: CoordinatorRecord): Share
   return { id: decodeKey(ShareUpdateKey, key), kind: 'update', update }
 }
 
-/** A decoded field is a view into the log's buffer. */
+/** Copies the bytes, because a decoded field is a view into the log's buffer. */
 function copyOf(bytes: Buffer | null): Buffer | null {
   return bytes && Buffer.from(bytes)
 }

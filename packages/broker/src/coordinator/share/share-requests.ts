@@ -97,7 +97,10 @@ function summaryFields({ stateEpoch, leaderEpoch, startOffset, deliveryCompleteC
   return { stateEpoch, leaderEpoch, startOffset, deliveryCompleteCount }
 }
 
-/** As in Kafka, an empty group id yields no results at all. `none` contains the fields of a failed result. */
+/**
+ * Handles each partition of a request. As in Kafka, a request with an empty group id returns no results at all. `none` contains the fields
+ * of a failed result.
+ */
 async function eachPartition<Asked extends { readonly partition: number }, Fields extends object>(
   { groupId, topics }: StatesRequest<Asked>,
   none: Fields,

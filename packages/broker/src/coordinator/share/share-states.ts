@@ -37,7 +37,10 @@ export interface ShareStatesOptions extends WithProbes {
   readonly timers: Timers
 }
 
-/** The backoff doubles with each attempt. All attempts together take at least 15 s, which is longer than an election. */
+/**
+ * The initial retry backoff, which doubles with each attempt. All attempts together take at least 15 s, which is longer than a leader
+ * election.
+ */
 const PAUSE_MS = 50
 const PAUSE_MS_MAX = 1000
 const ATTEMPTS_MAX = 20
@@ -190,7 +193,7 @@ export class ShareStates implements Disposable {
   }
 }
 
-/** The coordinator may still have executed the request. */
+/** Throws the error for a request that received no response. The coordinator may still have executed the request. */
 function unanswered(cause: unknown): never {
   throw new ProtocolError('COORDINATOR_NOT_AVAILABLE', undefined, { cause })
 }

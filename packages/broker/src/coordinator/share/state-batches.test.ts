@@ -15,7 +15,7 @@ test('a finished record stays finished when an older write arrives late', () => 
   assert.deepEqual(mergedBatches(known, [batch(3, 12, 0, 1)], 0), [batch(0, 9, 2, 1), batch(10, 12, 0, 1)])
 })
 
-test('a higher delivery count wins over any state', () => {
+test('a batch with a higher delivery count takes precedence, regardless of its delivery state', () => {
   assert.deepEqual(mergedBatches([batch(0, 9, 4, 1)], [batch(4, 5, 0, 2)], -1), [
     batch(0, 3, 4, 1),
     batch(4, 5, 0, 2),
@@ -33,7 +33,7 @@ test('a batch that ends before its first offset is ignored', () => {
   assert.deepEqual(mergedBatches([], [batch(5, 4)], -1), [])
 })
 
-test('every offset has the highest of all states that were written for it', async () => {
+test('after merging, every offset has the highest of all states that were written for it', async () => {
   await eachSeed({ file: import.meta.url, count: 300 }, (seed) => {
     const random = seededRandom(seed)
     const some = (): StateBatch[] =>

@@ -9,7 +9,7 @@
 
 export interface StateBatch {
   readonly firstOffset: number
-  /** Inclusive. */
+  /** The last offset of the range, inclusive. */
   readonly lastOffset: number
   /** 0: available, 2: acknowledged, 3: archiving, 4: archived. The acquired state is never stored. */
   readonly deliveryState: number

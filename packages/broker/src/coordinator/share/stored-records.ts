@@ -1,10 +1,10 @@
 /**
- * The share coordinator's per-record state of a share-partition. While there are few state batches, all state is held as Kafka's batches.
- * Beyond that, the finished records move into a packed set, without their delivery counts, and no later write removes them from it. All
- * functions are pure.
+ * The share coordinator's per-record state of a share-partition. While there are few state batches, all state is held as Kafka's state
+ * batches. When there are more, the finished records move into a packed offset set, without their delivery counts, and no later write
+ * removes them from that set. All functions are pure.
  *
- * Records and responses use Kafka's format as long as it fits into one record. Only larger states, which earlier releases could not store,
- * use the tagged field with the packed set. A broker that ignores the field redelivers finished records, but loses none.
+ * Log records and responses use Kafka's format as long as the state fits into one record. Only larger states, which earlier releases could
+ * not store, use the tagged field with the packed set. A broker that ignores that field redelivers finished records, but loses none.
  */
 import { OffsetSet } from '@ottla/base'
 import { mergedBatches, type StateBatch } from './state-batches.ts'
@@ -18,12 +18,15 @@ export interface StoredRecords {
 
 export const NO_RECORDS: StoredRecords = { batches: [], finished: new OffsetSet() }
 
-/** Each write merges all batches, so their number bounds its cost. */
+/** The maximum number of unpacked batches. Each write merges all batches, so this limit bounds the cost of a write. */
 const BATCHES_MAX = 1_000
-/** The records in a packed set are acknowledged. With this delivery count they also win in Kafka's merge, which compares counts first. */
+/**
+ * The state that is reported for records in a packed set: acknowledged, with the maximum delivery count. Kafka's merge compares delivery
+ * counts first, so this state takes precedence there too.
+ */
 const PACKED = { deliveryState: 2, deliveryCount: 0x7fff } as const
 
-/** `startOffset` is -1 if there is no start offset yet. */
+/** Merges the batches into the stored records. `startOffset` is -1 if there is no start offset yet. */
 export function withBatches(
   known: StoredRecords,
   later: readonly StateBatch[],
@@ -38,7 +41,10 @@ export function withBatches(
   return { batches: batches.filter((batch) => !isFinal(batch)), finished }
 }
 
-/** The state after a snapshot that contains only a slice of the finished records. `before` contains those of the other slices. */
+/**
+ * Returns the state after applying a snapshot that contains only one slice of the finished records. `before` contains the finished records
+ * of the other slices.
+ */
 export function withSlice(
   { batches, startOffset }: StoredRecords & { readonly startOffset: number },
   { slice, before }: { readonly slice: OffsetSet; readonly before: StoredRecords },

@@ -55,7 +55,7 @@ function outcome<Reply>(decision: Decision<Reply>): string {
 const end = (present: Transaction | undefined, { version = 2, ...request }: Partial<Parameters<typeof decideEnd>[1]>) =>
   outcome(decideEnd(present, { producerId: PID, epoch: 5, outcome: 'commit', version, ...request }, context))
 
-test('with transaction version 2, EndTxn is matched by epoch, and the previous epoch is a retry', () => {
+test('with transaction version 2, EndTxn with the previous epoch is treated as a retry', () => {
   const rows: [TransactionState, 'commit' | 'abort', current: string, repeat: string][] = [
     ['Ongoing', 'commit', 'PrepareCommit 7/6, told 7/6', 'PRODUCER_FENCED'],
     ['Ongoing', 'abort', 'PrepareAbort 7/6, told 7/6', 'PRODUCER_FENCED'],
@@ -81,7 +81,7 @@ test('with transaction version 2, EndTxn is matched by epoch, and the previous e
   assert.equal(end(transaction(), { epoch: 6 }), 'PRODUCER_FENCED')
 })
 
-test('after a version 1 transaction, which kept its epoch, the previous epoch is a fenced producer and not a retry', () => {
+test('after a version 1 transaction, which does not bump the epoch, the previous epoch is fenced instead of being treated as a retry', () => {
   for (const [state, asked] of [
     ['CompleteCommit', 'commit'],
     ['CompleteAbort', 'abort'],
@@ -94,7 +94,7 @@ test('after a version 1 transaction, which kept its epoch, the previous epoch is
   }
 })
 
-test('with transaction version 1, EndTxn is matched by state, and the epoch is unchanged', () => {
+test('with transaction version 1, EndTxn detects a retry from the transaction state and does not bump the epoch', () => {
   const rows: [TransactionState, commit: string, abort: string][] = [
     ['Ongoing', 'PrepareCommit 7/5, told 7/5', 'PrepareAbort 7/5, told 7/5'],
     ['PrepareCommit', '7/5', 'CONCURRENT_TRANSACTIONS'],
@@ -110,7 +110,7 @@ test('with transaction version 1, EndTxn is matched by state, and the epoch is u
   }
 })
 
-test('when the epochs are exhausted, the next transaction has a new producer id, also on a retry', () => {
+test('when the epochs are exhausted, EndTxn returns a new producer id for the next transaction, even on a retry', () => {
   const last = transaction({ epoch: EPOCH_MAX })
   const request = { producerId: PID, epoch: EPOCH_MAX, outcome: 'commit', version: 2 } as const
   assert.equal(outcome(decideEnd(last, request, context)), 'needs producer id')
@@ -168,7 +168,7 @@ test('a new producer bumps the epoch, which fences the previous producer', () =>
   assert.equal(init(exhausted, [PID, EPOCH_MAX - 1]), 'Empty 7/32766, told 7/32766', 'a retry needs no new id')
 })
 
-test('a producer that a new producer has fenced receives no new epoch, but one that bumps its own epoch does', () => {
+test('InitProducerId rejects a producer that its successor has fenced, but lets the current producer bump its own epoch', () => {
   const init = (present: Transaction, expected: [number, number] | null) => {
     const identity = expected && { producerId: expected[0], epoch: expected[1] }
     return decideInitProducerId(present, { transactionalId: 'app', timeoutMs: 60_000, expected: identity }, context)
@@ -230,7 +230,7 @@ test('a partition fails verification once the transaction has ended', () => {
   assert.equal(verifyPartitions(undefined, asked), 'INVALID_PRODUCER_ID_MAPPING')
 })
 
-test('an invalid state transition is a bug, and is not stored', () => {
+test('an invalid transaction state transition fails an assertion and is not stored', () => {
   const present = transaction()
   const wrong: [Transaction | undefined, Transaction][] = [
     [undefined, present],

@@ -80,7 +80,7 @@ export function decideInitProducerId(
   return nextProducer(present, { timeoutMs, expected }, context)
 }
 
-/** Whether the producer id is the current one, or the previous one if its epochs were exhausted. */
+/** Whether the producer id is the current one, or is the previous one and was replaced because its epochs were exhausted. */
 function isKnown(present: Transaction, { producerId, epoch }: ProducerIdAndEpoch): boolean {
   if (producerId === present.producerId) return true
   return producerId === present.previousProducerId && epoch >= EPOCH_MAX
@@ -103,10 +103,11 @@ function nextProducer(
   }
   const isRetry = expected !== null && expected.epoch !== epoch
   if (isRetry && expected.epoch !== lastEpoch) return rejected('PRODUCER_FENCED')
-  // No client owns the epoch that fenced a producer at EPOCH_MAX, not even for a retry.
+  // The epoch above EPOCH_MAX is used only to fence a producer. It is never issued to a client, not even on a retry.
   if (isRetry && epoch <= EPOCH_MAX) {
-    // The response to the request that bumped the epoch was lost, or this is a stale duplicate of that request, and the producer has
-    // committed since. Kafka forgets the commit, and returns INVALID_TXN_STATE when the producer retries it.
+    // Either the response to the request that bumped the epoch was lost, or this is a stale duplicate of that request and the producer has
+    // committed since. Keep the CompleteCommit state. Kafka discards it, and then returns INVALID_TXN_STATE when the producer retries its
+    // commit.
     if (present.state === 'CompleteCommit') return { kind: 'answered', reply: identityOf(present) }
     const next = { ...empty, previousProducerId: present.previousProducerId }
     return { kind: 'changed', next, reply: identityOf(next) }
@@ -122,8 +123,8 @@ function nextProducer(
 }
 
 /**
- * Aborts the open transaction. The producer retries, and receives its epoch once the transaction has ended. Kafka also lets a fenced
- * producer that sends its old epoch abort its successor's transaction.
+ * Fences the producer and aborts its open transaction. The caller of InitProducerId retries, and receives its epoch once the transaction
+ * has ended. Unlike Ottla, Kafka also lets a fenced producer that sends its old epoch abort its successor's transaction.
  */
 function fenceAndAbort(
   present: Transaction,
@@ -172,7 +173,7 @@ export function decideAddPartitions(
   { nowMs }: Pick<DecisionContext, 'nowMs'>,
 ): Decision<null> {
   if (present === undefined) return rejected('INVALID_PRODUCER_ID_MAPPING')
-  // This check precedes that of the producer id, because the client already has the next id if the epochs were exhausted.
+  // Check this before the producer id, because the client already uses its next producer id if the epochs were exhausted.
   if (isPrepared(present)) return { kind: 'markers in flight' }
   if (producerId !== present.producerId) return rejected('INVALID_PRODUCER_ID_MAPPING')
   if (!isOwned(present, { producerId, epoch })) return rejected('PRODUCER_FENCED')
@@ -195,7 +196,7 @@ export interface PartitionPlace {
   readonly index: number
 }
 
-/** Returns a test of whether a partition is in the producer's transaction, or an error that applies to all partitions. */
+/** Returns a predicate that checks whether a partition is in the producer's transaction, or an error that applies to all partitions. */
 export function verifyPartitions(
   present: Transaction | undefined,
   { producerId, epoch }: ProducerIdAndEpoch,
@@ -212,7 +213,10 @@ export interface EndRequest extends ProducerIdAndEpoch {
   readonly version: TransactionVersion
 }
 
-/** The response is the producer id and epoch of the next transaction. Only clients with transaction version 2 receive them. */
+/**
+ * Decides an EndTxn request. The response contains the producer id and epoch of the next transaction, which only clients with transaction
+ * version 2 receive.
+ */
 export function decideEnd(
   present: Transaction | undefined,
   request: EndRequest,
@@ -255,8 +259,9 @@ function decideEndByEpoch(
   if (isPrepared(present)) return decidePreparedRetry(present, { producerId, epoch }, outcome)
   const hasRotated = producerId === present.previousProducerId && epoch === EPOCH_MAX && present.epoch === 0
   if (producerId !== present.producerId && !hasRotated) return rejected('INVALID_PRODUCER_ID_MAPPING')
-  // The epoch below the current one may also belong to a fenced producer. Kafka treats that producer's abort as a retry, and gives it its
-  // successor's epoch. A transaction of an older client has kept its epoch, so its retries do not use the previous one.
+  // Compare with `lastEpoch`, because the epoch just below the current one may belong to a fenced producer. Kafka treats such a producer's
+  // abort as a retry, and gives it its successor's epoch. Below transaction version 2, ending a transaction does not bump the epoch, so a
+  // retry never uses the previous epoch.
   const isRetry = epoch === present.lastEpoch && present.version === 2
   if (isRetry && isComplete(present)) return decideRetry(present, outcome, context)
   if (!isOwned(present, { producerId, epoch })) return rejected('PRODUCER_FENCED')
@@ -271,7 +276,7 @@ function decidePreparedRetry(
 ): Decision<ProducerIdAndEpoch> {
   const isRetry = producerId === present.producerId && epoch === present.lastEpoch && present.version === 2
   const next = nextIdentity(present)
-  // No client owns the epoch that fenced a producer at EPOCH_MAX: `decideRetry` finds another id.
+  // The epoch above EPOCH_MAX is used only to fence a producer and is never issued to a client, so `decideRetry` obtains a new producer id.
   if (!isRetry || next.epoch > EPOCH_MAX) return rejected('CONCURRENT_TRANSACTIONS')
   return present.state === prepared(outcome) ? { kind: 'answered', reply: next } : rejected(otherwiseEnded(outcome))
 }
@@ -285,7 +290,7 @@ function decideRetry(
     return rejected(otherwiseEnded(outcome))
   }
   if (present.epoch <= EPOCH_MAX) return { kind: 'answered', reply: identityOf(present) }
-  // No client owns the epoch that fenced the producer (KAFKA-20090), so the next transaction needs a new producer id.
+  // The epoch that fenced the producer is never issued to a client (KAFKA-20090), so the next transaction needs a new producer id.
   if (newProducerId === null) return { kind: 'needs producer id' }
   const next: Transaction = {
     ...present,
@@ -345,9 +350,9 @@ export function complete(present: Transaction, nowMs: number): Transaction {
 }
 
 /**
- * Brokers of an earlier release begin a transaction without writing a record, on partitions of the previous transaction. Returns the state
- * to store for such a transaction once the markers of `ended` are committed, or null if there is none. `openAt` contains the partitions
- * that reported it in their response.
+ * Handles a transaction that a broker of an earlier release began without writing a record, which it did on the partitions of the previous
+ * transaction. Returns the state to store for that transaction once the markers of `ended` are committed, or null if there is no such
+ * transaction. `openAt` contains the partitions whose marker response reported the open transaction.
  */
 export function unrecordedNext(
   ended: Transaction,
@@ -363,8 +368,8 @@ export function unrecordedNext(
     startMs: nowMs,
     updatedMs: nowMs,
   }
-  // A new producer id while epochs remain means that the earlier release decided to abort the transaction. Any partition may still lack the
-  // abort marker.
+  // If a next producer id was assigned although the epochs are not exhausted, the earlier release decided to abort the transaction. Any
+  // partition may still lack the abort marker.
   if (ended.nextProducerId !== NO_PRODUCER_ID) return timedOut(next, context)
   return openAt.size === 0 ? null : { ...next, partitions: openAt }
 }

@@ -43,7 +43,7 @@ function fixture() {
   return { enlistments, rows, answers, answerFirst }
 }
 
-test('the checks of one event loop turn share one request, and each receives the result for its partition', async () => {
+test('partition checks from one event loop turn share one request, and each check receives the result for its partition', async () => {
   const { enlistments, rows, answerFirst } = fixture()
   const asked = [enlistments.ask(QUESTION), enlistments.ask({ ...QUESTION, index: 1 }), enlistments.ask(QUESTION)]
   const other = enlistments.ask({ ...QUESTION, transactionalId: 'b' })
@@ -53,7 +53,7 @@ test('the checks of one event loop turn share one request, and each receives the
   assert.deepEqual(await Promise.all([...asked, other]), ['NONE', 'PRODUCER_FENCED', 'NONE', 'NONE'])
 })
 
-test('a producer does not wait for the response to another, and a request contains each transaction once', async () => {
+test('one producer’s check does not wait for another producer’s response, and a request contains each transaction only once', async () => {
   const { enlistments, rows, answers, answerFirst } = fixture()
   const first = enlistments.ask(QUESTION)
   await time.settle()
@@ -87,7 +87,7 @@ test('while ten requests are in flight, further checks are queued and batched', 
   assert.deepEqual(await Promise.all(asked), ['NONE', 'NONE'])
 })
 
-test('without a coordinator or a response, the producer receives a retriable error', async () => {
+test('returns a retriable error to the producer if there is no coordinator or the coordinator does not respond', async () => {
   const { enlistments, answers } = fixture()
   assert.equal(await enlistments.ask({ ...QUESTION, transactionalId: 'nowhere' }), 'COORDINATOR_NOT_AVAILABLE')
   const asked = enlistments.ask(QUESTION)

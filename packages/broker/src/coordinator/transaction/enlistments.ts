@@ -77,7 +77,7 @@ export class Enlistments {
     partitions.set(index, [...(partitions.get(index) ?? []), resolve])
     if (destination.isDue) return
     destination.isDue = true
-    // Runs in a microtask, so that all partitions of one Produce request share a request.
+    // Send in a microtask, so that the checks for all partitions of one Produce request are batched into one request.
     void Promise.resolve().then(() => this.#send(coordinator, destination))
   }
 
@@ -101,7 +101,10 @@ export class Enlistments {
   }
 }
 
-/** The response identifies a transaction only by its transactional id, so a request contains each id at most once. */
+/**
+ * Takes queued entries with distinct transactional ids. A request may contain each id only once, because the response identifies a
+ * transaction only by its transactional id.
+ */
 function takeDistinct(waiting: Map<string, Entry>): Entry[] {
   const taken = new Map<string, Entry>()
   for (const [key, entry] of waiting) {

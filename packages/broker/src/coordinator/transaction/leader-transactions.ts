@@ -9,9 +9,10 @@ import type { Partition } from '../../partition/partition.ts'
 import type { Enlistments, PartitionCheck } from './enlistments.ts'
 
 /**
- * The client's protocol, as its request shows. `added`: the producer has added the partition at the coordinator itself, and does not
- * support TRANSACTION_ABORTABLE. `added, abortable`: the same, but the producer supports that error. `by leader`: the leader adds the
- * partition (KIP-890).
+ * The client's transaction protocol, as derived from its request:
+ * - `added`: the producer has added the partition at the coordinator itself, and does not support TRANSACTION_ABORTABLE.
+ * - `added, abortable`: the producer has added the partition itself, and supports TRANSACTION_ABORTABLE.
+ * - `by leader`: the partition leader adds the partition (KIP-890).
  */
 export type ClientProtocol = 'added' | 'added, abortable' | 'by leader'
 
@@ -19,7 +20,7 @@ export interface TransactionalWrite {
   readonly transactionalId: string
   readonly producerId: number
   readonly epoch: number
-  /** −1 for an offset commit. */
+  /** The base sequence of the batch, or −1 for an offset commit. */
   readonly baseSequence: number
   readonly protocol: ClientProtocol
 }
@@ -63,8 +64,8 @@ export class LeaderTransactions {
   }
 
   /**
-   * Resolves with the guard that admits the write to the partition. Call this before awaiting anything else, so that it detects if the
-   * transaction ends in the meantime. Rejects with the ProtocolError to return to the producer.
+   * Resolves with the guard that admits the write to the partition. Call this before awaiting anything else, so that the guard detects a
+   * transaction that ends in the meantime. Rejects with the ProtocolError to return to the producer.
    */
   async enlist(partition: Partition, write: TransactionalWrite): Promise<TransactionGuard | 'none needed'> {
     if (this.#needsNone(write)) return 'none needed'
@@ -111,8 +112,8 @@ function partitionCheckOf(
 }
 
 /**
- * Producers do not expect coordinator errors from Produce, so these are mapped to an error that means that the partition cannot accept the
- * batch yet.
+ * Maps coordinator errors, which producers do not expect in a Produce response, to an error that indicates that the partition cannot accept
+ * the batch yet.
  */
 function forProducer(error: ErrorName, protocol: ClientProtocol): ErrorName {
   switch (error) {

@@ -90,7 +90,7 @@ test('each leader receives the markers for its partitions, and the transaction c
   assert.deepEqual(state.delivered, ['a'])
 })
 
-test('a transaction does not wait for the markers of another, unless ten requests are in flight', async () => {
+test('markers do not wait for those of another transaction unless ten requests are already in flight', async () => {
   const { time, state, deliver } = fixture({ t: [1] })
   const ids = Array.from({ length: 12 }, (_, i) => `id ${i}`)
   for (const id of ids) {
@@ -104,7 +104,7 @@ test('a transaction does not wait for the markers of another, unless ten request
   assert.deepEqual(state.delivered, ids)
 })
 
-test('if a leader has moved, has died or is not elected yet, the marker is sent to the next leader', async () => {
+test('sends a marker to the next leader if the partition’s leader has moved, has died or is not elected yet', async () => {
   const { time, state, deliver } = fixture({ t: [1, -1, 2] })
   state.errors.set('t-0', 'NOT_LEADER_OR_FOLLOWER')
   state.down.add(2)
@@ -118,7 +118,7 @@ test('if a leader has moved, has died or is not elected yet, the marker is sent 
   assert.deepEqual(state.delivered, ['a'])
 })
 
-test('deleted partitions, and partitions with a later transaction of the producer, do not block the delivery', async () => {
+test('marker delivery is not blocked by deleted partitions, or by partitions that have a later transaction of the producer', async () => {
   const { time, state, deliver } = fixture({ t: [1] })
   state.errors.set('t-0', 'INVALID_PRODUCER_EPOCH')
   deliver(ended('a', { t: [0, 7], gone: [0] }))
@@ -127,7 +127,7 @@ test('deleted partitions, and partitions with a later transaction of the produce
   assert.deepEqual(state.delivered.toSorted(), ['a', 'b'])
 })
 
-test('a coordinator that was replaced leaves the transaction to the next one', async () => {
+test('a coordinator that has been replaced stops sending markers and leaves the transaction to the new coordinator', async () => {
   const { time, state, deliver } = fixture({ t: [1, 1] })
   state.errors.set('t-1', 'TRANSACTION_COORDINATOR_FENCED')
   deliver(ended('a', { t: [0, 1] }))
@@ -135,7 +135,7 @@ test('a coordinator that was replaced leaves the transaction to the next one', a
   assert.deepEqual([state.sent.length, state.delivered], [2, []])
 })
 
-test('a coordinator that was replaced does not wait for unavailable partitions', async () => {
+test('a coordinator that has been replaced stops retrying markers for unavailable partitions', async () => {
   const { time, state, deliver, delivery } = fixture({ t: [-1] })
   deliver(ended('a', { t: [0] }))
   await time.run(1_000)
@@ -145,7 +145,7 @@ test('a coordinator that was replaced does not wait for unavailable partitions',
   assert.equal(delivery.leftOf('a'), null)
 })
 
-test('the partitions where the next transaction is open are reported with the last marker', async () => {
+test('reports the partitions on which the next transaction is already open when the last marker is written', async () => {
   const { time, state, deliver } = fixture({ t: [1, -1] })
   state.next.add('t-0')
   state.errors.set('t-0', 'INVALID_PRODUCER_EPOCH')
@@ -157,7 +157,7 @@ test('the partitions where the next transaction is open are reported with the la
   assert.deepEqual([state.begun, state.delivered], [['t-0'], ['a']])
 })
 
-test('a request can wait for markers for a limited time', async () => {
+test('a request that waits for marker delivery stops waiting at its timeout', async () => {
   const { time, state, deliver, delivery } = fixture({ t: [1, -1] })
   const over: string[] = []
   const waitFor = (id: string) => void delivery.delivered(id, 20).then((isOver) => over.push(`${id} ${isOver}`))
@@ -172,7 +172,7 @@ test('a request can wait for markers for a limited time', async () => {
   assert.deepEqual([over, state.delivered], [['none true', 'a true', 'b false', 'b false'], ['a']])
 })
 
-test('operators see which partitions of an ended transaction still wait for their marker', async () => {
+test('reports which partitions of an ended transaction are still waiting for their marker', async () => {
   const { time, deliver, delivery } = fixture({ t: [1, -1], u: [1] })
   deliver(ended('a', { t: [0, 1], u: [0] }))
   await time.run(5)

@@ -86,7 +86,8 @@ export class MarkerDelivery implements Disposable {
     assert(isPrepared(transaction), 'Markers are sent only for a prepared transaction')
     const known = this.#deliveries.get(transaction.transactionalId)
     if (known !== undefined) {
-      // A reloaded state does not reflect the partitions' earlier responses, so the markers are sent again.
+      // Skip only an identical delivery. A state that was reloaded from the log does not reflect the partitions' earlier responses, so its
+      // markers are sent again.
       if (known.transaction === transaction && known.coordinatorEpoch === coordinatorEpoch) return
       this.#remove(known)
     }
@@ -151,7 +152,8 @@ export class MarkerDelivery implements Disposable {
   #routeLater(delivery: Delivery, partitions: readonly PartitionPlace[]): void {
     this.#options.timers.after(RETRY_MS, () => {
       if (delivery.isOver) return
-      // The partitions may be unavailable for a long time, and so would never report that the coordinator has changed.
+      // Check locally whether this broker is still the coordinator. The partitions would report a coordinator change, but they may be
+      // unavailable for a long time.
       if (!this.#options.isCoordinator(delivery.transaction.transactionalId)) return this.#abandon(delivery)
       this.#route(delivery, partitions)
     })
@@ -163,7 +165,7 @@ export class MarkerDelivery implements Disposable {
     destination.waiting.push(marker)
     if (destination.isDue) return
     destination.isDue = true
-    // Runs in a microtask, so that the markers of all transactions that end now share a request.
+    // Send in a microtask, so that the markers of all transactions that end now are batched into one request.
     void Promise.resolve().then(() => this.#send(leader, destination))
   }
 
@@ -267,7 +269,7 @@ function byTopic(places: Iterable<PartitionPlace>): TransactionPartitions {
   return partitions
 }
 
-/** Topic names cannot contain a colon. */
+/** Joins the topic and the partition index with a colon, which topic names cannot contain. */
 function partitionKey(topic: string, index: number): string {
   return `${topic}:${index}`
 }

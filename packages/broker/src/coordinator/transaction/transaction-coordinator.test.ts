@@ -80,7 +80,7 @@ async function fixture({ probes }: WithProbes = {}) {
   return { time, disk, coordinator, answers, done, stateOf }
 }
 
-test('a transaction is complete once its markers are written, even if the completion cannot be stored', async () => {
+test('a transaction is complete once its markers are written, even if the completion record cannot be stored', async () => {
   const { time, disk, coordinator, answers, done, stateOf } = await fixture()
   const identity = await done(coordinator.initProducerId({ transactionalId: ID, timeoutMs: 60_000, expected: null }))
   const request = { transactionalId: ID, ...identity, version: 0 } as const
@@ -111,7 +111,7 @@ test('a new producer waits for the markers of the previous transaction, and fenc
   await done(coordinator[Symbol.asyncDispose]())
 })
 
-test('the last marker completes a transaction while the coordinator rejects the requests of clients', async () => {
+test('the last marker completes a transaction even while the coordinator rejects client requests', async () => {
   let isRejecting = false
   const probes: Probes = {
     reach: () => {},

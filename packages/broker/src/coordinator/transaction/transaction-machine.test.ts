@@ -15,7 +15,7 @@ import { TransactionMachine } from './transaction-machine.ts'
 
 const SETTINGS = { finalized: 2, timeoutCheckMs: 10_000, expiryCheckMs: 3_600_000, expirationMs: 1_000_000 } as const
 
-/** A machine whose records are replicated immediately, and a log from which the next machine is loaded. */
+/** A state machine whose records are replicated immediately, together with the log from which the next state machine is loaded. */
 class Fixture {
   readonly prepared: Transaction[] = []
   readonly log: Step['records'][number][] = []
@@ -91,7 +91,7 @@ class Fixture {
   }
 }
 
-test('a transaction begins, is prepared, has its markers written and completes, and the next one has the next epoch', () => {
+test('a transaction goes from Ongoing through PrepareCommit to CompleteCommit, and the next transaction uses the next epoch', () => {
   const fixture = new Fixture()
   assert.equal(fixture.init(), 'needs producer id')
   assert.deepEqual(fixture.init(9), { producerId: 9, epoch: 0 })
@@ -119,7 +119,7 @@ test('the completion record is skipped if the next transaction has written its o
   assert.deepEqual([fixture.state, fixture.log.length], ['Ongoing 1', 4])
 })
 
-test('a transaction that an earlier release began without a record is stored, and can be committed', () => {
+test('stores a transaction that an earlier release began without a record, so that it can be committed', () => {
   const fixture = new Fixture()
   const openAt = new Map([['t', new Set([0])]])
   fixture.init(9)
@@ -133,7 +133,7 @@ test('a transaction that an earlier release began without a record is stored, an
   assert.deepEqual(fixture.prepared[0]!.partitions, openAt)
 })
 
-test('markers are sent for a transaction that an earlier release decided to abort, whatever the partitions report', () => {
+test('sends abort markers for a transaction that an earlier release decided to abort, regardless of what the partitions report', () => {
   const fixture = new Fixture()
   fixture.init(9)
   fixture.add(0)
@@ -158,7 +158,7 @@ test('a producer whose epochs are exhausted receives its new id once the markers
   assert.deepEqual([fixture.state, fixture.machine.transactions.get('app')!.producerId], ['CompleteCommit 0', 10])
 })
 
-test('a reloaded state waits for its own markers', () => {
+test('a transaction that was reloaded from the log is completed only by its own marker delivery', () => {
   const fixture = new Fixture()
   fixture.init(9)
   fixture.add(0)
@@ -169,7 +169,7 @@ test('a reloaded state waits for its own markers', () => {
   assert.equal(fixture.state, 'PrepareCommit 1')
 })
 
-test('no client owns the epoch that fenced a producer whose epochs were exhausted', () => {
+test('the epoch that fences a producer with exhausted epochs is never issued to a client', () => {
   const fixture = new Fixture()
   fixture.run(fixture.machine.loaded())
   fixture.init(9)
@@ -250,7 +250,7 @@ test('the markers of a complete transaction are not resent, because they would e
   assert.deepEqual(fixture.prepared, [])
 })
 
-test('a transaction that times out is aborted, and its producer is fenced until it learns of the abort', () => {
+test('aborts a transaction that times out, and fences its producer until the producer learns of the abort', () => {
   const fixture = new Fixture()
   fixture.run(fixture.machine.loaded())
   fixture.init(9)
@@ -313,7 +313,7 @@ test('aborting a transaction without partitions needs no markers', () => {
   assert.deepEqual([fixture.state, fixture.prepared.length], ['CompleteAbort 1', 0])
 })
 
-test('a long-unused transactional id expires, unless it has an open transaction', () => {
+test('an idle transactional id expires unless it has an open transaction', () => {
   const fixture = new Fixture()
   fixture.run(fixture.machine.loaded())
   fixture.init(9)
@@ -361,7 +361,7 @@ test('transactions that time out together are aborted in steps that each fit int
   assert.ok(ids.every((id) => transactions.get(id)!.state === 'PrepareAbort'))
 })
 
-test('a transaction times out although the clock was set back by an hour', () => {
+test('a transaction still times out after the clock was set back by an hour', () => {
   const fixture = new Fixture()
   fixture.nowMs = 3_600_000
   fixture.init(9)

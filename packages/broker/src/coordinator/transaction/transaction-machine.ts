@@ -76,11 +76,11 @@ export interface TransactionMachineOptions extends WithProbes {
 export type Undecided = 'needs producer id' | 'markers in flight'
 
 /**
- * The interval at which a prepared transaction is handed to marker delivery again. The first attempt fails if the decision is not committed
- * in time, or if the partition is under min ISR. Consumers wait in the meantime.
+ * The interval at which marker delivery is restarted for a prepared transaction. The first attempt fails if the decision is not committed
+ * in time, or if the partition is under min ISR. Consumers are blocked until the markers are written.
  */
 const PREPARED_AGAIN_MS = 1_000
-/** The delay before the completion of a transaction is stored, which prevents its markers from being resent. */
+/** The delay before the completion record of a transaction is written. Once it is stored, the transaction's markers are never resent. */
 const STORED_AFTER_MS = 500
 /** The `transaction.timeout.ms` of a two-phase commit, which the coordinator never aborts. */
 const NO_TIMEOUT_MS = 2_147_483_647
@@ -164,7 +164,7 @@ export class TransactionMachine implements Machine {
     return this.#carryOut(decideAddPartitions(present, request, { nowMs }), ticket)
   }
 
-  /** Returns a test of which partitions are in the producer's transaction, or an error that applies to all partitions. */
+  /** Returns a predicate that checks whether a partition is in the producer's transaction, or an error that applies to all partitions. */
   verifyPartitions(
     request: ProducerIdAndEpoch & { readonly transactionalId: string },
   ): ReturnType<typeof verifyPartitions> {
@@ -227,8 +227,9 @@ export class TransactionMachine implements Machine {
   }
 
   /**
-   * Modelled as a response, because responses are sent only once the records of their step are replicated. By then, an earlier response may
-   * already have triggered the markers. Writing them again would end the next transaction of a producer that keeps its epoch.
+   * Starts marker delivery. This is modelled as a response, so that it runs only once the step's records are replicated. By then, an
+   * earlier response may already have triggered the markers. They must not be written again, because that would end the next transaction of
+   * a producer whose epoch does not change.
    */
   #handOn({ transactionalId, producerId, epoch, startMs }: Transaction): Answer {
     const resolve = (): void => {
@@ -251,7 +252,10 @@ export class TransactionMachine implements Machine {
     return { key: againKey(transaction), afterMs, fire }
   }
 
-  /** If a power failure loses this record, the decision is again the last record, and its markers are resent. */
+  /**
+   * Returns the timer that writes the completion record. If a power failure loses that record, the prepare record is again the last one,
+   * and the markers are resent.
+   */
   #storedLater(completed: Transaction): TimerStart {
     const fire = (): Step =>
       this.#isPresent(completed) ? step({ records: [this.#record(completed)], areRecordsRepeatable: true }) : step()

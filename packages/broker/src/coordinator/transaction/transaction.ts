@@ -84,16 +84,16 @@ const COMES_FROM: Readonly<Record<TransactionState, readonly TransactionState[]>
 /** Asserts the invariants of every transition that this coordinator decides. `present` may come from a log that another version wrote. */
 export function assertChange(present: Transaction | undefined, next: Transaction): void {
   const { transactionalId, state, producerId, epoch, partitions } = next
-  assert(epoch >= 0 && epoch <= EPOCH_MAX + 1, `Transaction "${transactionalId}" has a valid epoch`)
+  assert(epoch >= 0 && epoch <= EPOCH_MAX + 1, `The epoch of transaction "${transactionalId}" is out of range`)
   assert(
     state !== 'Empty' || partitions.size === 0,
-    `Transaction "${transactionalId}" has no partitions in state Empty`,
+    `Transaction "${transactionalId}" must have no partitions in state Empty`,
   )
-  if (present === undefined) return assert(state === 'Empty', `Transaction "${transactionalId}" starts in state Empty`)
+  if (present === undefined) return assert(state === 'Empty', `Transaction "${transactionalId}" must start in state Empty`)
   const isAllowed = COMES_FROM[state].includes(present.state)
   assert(isAllowed, `Invalid state transition of transaction "${transactionalId}" from ${present.state} to ${state}`)
   const isSameProducer = producerId === present.producerId
-  assert(!isSameProducer || epoch >= present.epoch, `The epoch of "${transactionalId}" does not decrease`)
+  assert(!isSameProducer || epoch >= present.epoch, `The epoch of "${transactionalId}" must not decrease`)
 }
 
 export function transactionRecord(transaction: Transaction, finalized: TransactionVersion): CoordinatorRecord {
@@ -140,7 +140,7 @@ export function decodeTransactionRecord({ key, value }: CoordinatorRecord): Tran
   if (value === null) return { transactionalId, transaction: null }
   const stored = decodeVersioned(TransactionLogValue, value)
   const state = TRANSACTION_STATES[stored.transactionStatus]
-  // Kafka also drops such an id when it loads the partition.
+  // Drop a transactional id with an unknown state code, as Kafka does when it loads the partition.
   if (state === undefined) return { transactionalId, transaction: null }
   const transaction: Transaction = {
     transactionalId,
@@ -160,8 +160,9 @@ export function decodeTransactionRecord({ key, value }: CoordinatorRecord): Tran
 }
 
 /**
- * Apache Kafka 4.2 stores neither the previous producer id nor the last epoch. If a version 2 transaction has ended, the last epoch is the
- * current epoch minus one, so a producer whose response was lost before the data was migrated can still retry its request.
+ * Fills in the last epoch for a record of Apache Kafka 4.2, which stores neither the previous producer id nor the last epoch. If a version
+ * 2 transaction has ended, the last epoch is the current epoch minus one. A producer whose response was lost before the data was migrated
+ * can then still retry its request.
  */
 function withLastEpoch(stored: Transaction): Transaction {
   const { previousProducerId, lastEpoch, epoch, version } = stored

@@ -9,7 +9,7 @@ import { type MarkingParts, markPartitions } from './write-markers.ts'
 
 const PRODUCER = { producerId: 7, producerEpoch: 1 }
 
-test('a leader that was elected during a truncation confirms no transaction that it is about to truncate', async () => {
+test('a leader that was elected during a truncation does not confirm a transaction that it is about to truncate', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T', replicas: [2, 1], isr: [2] }])
   const partition = one.find('T')
@@ -42,7 +42,7 @@ function sendMarker(one: PartitionsFixture, producerEpoch: number): { outcome: s
   return sent
 }
 
-test('a marker is rejected for its epoch only when the newer epoch is committed', async () => {
+test('rejects a marker with a stale producer epoch only after the newer epoch is committed', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }])
   one.disk.holdSyncs()
@@ -54,7 +54,7 @@ test('a marker is rejected for its epoch only when the newer epoch is committed'
   assert.deepEqual([newer.outcome, older.outcome], ['NONE', 'INVALID_PRODUCER_EPOCH'])
 })
 
-test('a coordinator of any release learns that the next transaction is open, once that is committed', async () => {
+test('the marker response tells a coordinator of any release that the next transaction is open, once its start is committed', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }])
   one.disk.holdSyncs()
@@ -68,7 +68,7 @@ test('a coordinator of any release learns that the next transaction is open, onc
   assert.equal(sent.outcome, 'INVALID_PRODUCER_EPOCH, next has begun')
 })
 
-test('with write.caching a follower fsyncs a marker before it confirms it, but no record', async () => {
+test('with write.caching, a follower fsyncs a transaction marker before acknowledging it, but does not fsync ordinary records', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T', replicas: [2, 1], configs: { 'write.caching': 'true' } }])
   const { followerRole } = one.find('T')
@@ -88,7 +88,7 @@ test('with write.caching a follower fsyncs a marker before it confirms it, but n
   assert.equal(followerRole.isSettled, true)
 })
 
-test('a duplicate with acks=1 is not acknowledged before its first copy is written', async () => {
+test('a duplicate batch with acks=1 is not acknowledged before the original batch is written', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }])
   const buffer = testBatch({ ...PRODUCER, baseSequence: 0 })

@@ -18,7 +18,7 @@ export interface MarkingParts {
   readonly groups: Pick<GroupCoordinator, 'endTransaction'>
 }
 
-/** The results are in the order of the markers. All markers are appended before the function returns. */
+/** Writes the markers, and returns the results in request order. All markers are appended before the function returns. */
 export async function markPartitions(parts: MarkingParts, { markers }: MarkersRequest): Promise<MarkersResponse> {
   const waiting: Promise<unknown>[] = []
   const rows = markers.map((asked) => {
@@ -55,8 +55,9 @@ async function answerAt(parts: MarkingParts, { topic, index }: PartitionPlace, m
 }
 
 /**
- * Resolves when the marker is committed. The coordinator does not retry after INVALID_PRODUCER_EPOCH either, so that error waits until the
- * state that causes it is committed. The group coordinator does so for all its responses.
+ * Writes the marker, and resolves when it is committed. The coordinator treats INVALID_PRODUCER_EPOCH as final, like a success, so that
+ * error is also returned only once the state that causes it is committed. The group coordinator already waits in this way for all of its
+ * responses.
  */
 async function mark({ groups }: MarkingParts, partition: Partition, asked: TransactionMarker): Promise<unknown> {
   const marker = partition.transactions.marking(asked)
@@ -68,7 +69,10 @@ async function mark({ groups }: MarkingParts, partition: Partition, asked: Trans
   throw new ProtocolError(result.error)
 }
 
-/** The transaction coordinator understands only partition errors. A failed log does not throw a ProtocolError. */
+/**
+ * Maps an error to a partition error, because the transaction coordinator understands only those. A failed log throws an error that is not
+ * a ProtocolError.
+ */
 function forCoordinator(error: unknown): ErrorName {
   if (!(error instanceof ProtocolError)) return 'KAFKA_STORAGE_ERROR'
   switch (error.error) {

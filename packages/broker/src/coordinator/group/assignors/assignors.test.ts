@@ -52,11 +52,11 @@ function checkComplete({ counts, members }: Case, result: ReadonlyMap<string, To
   const seen = new Set<string>()
   for (const [memberId, assigned] of result) {
     for (const { topicId, partitions } of toList(assigned)) {
-      assert.ok(members.get(memberId)!.topicIds.includes(topicId), 'A member is assigned only subscribed topics')
+      assert.ok(members.get(memberId)!.topicIds.includes(topicId), 'A member is assigned only partitions of topics that it subscribes to')
       assert.ok(partitions.length > 0)
       for (const partition of partitions) {
         assert.ok(partition < counts[topicId]!)
-        assert.ok(!seen.has(`${topicId}-${partition}`), 'A partition is assigned to one member')
+        assert.ok(!seen.has(`${topicId}-${partition}`), 'A partition is assigned to only one member')
         seen.add(`${topicId}-${partition}`)
       }
     }
@@ -76,7 +76,7 @@ for (const [name, assign] of [
     fc.assert(fc.property(anyCase, (each) => checkComplete(each, assign(inputOf(each)))))
   })
 
-  test(`${name} does not change its own previous assignment`, () => {
+  test(`${name} returns the same assignment when it is given its own result as the previous assignment`, () => {
     fc.assert(
       fc.property(anyCase, (each) => {
         const first = assign(inputOf(each))
@@ -109,7 +109,7 @@ function movesBetween(
   return lost
 }
 
-test('uniform balances members to within one partition if all subscribe to the same topics', () => {
+test('the uniform assignor balances members to within one partition if all subscribe to the same topics', () => {
   fc.assert(
     fc.property(homogeneous, ({ counts, memberCount }) => {
       const none = new Map(Array.from({ length: memberCount }, (_, at) => [`m${at}`, NO_PARTITIONS]))
@@ -119,7 +119,7 @@ test('uniform balances members to within one partition if all subscribe to the s
   )
 })
 
-test('when a member leaves, uniform moves no partition between the remaining members', () => {
+test('the uniform assignor moves no partition between the remaining members when a member leaves', () => {
   fc.assert(
     fc.property(homogeneous, fc.nat(), ({ counts, memberCount }, who) => {
       const none = new Map(Array.from({ length: memberCount }, (_, at) => [`m${at}`, NO_PARTITIONS]))
@@ -130,7 +130,7 @@ test('when a member leaves, uniform moves no partition between the remaining mem
   )
 })
 
-test('uniform moves only the share of partitions that a joining member needs', () => {
+test('the uniform assignor moves only as many partitions as a joining member needs', () => {
   fc.assert(
     fc.property(homogeneous, ({ counts, memberCount }) => {
       const none = new Map(Array.from({ length: memberCount }, (_, at) => [`m${at}`, NO_PARTITIONS]))
@@ -143,7 +143,7 @@ test('uniform moves only the share of partitions that a joining member needs', (
   )
 })
 
-test('uniform leaves no imbalance between two subscribers of a topic that moving one partition would reduce', () => {
+test('the uniform assignor balances the subscribers of a topic until no single partition move would improve the balance', () => {
   fc.assert(
     fc.property(anyCase, ({ counts, members }) => {
       const result = uniform(inputOf({ counts, members }))
@@ -157,7 +157,7 @@ test('uniform leaves no imbalance between two subscribers of a topic that moving
   )
 })
 
-test('range assigns contiguous partitions, gives the first members more, and co-partitions equal topics', () => {
+test('the range assignor assigns contiguous ranges, gives the remainder to the first members, and co-partitions equal topics', () => {
   const members = new Map([
     ['b', member(['t', 'u'])],
     ['a', member(['t', 'u'])],
@@ -176,7 +176,7 @@ test('range assigns contiguous partitions, gives the first members more, and co-
   )
 })
 
-test('range sorts static members first, by instance id, so that new member ids move no partition', () => {
+test('the range assignor sorts static members by instance id, so that a new member id does not move partitions', () => {
   const before = new Map([
     ['x', member(['t'], NO_PARTITIONS, 'i2')],
     ['y', member(['t'], NO_PARTITIONS, 'i1')],
@@ -193,6 +193,6 @@ test('range sorts static members first, by instance id, so that new member ids m
   assert.ok(areSame(first.get('x')!, second.get('x2')!) && areSame(first.get('y')!, second.get('y2')!))
 })
 
-test('an unknown assignor name resolves to no assignor', () => {
+test('looking up an unknown assignor name returns no assignor', () => {
   assert.equal(assignorNamed('sticky'), undefined)
 })

@@ -5,7 +5,7 @@ import { assignorNamed } from '../consumer/target-assignment.ts'
 import type { SubscribedMember } from './assignors.ts'
 import { addTo, countOf, has, type TopicPartitions } from './topic-partitions.ts'
 
-/** Topics are letters: `a01 b2` are partitions 0 and 1 of a, and 2 of b. */
+/** Each topic is written as a letter: `a01 b2` means partitions 0 and 1 of topic a, and partition 2 of topic b. */
 function parsed(text: string): TopicPartitions {
   const all = new Map<string, Set<number>>()
   for (const [topic = '', ...partitions] of text.split(' ').filter((word) => word !== '')) {
@@ -27,7 +27,7 @@ function assign(name: 'range' | 'uniform', counts: Readonly<Record<string, numbe
   return assignorNamed(name)!({ members: subscribed, partitionCount: (topicId) => counts[topicId]! })
 }
 
-test('range returns the same assignment as Kafka’s range assignor', () => {
+test('the range assignor returns the same assignment as Kafka’s range assignor', () => {
   const cases: [counts: Record<string, number>, members: Members, assigned: Record<string, string>][] = [
     [
       { a: 3, b: 2 },
@@ -61,7 +61,7 @@ test('range returns the same assignment as Kafka’s range assignor', () => {
   }
 })
 
-test('uniform is as balanced as Kafka’s uniform assignor, and moves no more partitions', () => {
+test('the uniform assignor is as balanced as Kafka’s uniform assignor, and does not move more partitions', () => {
   const cases: [counts: Record<string, number>, members: Members, sizes: string, moves: number][] = [
     [{ a: 3, b: 3 }, { A: ['ab', 'a01 b01'], B: ['ab', 'a2 b2'] }, '3 3', 1],
     [{ a: 6, b: 5 }, { A: ['ab', 'a02 b0'], B: ['ab', 'a1 b12'] }, '5 6', 5],

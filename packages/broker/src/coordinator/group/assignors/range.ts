@@ -54,7 +54,7 @@ function cut(partitions: number, subscribers: number, give: (subscriber: number,
   }
 }
 
-/** Returns the old object if nothing has changed, so that callers can compare quickly. */
+/** Returns the previous object if the assignment is unchanged, so that callers can compare assignments by identity. */
 function kept(before: TopicPartitions, now: TopicPartitions): TopicPartitions {
   return areSame(before, now) ? before : now
 }

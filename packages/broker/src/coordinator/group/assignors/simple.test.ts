@@ -17,7 +17,7 @@ function group(size: number, topicIds: readonly string[], assigned = NO_PARTITIO
 
 const sizes = (result: ReadonlyMap<string, TopicPartitions>): number[] => [...result.values()].map(countOf).sort()
 
-test('no member is idle while there are partitions, and each partition has the same number of members', () => {
+test('assigns partitions to every member, and assigns each partition to the same number of members', () => {
   assert.deepEqual(sizes(assign(new Map([['a', 3]]), group(2, ['a']))), [1, 2])
   assert.deepEqual(sizes(assign(new Map([['a', 2]]), group(3, ['a']))), [1, 1, 2])
   assert.deepEqual(sizes(assign(new Map([['a', 1]]), group(4, ['a']))), [1, 1, 1, 1])
@@ -25,7 +25,7 @@ test('no member is idle while there are partitions, and each partition has the s
   assert.equal(assign(new Map(), new Map()).size, 0)
 })
 
-test('with heterogeneous subscriptions, each topic is distributed separately', () => {
+test('distributes each topic separately if the members have different subscriptions', () => {
   const members = new Map([...group(1, ['a', 'b']), ['other', { topicIds: ['b'], assigned: NO_PARTITIONS }]])
   const result = assign(new Map([...[['a', 2] as const], ['b', 2]]), members)
   assert.deepEqual(sizes(result), [1, 3])
@@ -43,7 +43,7 @@ test('assignments stay balanced and sticky while members, subscriptions and part
       const isEqual = members.values().every(({ topicIds }) => topicIds === all)
       for (const topics of isEqual ? [all] : all.map((id) => [id])) verify(result, { members, counts, topics })
       const again = new Map(Array.from(members, ([id, member]) => [id, { ...member, assigned: result.get(id)! }]))
-      assert.deepEqual(assign(counts, again), result, 'nothing moves while nothing changes')
+      assert.deepEqual(assign(counts, again), result, 'the assignment is unchanged if its input is unchanged')
       const event = random.below(4)
       const leaving = [...again.keys()][random.below(again.size)]!
       if (event === 0 && again.size > 1) again.delete(leaving)

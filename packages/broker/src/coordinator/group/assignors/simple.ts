@@ -11,7 +11,7 @@ import type { Uuid } from '@ottla/metadata'
 import { addTo, type TopicPartitions } from './topic-partitions.ts'
 
 export interface SharingMember {
-  /** Contains no duplicates. Members with the same subscription must share one array. */
+  /** The subscribed topics, without duplicates. Members with the same subscription must share one array. */
   readonly topicIds: readonly Uuid[]
   /** The previous assignment. It may contain partitions that the member must not keep. */
   readonly assigned: TopicPartitions
@@ -128,7 +128,10 @@ function keptBy(assigned: TopicPartitions, places: readonly Place[]): Place[] {
   return assigned.size === 0 ? [] : places.filter(({ topicId, index }) => assigned.get(topicId)?.has(index) === true)
 }
 
-/** If the partitions do not divide evenly, the members that previously had the most receive one more. */
+/**
+ * Sets the number of partitions for each member. If the partitions do not divide evenly, the members that previously had the most
+ * partitions receive one extra.
+ */
 function setQuotas(
   sharers: readonly Sharer[],
   { total, had }: { readonly total: number; readonly had: (sharer: Sharer) => number },

@@ -15,7 +15,7 @@ function text(tasks: AssignedTasks['active']): string[] {
 
 const STATEFUL = new Map([['0', { taskCount: 4, isStateful: true }]])
 
-test('a task stays with its member, as long as no member has more than its share', () => {
+test('keeps a task on its previous member unless a member would exceed its even share of tasks', () => {
   const members = new Map([
     ['A', member('p', { active: new Map([['0', new Set([0, 1, 2, 3])]]) })],
     ['B', member('q')],
@@ -42,7 +42,7 @@ test('an unassigned task goes to the member whose local state is most caught up'
   assert.deepEqual(text(assigned.get('B')!.active), ['0_0'])
 })
 
-test('a standby task is placed in another process, even if that yields fewer standbys than configured', () => {
+test('places a standby task in a different process than its active task, even if that yields fewer standbys than configured', () => {
   const members = new Map([
     ['A1', member('p')],
     ['A2', member('p')],

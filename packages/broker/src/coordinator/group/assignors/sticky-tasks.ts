@@ -169,7 +169,10 @@ function assignStandby(
   giveToLeastLoaded(rest.sort(bySubtopology).reverse(), members, (member, task) => quota.give(member, task, 'standby'))
 }
 
-/** The maximum number of tasks that a member may receive for stickiness: an even share among the members below their quota, rounded up. */
+/**
+ * The maximum number of tasks that a member may receive through sticky assignment. It is an even share of the tasks among the members that
+ * are below their quota, rounded up.
+ */
 class Quota {
   #tasks: number
   #members: number

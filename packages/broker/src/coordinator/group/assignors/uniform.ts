@@ -93,7 +93,7 @@ class Distribution {
     for (let round = 0; round < ROUNDS_MAX; round++) {
       let moves = 0
       for (const each of shared) moves += this.#balanceClass(each)
-      // A single class needs only one round.
+      // If all topics have the same subscribers, there is only one class, and one round balances it.
       if (moves === 0 || this.#classes.length === 1) return
     }
   }
@@ -237,7 +237,7 @@ function sizeOf({ subscribers }: TopicClass): number {
   return subscribers.length
 }
 
-/** Members are taken from the head and from the tail, so that members with the same load take turns. */
+/** The members that have the same load. They are taken from both the head and the tail, so that they are selected in rotation. */
 interface Level {
   readonly members: number[]
   head: number
@@ -298,7 +298,7 @@ class LoadLevels {
     return null
   }
 
-  /** Lowers the load of the member that `mostWith` returned by one. */
+  /** Decrements the load of the member that `mostWith` returned. */
   takeFromMost(): void {
     const member = this.#levels.get(this.#most)!.members.pop()!
     this.#put(this.#most - 1, member)
@@ -311,7 +311,7 @@ class LoadLevels {
     else level.members.push(member)
   }
 
-  /** Moves the bounds past empty levels. */
+  /** Moves the minimum and maximum load past levels that have no members. */
   #skipEmptyLevels(): void {
     while (this.#isEmpty(this.#least)) this.#least++
     while (this.#isEmpty(this.#most)) this.#most--

@@ -45,7 +45,7 @@ export function emptyGroupRecord(group: ClassicGroupState): CoordinatorRecord {
 
 /** Replaces the whole state of the group. The group must have no pending requests. */
 export function loadGroupMetadata(group: ClassicGroupState, value: GroupRecordValue<'groupMetadata'>): void {
-  assert(group.members.waitingCount === 0, `Group "${group.groupId}" has no pending JoinGroup while it is loaded`)
+  assert(group.members.waitingCount === 0, `Group "${group.groupId}" must have no pending JoinGroup request while it is being loaded`)
   group.members = new Members()
   group.leaderId = null
   group.phase = value.members.length === 0 ? 'Empty' : 'Stable'
@@ -76,7 +76,7 @@ type MemberRow = GroupRecordValue<'groupMetadata'>['members'][number]
 function memberRow(member: ClassicMember, protocol: string | null, { assignmentOf }: Membership): MemberRow {
   const { memberId, groupInstanceId, clientId, clientHost, terms } = member
   const subscription = metadataFor(member, protocol)
-  assert(subscription !== null, `Member "${memberId}" supports the protocol of its generation`)
+  assert(subscription !== null, `Member "${memberId}" must support the protocol of its generation`)
   return {
     memberId,
     groupInstanceId,

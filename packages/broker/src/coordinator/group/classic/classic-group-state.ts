@@ -41,9 +41,12 @@ export class ClassicGroupState {
   members = new Members()
   /** The topics that the members of the generation subscribe to, or null if unknown. */
   knownTopics: ReadonlySet<string> | null = null
-  /** Whether a member has joined during the current delay of the first join phase. */
+  /** Whether a new member has joined during the current initial rebalance delay. */
   hasNewcomer = false
-  /** Whether the log contains the group with members but without a leader. The group must then rebalance, even on the next coordinator. */
+  /**
+   * Whether the group's record in the log has members but no leader. Such a record indicates that the group must rebalance, even after a
+   * coordinator failover.
+   */
   isRebalanceDue = false
   /** The callback to run once the record of the current step is appended. Null if no record is being written. */
   #whenAppended: (() => void) | null = null
@@ -54,20 +57,20 @@ export class ClassicGroupState {
     this.environment = environment
   }
 
-  /** Whether an empty group waits for its first members: see `waitForFirstMembers` in `rebalance.ts`. */
+  /** Whether the group is in its initial rebalance delay. See `waitForFirstMembers` in `rebalance.ts`. */
   get isInFirstJoinPhase(): boolean {
     return this.phase === 'PreparingRebalance' && this.previousPhase === 'Empty'
   }
 
-  /** The first member becomes the group leader. */
+  /** Adds a member. The first member becomes the group leader. */
   add(member: ClassicMember, protocolType: string): void {
     if (this.members.count === 0) this.protocolType = protocolType
-    assert(this.protocolType === protocolType, `Group "${this.groupId}" has one protocol type`)
+    assert(this.protocolType === protocolType, `All members of group "${this.groupId}" must have the same protocol type`)
     this.members.add(member)
     this.leaderId ??= member.memberId
   }
 
-  /** If the leader leaves, the remaining member that joined first becomes the leader. */
+  /** Removes a member. If it was the leader, the remaining member that joined earliest becomes the leader. */
   remove(member: ClassicMember): void {
     this.members.remove(member)
     if (this.leaderId !== member.memberId) return
@@ -77,8 +80,8 @@ export class ClassicGroupState {
 
   /** Gives the member a new id. The member keeps all other state, including group leadership. */
   replace(member: ClassicMember, successor: ClassicMember): void {
-    assert(member.groupInstanceId !== null, 'Only a static member is assigned a new id')
-    assert(member.groupInstanceId === successor.groupInstanceId, 'A static member keeps its instance id')
+    assert(member.groupInstanceId !== null, 'Only a static member can be assigned a new member id')
+    assert(member.groupInstanceId === successor.groupInstanceId, 'A replaced static member must keep its instance id')
     const leads = this.leaderId === member.memberId
     this.members.remove(member)
     this.members.add(successor)
@@ -96,11 +99,11 @@ export class ClassicGroupState {
   }
 
   /**
-   * Marks that the current step writes a record of this group. In the same event loop turn, the log either appends the record, and `apply`
-   * is called, or rejects it.
+   * Records that the current step writes a record for this group. In the same event loop turn, the log either rejects the record, or
+   * appends it and `apply` is called.
    */
   beginWrite(whenAppended: () => void = () => {}): void {
-    assert(this.#whenAppended === null, `Group "${this.groupId}" writes one record at a time`)
+    assert(this.#whenAppended === null, `Group "${this.groupId}" must write only one record at a time`)
     this.#whenAppended = whenAppended
   }
 
@@ -116,10 +119,10 @@ export class ClassicGroupState {
     this.members.verify()
     const members = [...this.members.all()]
     const { phase, leaderId } = this
-    assert(this.#whenAppended === null, 'No record is being written between events')
+    assert(this.#whenAppended === null, 'No record write may be in progress between events')
     assert((leaderId === null) === (members.length === 0), 'A group with members has a leader')
-    assert(leaderId === null || this.members.get(leaderId) !== undefined, 'The leader is a member')
-    assert((phase !== 'Empty' && phase !== 'Dead') || members.length === 0, `${phase} has no members`)
+    assert(leaderId === null || this.members.get(leaderId) !== undefined, 'The group leader must be a member of the group')
+    assert((phase !== 'Empty' && phase !== 'Dead') || members.length === 0, `A group in state ${phase} must have no members`)
     assert(phase === 'PreparingRebalance' || this.members.waitingCount === 0, `No JoinGroup is pending in ${phase}`)
     const syncing = members.filter(({ waitingSync }) => waitingSync !== null)
     assert(phase === 'CompletingRebalance' || syncing.length === 0, `No SyncGroup is pending in ${phase}`)
@@ -130,7 +133,7 @@ export class ClassicGroupState {
       )
     const settled = phase === 'CompletingRebalance' || phase === 'Stable'
     for (const { isNew, terms } of settled ? members : []) {
-      assert(!isNew, `No member is new in ${phase}`)
+      assert(!isNew, `No member may be in its first join phase in state ${phase}`)
       assert(
         terms.protocols.some(({ name }) => name === this.protocol),
         'All members support the protocol of the generation',

@@ -11,7 +11,7 @@ import { joinGroup } from './join-group.ts'
 
 const subscription = (...topics: string[]) => encodeVersioned(ConsumerProtocolSubscription, 3, { topics })
 
-test('a stable group is unchanged after a failover, and its sessions restart', () => {
+test('a failover preserves a stable group and restarts the session timers of its members', () => {
   const fixture = new ClassicFixture()
   const [leader, second] = fixture.stable({ instanceId: 'i' }, { sessionTimeoutMs: 20_000 })
   const before = fixture.group.describe()
@@ -36,7 +36,7 @@ test('an empty group is unchanged after a failover', () => {
   assert.equal(fixture.group.generation, 3)
 })
 
-test('a failover during a rebalance restores the last generation, and waiting members rediscover the coordinator', () => {
+test('a failover during a rebalance restores the last generation, and waiting members must rediscover the coordinator', () => {
   const fixture = new ClassicFixture()
   const [leader, follower] = fixture.stable({}, {})
   const joining = fixture.join({ memberId: leader! })
@@ -52,12 +52,12 @@ test('a failover during a rebalance restores the last generation, and waiting me
   assert.equal(fixture.heartbeat(follower!, 1), 'NONE')
 })
 
-test('an unloaded group has no timers, and a stale timer has no effect', () => {
+test('unloading a group cancels its timers, and a timer that still fires has no effect', () => {
   const fixture = new ClassicFixture()
   fixture.stable({})
   fixture.join({ apiVersion: 3 })
   const running = fixture.transcript.started.filter(({ key }) => key.startsWith('['))
-  assert.equal(running.length, 3, 'two sessions and the join phase')
+  assert.equal(running.length, 3, 'two session timers and the join phase timer are running')
   const { group } = fixture
   const { cancelled } = group.unloaded()
   assert.equal(group.state(), 'Dead')
@@ -77,7 +77,7 @@ test('a loaded group that exceeds the maximum size rebalances', () => {
   assert.equal(fixture.timers()['join'], 60_000)
 })
 
-test('records of older versions are read: no rebalance timeout, no timestamp, a leader that is not a member', () => {
+test('loads records of older versions that have no rebalance timeout, no timestamp, or a leader that is not a member', () => {
   const group = new ClassicGroup(GROUP_ID, new TestEnvironment())
   const member = {
     memberId: 'm',
@@ -98,7 +98,7 @@ test('records of older versions are read: no rebalance timeout, no timestamp, a 
   assert.equal(group.offsetAging(), 'from commit')
 })
 
-test('a description always contains the assignments, and the protocol and metadata only while the group is stable', () => {
+test('DescribeGroups always returns the assignments, but returns the protocol and metadata only while the group is stable', () => {
   const fixture = new ClassicFixture()
   const [memberId] = fixture.stable({ instanceId: 'i' })
   const member = { memberId: memberId!, groupInstanceId: 'i', clientId: 'client', clientHost: '/127.0.0.1' }
@@ -116,13 +116,13 @@ test('a description always contains the assignments, and the protocol and metada
   assert.deepEqual([groupState, protocolType, protocolData], ['PreparingRebalance', 'consumer', ''])
 })
 
-test('a missing group is described as Dead, with an error from version 6', () => {
+test('describes a missing group as Dead, and also returns GROUP_ID_NOT_FOUND in version 6 and later', () => {
   const dead = { groupId: 'x', groupState: 'Dead', protocolType: '', protocolData: '', members: [] }
   assert.deepEqual(describeAbsentGroup('x', 5), { ...dead, errorCode: 0 })
   assert.deepEqual(describeAbsentGroup('x', 6), { ...dead, errorCode: 69, errorMessage: 'Group x not found.' })
 })
 
-test('subscribed topics are known for a generation of consumers, but not for other protocols or malformed subscriptions', () => {
+test('derives the subscribed topics of consumers, but not those of other protocol types or of malformed subscriptions', () => {
   const fixture = new ClassicFixture()
   fixture.stable({ metadata: subscription('a', 'b') }, { metadata: subscription('b', 'c') })
   assert.deepEqual(fixture.group.subscribedTopics(), new Set(['a', 'b', 'c']))
@@ -137,7 +137,7 @@ test('subscribed topics are known for a generation of consumers, but not for oth
   assert.equal(connect.group.subscribedTopics(), null)
 })
 
-test('offset retention starts when the group becomes empty, or at the commit while it is stable and its topics are known', () => {
+test('offset retention starts when the group becomes empty, or at commit time if the group is stable with known topics', () => {
   const simple = new ClassicGroup(GROUP_ID, new TestEnvironment())
   assert.equal(simple.offsetAging(), 'from commit')
   const fixture = new ClassicFixture()
@@ -146,13 +146,13 @@ test('offset retention starts when the group becomes empty, or at the commit whi
   fixture.join({ memberId: memberId!, metadata: 'not readable' })
   assert.equal(fixture.group.offsetAging(), 'kept', 'not stable')
   fixture.settle([memberId!])
-  assert.equal(fixture.group.offsetAging(), 'kept', 'topics not known')
+  assert.equal(fixture.group.offsetAging(), 'kept', 'offsets are retained while the subscribed topics are unknown')
   fixture.advance(1000)
   fixture.leave({ memberId: memberId! })
   assert.deepEqual(fixture.group.offsetAging(), { fromMs: fixture.nowMs })
 })
 
-test('a join does not scan all members, however large the group', () => {
+test('handling a join does not iterate over all members of a large group', () => {
   const fixture = new ClassicFixture()
   fixture.enter({ apiVersion: 3, instanceId: 'first' })
   const { members } = fixture.group

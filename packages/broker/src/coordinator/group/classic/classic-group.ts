@@ -22,13 +22,16 @@ import { beginJoinPhase, startSession } from './rebalance.ts'
 export class ClassicGroup extends ClassicGroupState implements Group {
   readonly kind = 'classic'
 
-  /** In normal operation, completes the change that the step began. During replay, loads the group from the record alone. */
+  /**
+   * Applies a record. If this coordinator wrote the record, this completes the state change that the writing step began. During log replay,
+   * it loads the whole group from the record.
+   */
   apply(record: GroupRecord): void {
-    assert(record.type === 'groupMetadata', 'A classic group has one type of record')
+    assert(record.type === 'groupMetadata', 'A classic group must have only GroupMetadata records')
     if (record.value === null) return endGroup(this)
     const whenAppended = this.endWrite()
     if (whenAppended === null) return loadGroupMetadata(this, record.value)
-    assert(record.value.generation === this.generation, 'A group writes its current generation')
+    assert(record.value.generation === this.generation, 'The record must contain the current generation of the group')
     whenAppended()
   }
 

@@ -11,7 +11,7 @@ test('a heartbeat renews the session of a stable member', () => {
   assert.deepEqual(fixture.timers(), { [memberId!]: 10_000 })
 })
 
-test('a heartbeat from an unknown member, a fenced instance or another generation renews no session', () => {
+test('a heartbeat with an unknown member id, a fenced instance id or a wrong generation does not renew the session', () => {
   const fixture = new ClassicFixture()
   assert.equal(fixture.heartbeat('x', 1), 'UNKNOWN_MEMBER_ID')
   const [memberId] = fixture.stable({ instanceId: 'i' })
@@ -39,7 +39,7 @@ test('a heartbeat succeeds in CompletingRebalance', () => {
   assert.equal(fixture.heartbeat(memberId, 1), 'NONE')
 })
 
-test('every member id is unknown in an empty group', () => {
+test('a heartbeat to an empty group returns UNKNOWN_MEMBER_ID', () => {
   const fixture = new ClassicFixture()
   const [memberId] = fixture.stable({})
   fixture.leave({ memberId: memberId! })
@@ -59,7 +59,7 @@ function commit(fixture: ClassicFixture, parts: Partial<CommitRequest>) {
   return { error, kept: timers.map(({ key, afterMs }) => [(JSON.parse(key) as string[])[2], afterMs]) }
 }
 
-test('any client may commit offsets of an empty group without a generation', () => {
+test('accepts an offset commit without a generation if the group is empty', () => {
   const fixture = new ClassicFixture()
   fixture.join()
   assert.deepEqual(commit(fixture, {}), { error: null, kept: [] })
@@ -75,7 +75,7 @@ test('a commit renews the session of a stable member', () => {
   assert.deepEqual(commit(fixture, { ...request, isTransactional: true }), { error: null, kept: [] })
 })
 
-test('a commit from an unknown member, a fenced instance, another generation or a non-member is rejected and renews no session', () => {
+test('rejects a commit from an unknown member, a fenced instance, a wrong generation or a non-member, and renews no session', () => {
   const fixture = new ClassicFixture()
   const [memberId] = fixture.stable({ instanceId: 'i' })
   const rejections: [Partial<CommitRequest>, string][] = [

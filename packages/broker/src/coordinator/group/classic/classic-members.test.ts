@@ -4,17 +4,17 @@ import { selectProtocol } from './classic-members.ts'
 
 const listed = (...names: string[]) => names.map((name) => ({ name, metadata: Buffer.alloc(0) }))
 
-test('each member votes for its first commonly supported protocol, and the most votes win', () => {
+test('selects the protocol with the most votes, where each member votes for its first protocol that all members support', () => {
   assert.equal(selectProtocol([listed('a', 'b'), listed('b', 'a'), listed('c', 'b', 'a')]), 'b')
   assert.equal(selectProtocol([listed('a', 'b'), listed('b')]), 'b')
   assert.equal(selectProtocol([listed('x', 'y')]), 'x')
 })
 
-test('on a tie, the choice of the earlier member wins', () => {
+test('breaks a tie between protocols in favour of the member that joined first', () => {
   assert.equal(selectProtocol([listed('a', 'b'), listed('b', 'a')]), 'a')
   assert.equal(selectProtocol([listed('b', 'a'), listed('a', 'b')]), 'b')
 })
 
-test('protocol selection requires a common protocol', () => {
+test('protocol selection fails if the members have no protocol in common', () => {
   assert.throws(() => selectProtocol([listed('a'), listed('b')]), /in common/)
 })

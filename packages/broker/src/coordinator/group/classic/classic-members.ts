@@ -37,17 +37,17 @@ export interface MemberIdentity {
 export interface MemberTerms {
   readonly rebalanceTimeoutMs: number
   readonly sessionTimeoutMs: number
-  /** In the member's order of preference, without duplicates. */
+  /** The supported protocols, in the member's order of preference and without duplicates. */
   readonly protocols: readonly MemberProtocol[]
 }
 
 export interface ClassicMember extends MemberIdentity {
   terms: MemberTerms
-  /** Empty until the group leader sends an assignment. Never a view into a request buffer. */
+  /** The member's assignment, which is empty until the group leader sends it. It is always a copy, never a view into a request buffer. */
   assignment: Buffer
   /**
-   * Whether the member is waiting in its first join phase. Such a member has no generation yet, so it cannot send heartbeats, but it can
-   * expire.
+   * Whether the member is waiting for its first JoinGroup response. Such a member has no generation yet, so it cannot send heartbeats, but
+   * it can still time out.
    */
   isNew: boolean
   /** Changed only by `Members.beginWait` and `Members.endWait`, which count the waiting members. */
@@ -103,10 +103,10 @@ export class Members {
 
   add(member: ClassicMember): void {
     const { memberId, groupInstanceId } = member
-    assert(!this.#byId.has(memberId), `Member "${memberId}" is added once`)
-    assert(member.waitingJoin === null, 'A member is added before it waits')
+    assert(!this.#byId.has(memberId), `Member "${memberId}" must not be added twice`)
+    assert(member.waitingJoin === null, 'A member must have no pending JoinGroup when it is added')
     if (groupInstanceId !== null) {
-      assert(!this.#idByInstance.has(groupInstanceId), `Instance "${groupInstanceId}" has one member`)
+      assert(!this.#idByInstance.has(groupInstanceId), `Instance id "${groupInstanceId}" must belong to only one member`)
       this.#idByInstance.set(groupInstanceId, memberId)
     }
     this.#byId.set(memberId, member)
@@ -114,7 +114,7 @@ export class Members {
     this.forget(memberId)
   }
 
-  /** Registers a pending member id, which its client is expected to join with. */
+  /** Registers a member id that was issued to a client, which is expected to rejoin with that id. */
   expect(memberId: string): void {
     this.pending.add(memberId)
     this.#awaitedIds.add(memberId)
@@ -131,7 +131,7 @@ export class Members {
     return this.pending.delete(memberId)
   }
 
-  /** The member's pending requests must already be completed. */
+  /** Removes a member. The caller must already have completed the member's pending requests. */
   remove(member: ClassicMember): void {
     assert(member.waitingJoin === null && member.waitingSync === null, 'A removed member has no pending request')
     const removed = this.#byId.delete(member.memberId)
@@ -168,7 +168,7 @@ export class Members {
     return this.#waitingCount === this.count && this.#awaitedIds.size === 0
   }
 
-  /** Whether all members support one of the protocols. True if there are no members. */
+  /** Whether at least one of the given protocols is supported by all members. True if there are no members. */
   commonWith(names: Iterable<string>): boolean {
     for (const name of names) if (this.#support.count(name) === this.count) return true
     return false
@@ -187,7 +187,7 @@ export class Members {
     const waiting = members.filter(({ waitingJoin }) => waitingJoin !== null)
     assert(waiting.length === this.#waitingCount, 'The count of waiting members is correct')
     const names = new Set(members.flatMap(({ terms }) => terms.protocols.map(({ name }) => name)))
-    assert(names.size === this.#support.size, 'Only protocols of members are counted')
+    assert(names.size === this.#support.size, 'The protocol counts must include only protocols that a member supports')
     for (const name of names) {
       const supporters = members.filter(({ terms }) => terms.protocols.some((protocol) => protocol.name === name))
       assert(supporters.length === this.#support.count(name), `The count of members that support "${name}" is correct`)
@@ -197,9 +197,9 @@ export class Members {
     for (const { memberId, groupInstanceId } of statics) {
       assert(this.#idByInstance.get(groupInstanceId!) === memberId, `Instance "${groupInstanceId}" maps to its member`)
     }
-    for (const memberId of this.awaitedSyncs) assert(this.#byId.has(memberId), 'Only members are expected to sync')
-    for (const memberId of this.pending) assert(!this.#byId.has(memberId), 'The id of a member is not pending')
-    assert(this.#awaitedIds.isSubsetOf(this.pending), 'Only pending ids are awaited')
+    for (const memberId of this.awaitedSyncs) assert(this.#byId.has(memberId), 'Only members may be awaited for SyncGroup')
+    for (const memberId of this.pending) assert(!this.#byId.has(memberId), 'The id of a member must not also be a pending member id')
+    assert(this.#awaitedIds.isSubsetOf(this.pending), 'A join phase may wait only for pending member ids')
   }
 }
 

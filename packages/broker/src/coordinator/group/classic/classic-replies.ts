@@ -23,7 +23,7 @@ export type LeaveRequest = RequestOf<typeof LeaveGroup>
 export type LeaveReply = ResponseInputOf<typeof LeaveGroup>
 export type LeaveCall = Call<LeaveRequest, LeaveReply>
 
-/** In earlier versions the protocol name cannot be null. */
+/** The first JoinGroup version whose response has a protocol type. In earlier versions, the protocol name cannot be null. */
 const JOIN_VERSION_WITH_PROTOCOL_TYPE = 7
 
 export function joinRejection(apiVersion: number, error: ErrorName, memberId = ''): JoinReply {

@@ -18,7 +18,7 @@ test('a static member joins in one request, with a member id that contains its i
   )
 })
 
-test('a static leader that rejoins a stable group leads under its new id and may keep its assignment', () => {
+test('a static leader that rejoins a stable group remains the leader under its new member id and may skip the assignment', () => {
   const fixture = new ClassicFixture()
   const [old, follower] = fixture.stable(STATIC, {})
   const before = fixture.recordCount
@@ -59,7 +59,7 @@ test('a rejoining static follower receives the leader id but no member list', ()
   assert.deepEqual([reply.leader, reply.members, reply.skipAssignment], [leader, [], false])
 })
 
-test('below version 9, a rejoining static leader receives its old id as the leader, so that it only syncs', () => {
+test('before version 9, the response to a rejoining static leader names its old id as the leader, so that it skips the assignment', () => {
   const fixture = new ClassicFixture()
   const [old] = fixture.stable(STATIC, {})
   const { reply } = fixture.join({ ...STATIC, apiVersion: 8 })
@@ -68,7 +68,7 @@ test('below version 9, a rejoining static leader receives its old id as the lead
   assert.equal(synced.reply.assignment.toString(), 'for 0')
 })
 
-test('if the log rejects the record of a rejoining static member, nothing changes', () => {
+test('the group is unchanged if the log rejects the record for a rejoining static member', () => {
   const fixture = new ClassicFixture()
   const [old] = fixture.stable(STATIC, {})
   fixture.transcript.rejectNext('COORDINATOR_NOT_AVAILABLE')
@@ -98,7 +98,7 @@ test('a static rejoin that changes the protocol of the group starts a rebalance'
   assert.equal(returned.reply.leader, returned.reply.memberId, 'the instance remains the leader')
 })
 
-test('a static rejoin in CompletingRebalance abandons the generation, because the leader may be assigning to the old id', () => {
+test('a static member that rejoins in CompletingRebalance starts a new rebalance, because the leader may assign to its old id', () => {
   const fixture = new ClassicFixture()
   const { memberId: leader } = fixture.enter()
   const { memberId: old } = fixture.enter(STATIC)
@@ -111,7 +111,7 @@ test('a static rejoin in CompletingRebalance abandons the generation, because th
   assert.equal(returned.reply.generationId, 2)
 })
 
-test('a static member that rejoins during a join phase fences its own pending request', () => {
+test('when a static member rejoins during a join phase, its earlier pending JoinGroup is fenced', () => {
   const fixture = new ClassicFixture()
   const [leader, old] = fixture.stable({}, STATIC)
   fixture.join({ memberId: leader! })
@@ -128,7 +128,7 @@ test('a static member that rejoins during a join phase fences its own pending re
   assert.equal(returned.reply.generationId, 2)
 })
 
-test('a static member that rejoins during the initial delay waits for it like all other members', () => {
+test('a static member that rejoins during the initial rebalance delay waits until the delay ends', () => {
   const fixture = new ClassicFixture()
   const { joined: fenced } = fixture.enter(STATIC)
   const returned = fixture.join(STATIC)
@@ -173,7 +173,7 @@ test('a static member that rejoins with the same topics, in any order, causes no
   }
 })
 
-test('a static member that rejoins with different topics starts a rebalance, so that they are assigned', () => {
+test('a static member that rejoins with different topics starts a rebalance', () => {
   for (const instance of [0, 1]) {
     const { fixture, parts } = readers()
     const returned = fixture.join({ ...parts[instance], metadata: reading('t', 'u') })
@@ -183,7 +183,7 @@ test('a static member that rejoins with different topics starts a rebalance, so 
   }
 })
 
-test('a static leader that rejoins after partitions were added starts a rebalance, because it cannot detect that they are new', () => {
+test('a static leader that rejoins after partitions were added starts a rebalance, so that the new partitions are assigned', () => {
   const { fixture, parts } = readers()
   fixture.environment.currentImage = imageWith({ t: 3, u: 1 })
   assert.equal(fixture.join(parts[1]).isAnswered, true, 'The leader is responsible for the new partitions')

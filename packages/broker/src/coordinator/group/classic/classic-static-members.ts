@@ -37,7 +37,8 @@ export function replaceStaticMember(context: ClassicContext, call: JoinCall, ret
   const successor = newMember({ ...member, memberId }, { terms, assignment: member.assignment })
   stopMemberTimer(context, member.memberId)
   startSession(context, successor)
-  // The record of an in-place replacement contains a leader. If a rebalance is due, that record would hide it from the next coordinator.
+  // Replacing a member in place writes a record that has a leader. A pending rebalance is stored as a record without a leader, so the new
+  // record would hide that rebalance from the next coordinator.
   if (group.phase === 'Stable' && !group.isRebalanceDue && keepsAssignment(context, member, successor))
     return replaceInPlace(context, call, { member, successor })
   fence(context, member)
@@ -50,8 +51,8 @@ export function replaceStaticMember(context: ClassicContext, call: JoinCall, ret
 }
 
 /**
- * The application may have restarted with different topics. Also, a leader that was offline has missed the partitions added in the
- * meantime; it only detects later additions.
+ * Whether the current assignment is still valid for the rejoining member. The application may have restarted with different topics. Also, a
+ * restarted leader does not notice partitions that were added while it was offline, because it detects only later additions.
  */
 function keepsAssignment({ group }: ClassicContext, member: ClassicMember, successor: ClassicMember): boolean {
   const hasSeenAll = group.leaderId !== member.memberId || isAllAssigned(group)

@@ -42,7 +42,7 @@ interface Write {
   readonly rejected: ((context: ClassicContext, error: ErrorName) => void) | null
 }
 
-/** Collects the parts of a step. For each timer, the last call takes precedence. */
+/** Collects the responses, timers and record of a step. If a timer is started or stopped several times, the last call takes precedence. */
 class StepBuilder {
   readonly #answers: Answer[] = []
   readonly #timers = new Map<string, TimerStart>()
@@ -62,9 +62,9 @@ class StepBuilder {
     this.#cancelled.add(key)
   }
 
-  /** One record per event is enough, because the record contains the whole group. */
+  /** Adds the record to the step. An event writes at most one record, because the record contains the whole group. */
   write(write: Write): void {
-    assert(this.#write === null, 'An event writes the group once')
+    assert(this.#write === null, 'An event must write at most one group record')
     this.#write = write
   }
 
@@ -102,14 +102,14 @@ interface GroupTimer {
 }
 
 export function startGroupTimer({ group, step }: ClassicContext, { kind, afterMs, expired }: GroupTimer): void {
-  // The timer must not start before the members can learn that they have to rejoin or send SyncGroup. In an initial join, the members have
-  // already joined.
+  // The timer starts only once the step is committed, because the members cannot learn earlier that they must rejoin or send SyncGroup. The
+  // initial rebalance delay is an exception, because its members have already joined.
   const startsOnceCommitted = kind !== 'initialJoin'
   const key = groupKey(group.groupId, kind === 'sync' ? 'sync' : 'join')
   step.start({ key, afterMs, startsOnceCommitted, fire: fire(group, expired) })
 }
 
-/** `join` also stops the timer of an initial join. */
+/** Stops a group timer. Stopping the `join` timer also stops the `initialJoin` timer. */
 export function stopGroupTimer({ group, step }: ClassicContext, kind: 'join' | 'sync'): void {
   step.cancel(groupKey(group.groupId, kind))
 }

@@ -5,7 +5,7 @@ import type { DescribeGroups } from '@ottla/protocol/apis/15-describe-groups.ts'
 import type { ClassicGroupState } from './classic-group-state.ts'
 import { metadataFor, NO_BYTES } from './classic-members.ts'
 
-/** Excludes the authorized operations, which the handler adds. */
+/** The description of a group, without the authorized operations, which the request handler adds. */
 export type DescribedGroup = ResponseInputOf<typeof DescribeGroups>['groups'][number]
 
 const DESCRIBE_VERSION_WITH_NOT_FOUND = 6
@@ -28,7 +28,7 @@ export function describeGroup(group: ClassicGroupState): DescribedGroup {
   }
 }
 
-/** Also used for groups that are not classic groups. */
+/** Describes a group that does not exist, or that is not a classic group. */
 export function describeAbsentGroup(groupId: string, apiVersion: number): DescribedGroup {
   const dead = { groupId, groupState: 'Dead', protocolType: '', protocolData: '', members: [] }
   if (apiVersion < DESCRIBE_VERSION_WITH_NOT_FOUND) return { ...dead, errorCode: errorCode('NONE') }

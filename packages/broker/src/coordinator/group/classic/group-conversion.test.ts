@@ -8,7 +8,7 @@ import { classicGroupOf, convertibleMembers, whenReplaced } from './group-conver
 
 const bytes = (text: string) => Buffer.from(text)
 
-test('a group exports its members, both within a generation and before the first one', () => {
+test('exports the members of a classic group, both during a generation and before the first generation', () => {
   const fixture = new ClassicFixture()
   const [memberId] = fixture.stable({ instanceId: 'i', protocols: ['range', 'sticky'], metadata: 's' })
   const protocols = ['range', 'sticky'].map((name) => ({ name, metadata: bytes('s') }))
@@ -31,7 +31,7 @@ test('a group exports its members, both within a generation and before the first
   )
 })
 
-test('waiting members of a replaced group are asked to rejoin, and keep waiting if the replacement is rejected', () => {
+test('waiting members must rejoin when their group is converted, but keep waiting if the log rejects the conversion', () => {
   const fixture = new ClassicFixture()
   const [leader, follower] = fixture.stable({}, {})
   const joining = fixture.join({ memberId: leader! })
@@ -61,13 +61,13 @@ function converted(fixture: ClassicFixture) {
     { groupId: GROUP_ID, environment: fixture.environment, generation: 7, members },
     fixture.nowMs,
   )
-  // The machine expects the group that a step has created.
+  // The state machine expects the group that a step has created.
   const groups = fixture.transcript.subject.groups as Map<string, AnyGroup>
   groups.set(GROUP_ID, made.group)
   return made
 }
 
-test('a group built from members is stable in their generation until the next coordinator rebalances it', () => {
+test('a group converted to classic is stable in its members’ generation, and rebalances when the next coordinator loads it', () => {
   const fixture = new ClassicFixture()
   const made = converted(fixture)
   fixture.transcript.run(step({ records: [made.record] }))
@@ -91,7 +91,7 @@ test('a group that is converted because a member left rebalances immediately', (
   assert.equal(fixture.group.generation, 8)
 })
 
-test('a rebalance does not start if one is already in progress, or if no member is left', () => {
+test('a converted group starts no rebalance if one is already in progress or if it has no members left', () => {
   const fixture = new ClassicFixture()
   const made = converted(fixture)
   fixture.transcript.run(step({ records: [made.record] }))

@@ -69,15 +69,18 @@ export interface MadeClassicGroup {
   /** The record of the whole group. `group` may be used once this record is applied to it. */
   readonly record: CoordinatorRecord
   /**
-   * Must be called after the record is applied. Starts the sessions, and starts a rebalance because a member that used the consumer
-   * protocol has left.
+   * Starts the session timers, and starts a rebalance because a member that used the consumer protocol has left. Must be called after the
+   * record is applied.
    */
   startRebalancing(nowMs: number): Step
 }
 
-/** Builds a stable group of consumers. The group holds all protocols of its members; the record contains only one. */
+/**
+ * Builds a stable classic group of consumers. The in-memory group holds all protocols of its members, but the record contains only the
+ * selected protocol.
+ */
 export function classicGroupOf(parts: ClassicGroupParts, nowMs: number): MadeClassicGroup {
-  assert(parts.members.length > 0, 'A group that is converted has members')
+  assert(parts.members.length > 0, 'A group must have members to be converted')
   const group = new ClassicGroup(parts.groupId, parts.environment)
   for (const member of parts.members) {
     const { rebalanceTimeoutMs, sessionTimeoutMs, protocols, assignment } = member

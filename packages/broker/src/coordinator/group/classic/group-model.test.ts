@@ -12,7 +12,7 @@ import type { TestTicket } from '../testing/transcript.ts'
 import type { JoinReply, SyncReply } from './classic-replies.ts'
 
 const CLIENTS = 5
-/** Longer than every session, phase and first-join timeout. */
+/** This duration exceeds every session timeout, rebalance timeout and new-member join timeout. */
 const ALL_TIMERS_MS = 600_000
 
 const PROTOCOLS = [['range'], ['range', 'sticky'], ['sticky', 'range'], ['sticky']] as const
@@ -208,7 +208,7 @@ function joinParts(who: Client, one: Act & { kind: 'join' }): JoinParts {
   return { memberId, protocols, metadata, apiVersion, ...(instanceId === undefined ? {} : { instanceId }) }
 }
 
-test('the invariants of a group hold in random runs', () => {
+test('the group invariants hold for random sequences of events', () => {
   fc.assert(
     fc.property(fc.array(act, { minLength: 10, maxLength: 120, size: 'max' }), (acts) => {
       const life = new Life()
@@ -218,7 +218,7 @@ test('the invariants of a group hold in random runs', () => {
   )
 })
 
-test('after a random run, a stable group survives a failover unchanged', () => {
+test('a stable group is unchanged by a failover after a random sequence of events', () => {
   let stableCount = 0
   fc.assert(
     fc.property(fc.array(act, { minLength: 10, maxLength: 80, size: 'max' }), (acts) => {
@@ -241,7 +241,7 @@ test('after a random run, a stable group survives a failover unchanged', () => {
   assert.ok(stableCount > 100, `Only ${stableCount} stable groups were seen`)
 })
 
-test('after a random run, the group becomes empty when its members stop, and no request is pending', () => {
+test('after random events, the group becomes empty with no pending requests once its members stop', () => {
   fc.assert(
     fc.property(fc.array(act, { minLength: 10, maxLength: 80, size: 'max' }), (acts) => {
       const life = new Life()
@@ -255,7 +255,7 @@ test('after a random run, the group becomes empty when its members stop, and no 
   )
 })
 
-test('after a random run, well-behaved members converge on one stable generation', () => {
+test('after random events, members that follow the protocol converge on one stable generation', () => {
   fc.assert(
     fc.property(fc.array(act, { minLength: 10, maxLength: 80, size: 'max' }), (acts) => {
       const life = new Life()

@@ -4,7 +4,7 @@ import { ClassicFixture, errorOf, GROUP_ID } from '../testing/classic-fixture.ts
 import { START_MS, testCaller } from '../testing/transcript.ts'
 import { PENDING_IDS_MAX } from './join-group.ts'
 
-test('a member of a missing group is unknown', () => {
+test('rejects a join with a member id if the group does not exist', () => {
   const fixture = new ClassicFixture()
   const ticket = fixture.join({ memberId: 'someone' })
   assert.equal(errorOf(ticket), 'UNKNOWN_MEMBER_ID')
@@ -34,7 +34,7 @@ test('a dynamic member receives an id, and must rejoin with it within its sessio
   assert.deepEqual(fixture.timers(), { [memberId]: 10_000, sync: 60_000 })
 })
 
-test('the first join writes the new group, without members', () => {
+test('the first join writes a record for the new group that has no members', () => {
   const fixture = new ClassicFixture()
   fixture.join({ apiVersion: 3 })
   const value = { protocolType: '', generation: 0, protocol: null, leader: null, members: [] }
@@ -43,7 +43,7 @@ test('the first join writes the new group, without members', () => {
   assert.equal(fixture.recordCount, 1)
 })
 
-test('a group whose first record is rejected does not exist', () => {
+test('does not create the group if the log rejects its first record', () => {
   for (const apiVersion of [3, 9]) {
     const fixture = new ClassicFixture()
     fixture.transcript.rejectNext('COORDINATOR_NOT_AVAILABLE')
@@ -57,14 +57,14 @@ test('a group whose first record is rejected does not exist', () => {
   }
 })
 
-test('before version 4, a dynamic member is added immediately', () => {
+test('before version 4, a dynamic member is added without first having to obtain a member id', () => {
   const fixture = new ClassicFixture()
   const ticket = fixture.join({ apiVersion: 3 })
   assert.equal(ticket.isAnswered, false)
   assert.equal(fixture.group.memberCount(), 1)
 })
 
-test('in version 0 the rebalance timeout is the session timeout', () => {
+test('uses the session timeout as the rebalance timeout in version 0', () => {
   const fixture = new ClassicFixture()
   fixture.join({ apiVersion: 0, sessionTimeoutMs: 20_000, rebalanceTimeoutMs: -1 })
   fixture.advance(3000)
@@ -77,7 +77,7 @@ test('below version 7, an error response has an empty protocol name instead of n
   assert.equal(fixture.join({ memberId: 'x', apiVersion: 7 }).reply.protocolName, null)
 })
 
-test('a join to an empty group needs a protocol type and a protocol', () => {
+test('rejects a join to an empty group that has no protocol type or no protocol', () => {
   const fixture = new ClassicFixture()
   assert.equal(errorOf(fixture.join({ protocolType: '' })), 'INCONSISTENT_GROUP_PROTOCOL')
   assert.equal(errorOf(fixture.join({ protocols: [] })), 'INCONSISTENT_GROUP_PROTOCOL')
@@ -92,7 +92,7 @@ test('a join with a different protocol type, or without a common protocol, is re
   assert.equal(errorOf(fixture.join({ protocols: ['other', 'sticky'] })), 'MEMBER_ID_REQUIRED')
 })
 
-test('an unknown member, an unknown instance and a fenced instance are rejected', () => {
+test('rejects a join with an unknown member id, an unknown instance id or a fenced instance id', () => {
   const fixture = new ClassicFixture()
   const [memberId] = fixture.stable({ instanceId: 'i' })
   assert.equal(errorOf(fixture.join({ memberId: 'x' })), 'UNKNOWN_MEMBER_ID')
@@ -100,7 +100,7 @@ test('an unknown member, an unknown instance and a fenced instance are rejected'
   assert.equal(errorOf(fixture.join({ memberId: 'x', instanceId: 'i' })), 'FENCED_INSTANCE_ID')
 })
 
-test('in an empty group a former member is unknown', () => {
+test('rejects a join from a former member of an empty group as an unknown member', () => {
   const fixture = new ClassicFixture()
   const [memberId] = fixture.stable({})
   fixture.leave({ memberId: memberId! })
@@ -131,7 +131,7 @@ test('after the size limit is lowered, the last members to rejoin are rejected, 
   assert.equal(fixture.group.memberCount(), 1)
 })
 
-test('the group does not wait for a rejected member id', () => {
+test('the join phase does not wait for a member id whose join was rejected', () => {
   const fixture = new ClassicFixture()
   const [leader] = fixture.stable({})
   const { memberId } = fixture.join().reply
@@ -153,7 +153,7 @@ test('the number of pending member ids is bounded', () => {
   assert.equal(fixture.heartbeat(leader!, 1), 'NONE')
 })
 
-test('in CompletingRebalance, a member that missed its response receives it again, and only the leader receives the member list', () => {
+test('in CompletingRebalance, a retried JoinGroup receives the same response, with the member list only for the leader', () => {
   const fixture = new ClassicFixture()
   const leader = fixture.enter().memberId
   const follower = fixture.enter().memberId
@@ -169,7 +169,7 @@ test('in CompletingRebalance, a member that missed its response receives it agai
   assert.equal(fixture.group.state(), 'CompletingRebalance')
 })
 
-test('in CompletingRebalance, changed metadata starts a rebalance', () => {
+test('a join with changed metadata in CompletingRebalance starts a rebalance', () => {
   const fixture = new ClassicFixture()
   const leader = fixture.enter().memberId
   const follower = fixture.enter().memberId
@@ -183,7 +183,7 @@ test('in CompletingRebalance, changed metadata starts a rebalance', () => {
   assert.equal(changed.reply.generationId, 2)
 })
 
-test('in a stable group, an unchanged follower receives the current generation without a rebalance', () => {
+test('a follower that rejoins a stable group with unchanged metadata receives the current generation without a rebalance', () => {
   const fixture = new ClassicFixture()
   const [leader, follower] = fixture.stable({}, {})
   fixture.advance(4000)
@@ -230,7 +230,7 @@ test('if a member retries its join, the newer request replaces the older one and
   assert.equal(newer.reply.generationId, 2)
 })
 
-test('a duplicate protocol is ignored', () => {
+test('ignores a protocol that a JoinGroup request lists twice', () => {
   const fixture = new ClassicFixture()
   fixture.stable({ protocols: ['range', 'range'] }, { protocols: ['range'] })
   assert.equal(fixture.group.protocol, 'range')

@@ -37,7 +37,7 @@ export function createGroup(group: ClassicGroupState, call: JoinCall, nowMs: num
   const { caller, ticket } = call
   return buildStep(group, nowMs, (context) => {
     join(context, call)
-    // A join that only obtains a member id, or is rejected, leaves the group Empty. That phase starts now.
+    // If the join only obtains a member id, or is rejected, the new group stays Empty. Record now as the time at which it became Empty.
     if (group.phaseSinceMs === -1) group.phaseSinceMs = nowMs
     context.step.write({
       record: newGroupRecord(group),
@@ -48,7 +48,7 @@ export function createGroup(group: ClassicGroupState, call: JoinCall, nowMs: num
 
 function join(context: ClassicContext, call: JoinCall): void {
   const { memberId, groupInstanceId } = call.request
-  // A rejoining static member reuses its own slot.
+  // A rejoining static member replaces its old member id, so it needs no additional capacity in the group.
   const holder =
     memberId === '' && groupInstanceId !== null ? context.group.members.idOfInstance(groupInstanceId) : null
   if (!hasCapacityFor(context, holder ?? memberId)) rejectAndRemove(context, call)
@@ -57,8 +57,8 @@ function join(context: ClassicContext, call: JoinCall): void {
 }
 
 /**
- * During a join phase, only the members that have joined are counted. If the limit was lowered, the last ones to join are therefore
- * rejected.
+ * Whether the group has capacity for the member. During a join phase, only members that have already rejoined are counted, so if the
+ * maximum size was lowered, the last members to rejoin are rejected.
  */
 function hasCapacityFor({ group }: ClassicContext, memberId: string): boolean {
   const { members, phase } = group
@@ -125,7 +125,7 @@ function knowsAll({ group }: ClassicContext, member: ClassicMember, terms: Membe
   return sameProtocols(member.terms.protocols, terms.protocols)
 }
 
-/** The member receives its response at the end of the join phase, from `announceGeneration` in `rebalance.ts`. */
+/** Adds a new member. It receives its JoinGroup response at the end of the join phase, from `announceGeneration` in `rebalance.ts`. */
 function addMember(context: ClassicContext, call: JoinCall, memberId: string): void {
   const { group } = context
   const { groupInstanceId, protocolType } = call.request
@@ -154,7 +154,7 @@ function joinAgain(
   rebalance(context)
 }
 
-/** Whether all current members support one of the protocols. */
+/** Whether at least one protocol in the request is supported by all current members. */
 function fits({ group }: ClassicContext, { request: { protocolType, protocols } }: JoinCall): boolean {
   if (group.phase === 'Empty') return protocolType !== '' && protocols.length > 0
   return group.protocolType === protocolType && group.members.commonWith(protocols.map(({ name }) => name))

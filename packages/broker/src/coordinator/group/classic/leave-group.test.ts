@@ -13,7 +13,7 @@ test('LeaveGroup for a missing group returns UNKNOWN_MEMBER_ID', () => {
   assert.deepEqual(fixture.leave({ memberId: 'x' }), { errorCode: 0, members })
 })
 
-test('up to version 2, the error is at the top level of the response', () => {
+test('returns the member’s error at the top level of the response up to version 2', () => {
   const fixture = new ClassicFixture()
   const [memberId] = fixture.stable({})
   assert.deepEqual(fixture.leaveAlone('x'), { errorCode: 25 })
@@ -21,7 +21,7 @@ test('up to version 2, the error is at the top level of the response', () => {
   assert.equal(fixture.group.state(), 'Empty')
 })
 
-test('each leaving member has its own error, and the others rebalance once', () => {
+test('returns an error code for each leaving member, and rebalances the remaining members once', () => {
   const fixture = new ClassicFixture()
   const [leader, second, third] = fixture.stable({}, {}, { instanceId: 'i' })
   const reply = fixture.leave(
@@ -43,7 +43,7 @@ test('a LeaveGroup that removes no member causes no rebalance', () => {
   assert.equal(fixture.group.state(), 'Stable')
 })
 
-test('a pending member id can leave, which may end a join phase and does not affect a stable group', () => {
+test('removing a pending member id can complete a join phase, and does not rebalance a stable group', () => {
   const fixture = new ClassicFixture()
   const [leader] = fixture.stable({})
   const first = fixture.join().reply.memberId
@@ -57,7 +57,7 @@ test('a pending member id can leave, which may end a join phase and does not aff
   assert.equal(joined.reply.generationId, 2)
 })
 
-test('a join phase ends when the last missing member leaves', () => {
+test('a join phase ends when the last member that has not rejoined leaves the group', () => {
   const fixture = new ClassicFixture()
   const [leader, follower] = fixture.stable({}, {})
   const joined = fixture.join({ memberId: leader! })
@@ -89,7 +89,7 @@ test('when the leader leaves, the member that joined first becomes the leader', 
   assert.equal(fixture.join({ memberId: second! }).reply.leader, second)
 })
 
-test('a member that leaves during the initial delay does not end it', () => {
+test('the initial rebalance delay continues when a member leaves', () => {
   const fixture = new ClassicFixture()
   const { memberId } = fixture.enter()
   const other = fixture.enter()

@@ -1,6 +1,6 @@
 /**
- * Well-behaved classic members in a group that other members join and leave, with a log that rejects records and with failovers. No member
- * that keeps sending heartbeats is removed, and all members converge on one generation.
+ * Tests classic members that follow the protocol while other members join and leave, the log rejects records, and the coordinator fails
+ * over. No member that keeps sending heartbeats is removed, and all members converge on one generation.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -10,7 +10,7 @@ import { ClassicFixture } from '../testing/classic-fixture.ts'
 import type { TestTicket } from '../testing/transcript.ts'
 import type { JoinReply, SyncReply } from './classic-replies.ts'
 
-/** Sessions last 10 s. */
+/** The session timeout is 10 s. */
 const BETWEEN_HEARTBEATS_MS_MAX = 8000
 
 class Consumer {
@@ -109,7 +109,7 @@ function live(fixture: ClassicFixture, consumers: Consumer[], { kind, ...more }:
   else if (kind === 'leave') consumers.at(-1)!.leave()
 }
 
-test('well-behaved members are never removed, and all converge on one generation', () => {
+test('members that follow the protocol are never removed, and all converge on one generation', () => {
   fc.assert(
     fc.property(fc.array(act, { minLength: 10, maxLength: 80, size: 'max' }), (acts) => {
       const fixture = new ClassicFixture()

@@ -38,7 +38,7 @@ test('with an initial delay of zero, the first generation starts immediately', (
   assert.equal(ticket.reply.generationId, 1)
 })
 
-test('the initial delay does not wait for pending member ids', () => {
+test('the initial rebalance delay ends without waiting for pending member ids', () => {
   const fixture = new ClassicFixture()
   const joined = fixture.join({ apiVersion: 3 })
   const { memberId } = fixture.join().reply
@@ -47,7 +47,7 @@ test('the initial delay does not wait for pending member ids', () => {
   assert.ok(fixture.group.members.pending.has(memberId))
 })
 
-test('a join phase ends when all members have joined, and waits for a pending member id', () => {
+test('a join phase ends only when all members and all pending member ids have joined', () => {
   const fixture = new ClassicFixture()
   const [leader] = fixture.stable({})
   const { memberId } = fixture.join().reply
@@ -86,7 +86,7 @@ test('a join phase waits five seconds for a pending member id, and a later join 
   assert.equal(late.reply.generationId, 3)
 })
 
-test('an expired pending member id does not rebalance a stable group', () => {
+test('the expiry of a pending member id does not trigger a rebalance of a stable group', () => {
   const fixture = new ClassicFixture()
   const [leader] = fixture.stable({ sessionTimeoutMs: 60_000 })
   fixture.join({ sessionTimeoutMs: 6000 })
@@ -124,7 +124,7 @@ test('if the leader does not rejoin, the first member that rejoined becomes the 
   assert.deepEqual([next.reply.members.length, last.reply.members.length], [3, 0])
 })
 
-test('static members that do not rejoin remain until their session expires', () => {
+test('static members that do not rejoin stay in the group until their sessions expire', () => {
   const fixture = new ClassicFixture()
   const [leader, absent] = fixture.stable({ sessionTimeoutMs: 120_000 }, { instanceId: 'i', sessionTimeoutMs: 90_000 })
   const joined = fixture.join({ memberId: leader!, sessionTimeoutMs: 120_000 })
@@ -157,7 +157,7 @@ test('a member whose session expires is removed, and the others rebalance', () =
   assert.equal(fixture.heartbeat(follower!, 1), 'UNKNOWN_MEMBER_ID')
 })
 
-test('when the last member leaves, an empty generation is written', () => {
+test('writes a generation without members when the last member leaves', () => {
   const fixture = new ClassicFixture()
   fixture.stable({})
   const before = fixture.recordCount
@@ -168,7 +168,7 @@ test('when the last member leaves, an empty generation is written', () => {
   assert.deepEqual(fixture.timers(), {})
 })
 
-test('a group becomes empty even if the log rejects the record', () => {
+test('a group becomes empty when its last member leaves, even if the log rejects the record', () => {
   const fixture = new ClassicFixture()
   const [memberId] = fixture.stable({})
   const before = fixture.recordCount
@@ -236,7 +236,7 @@ test('a leader that never sends SyncGroup is removed, and the waiting members re
   assert.equal(fixture.join({ memberId: follower }).reply.leader, follower)
 })
 
-test('a timer of an older generation does not affect a newer one', () => {
+test('a timer from an older generation has no effect on a newer generation', () => {
   const fixture = new ClassicFixture()
   const late: TimerStart[] = []
   const keep = () => late.push(...fixture.transcript.started.filter(({ key }) => !key.includes(leader)))

@@ -20,7 +20,7 @@ import { subscribedTopicsOf } from './classic-subscriptions.ts'
 /** How long a join phase waits for a pending member id. A client rejoins as soon as it receives its id. */
 const NEW_ID_AWAITED_MS = 5_000
 
-/** Must be called when the members or their protocols differ from the current generation. */
+/** Starts a rebalance. Must be called when the members or their protocols differ from those of the current generation. */
 export function rebalance(context: ClassicContext): void {
   if (context.group.phase === 'PreparingRebalance') endJoinPhaseIfComplete(context)
   else beginJoinPhase(context)
@@ -53,7 +53,7 @@ function waitForFirstMembers(context: ClassicContext): void {
   waitForNewcomers(context, { delayMs, leftMs: Math.max(group.members.rebalanceTimeoutMs() - delayMs, 0) })
 }
 
-/** `leftMs` is how much longer the delay can be extended. */
+/** Waits `delayMs` for more members to join. `leftMs` is the remaining time by which the initial rebalance delay can be extended. */
 function waitForNewcomers(context: ClassicContext, { delayMs, leftMs }: { delayMs: number; leftMs: number }): void {
   context.group.hasNewcomer = false
   startGroupTimer(context, { kind: 'initialJoin', afterMs: delayMs, expired: extendOrEnd })
@@ -77,7 +77,10 @@ function endJoinPhaseIfOpen(context: ClassicContext): void {
   if (context.group.phase === 'PreparingRebalance') endJoinPhase(context)
 }
 
-/** The first join phase of an empty group ends with its timer, or when a session expires and no member is left to wait for. */
+/**
+ * Ends the join phase if all members have joined. The first join phase of an empty group is an exception: it ends when its timer fires, or
+ * when a session expires and no member is left to wait for.
+ */
 export function endJoinPhaseIfComplete(context: ClassicContext): void {
   const { phase, isInFirstJoinPhase, members } = context.group
   if (phase !== 'PreparingRebalance' || isInFirstJoinPhase) return
@@ -86,7 +89,7 @@ export function endJoinPhaseIfComplete(context: ClassicContext): void {
 
 function endJoinPhase(context: ClassicContext): void {
   const { group } = context
-  assert(group.phase === 'PreparingRebalance', 'Only a join phase can end')
+  assert(group.phase === 'PreparingRebalance', 'The group must be in PreparingRebalance when its join phase ends')
   stopGroupTimer(context, 'join')
   for (const member of [...group.members.all()]) {
     if (member.waitingJoin === null && member.groupInstanceId === null) removeMember(context, member)
@@ -149,7 +152,7 @@ function removeUnsynced(context: ClassicContext, generation: number): void {
   beginJoinPhase(context)
 }
 
-/** The member may still have pending requests, possibly on another connection. They fail with UNKNOWN_MEMBER_ID. */
+/** Removes a member. Its pending requests, which may be on another connection, fail with UNKNOWN_MEMBER_ID. */
 export function removeMember(context: ClassicContext, member: ClassicMember): void {
   rejectWaitingJoin(context, member, { error: 'UNKNOWN_MEMBER_ID', memberId: '' })
   rejectWaitingSync(context, member, 'UNKNOWN_MEMBER_ID')
@@ -157,7 +160,7 @@ export function removeMember(context: ClassicContext, member: ClassicMember): vo
   stopMemberTimer(context, member.memberId)
 }
 
-/** The member must send its next heartbeat within its session timeout. */
+/** Starts or restarts the session timer, within which the member must send its next heartbeat. */
 export function startSession({ group, step }: ClassicContext, { memberId, terms }: ClassicMember): void {
   step.start(expiryTimer(group, memberId, terms.sessionTimeoutMs))
 }
@@ -168,8 +171,8 @@ export function expiryTimer(group: ClassicGroupState, memberId: string, afterMs:
 }
 
 /**
- * A join phase waits for a pending member id only during the first part of the id's lifetime, because the client may have crashed or may
- * never have received the id.
+ * Returns the timer of a pending member id. A join phase waits for the id only during the first part of the id's lifetime, because the
+ * client may have crashed or may never have received the id.
  */
 export function unusedIdTimer(group: ClassicGroupState, memberId: string, lifeMs: number): TimerStart {
   const afterMs = Math.min(lifeMs, NEW_ID_AWAITED_MS)

@@ -15,7 +15,7 @@ function joined(): { fixture: ClassicFixture; leader: string; follower: string }
   return { fixture, leader, follower }
 }
 
-test('a member of a group that does not exist is unknown', () => {
+test('SyncGroup for a group that does not exist returns UNKNOWN_MEMBER_ID', () => {
   const fixture = new ClassicFixture()
   assert.equal(errorOf(fixture.sync({ memberId: 'm', generation: 1 })), 'UNKNOWN_MEMBER_ID')
 })
@@ -33,7 +33,7 @@ test('a SyncGroup with the wrong protocol, generation, member or instance is rej
   assert.equal(errorOf(statics.sync({ memberId: 'x', instanceId: 'i', generation: 1 })), 'FENCED_INSTANCE_ID')
 })
 
-test('a follower waits for the leader; then the generation is written and all members receive their assignments', () => {
+test('a follower’s SyncGroup completes only after the leader has sent the assignments and the generation is written', () => {
   const { fixture, leader, follower } = joined()
   const before = fixture.recordCount
   const waiting = fixture.sync({ memberId: follower, generation: 1 })
@@ -66,13 +66,13 @@ test('a follower waits for the leader; then the generation is written and all me
   ])
 })
 
-test('the record of a generation has the version that Kafka writes', () => {
+test('writes the generation record with the same version as Kafka', () => {
   const { fixture, leader } = joined()
   fixture.sync({ memberId: leader, generation: 1 })
   assert.equal(fixture.transcript.log.at(-1)!.record.value!.readInt16BE(0), 3)
 })
 
-test('a member that the leader omitted receives an empty assignment', () => {
+test('a member that the leader omits from the assignment receives an empty assignment', () => {
   const { fixture, leader, follower } = joined()
   fixture.sync({ memberId: leader, generation: 1, assignments: { [leader]: 'a' } })
   assert.equal(fixture.sync({ memberId: follower, generation: 1 }).reply.assignment.length, 0)
@@ -81,7 +81,7 @@ test('a member that the leader omitted receives an empty assignment', () => {
 test('a SyncGroup for a stable group returns immediately', () => {
   const { fixture, leader, follower } = joined()
   fixture.sync({ memberId: leader, generation: 1, assignments: { [follower]: 'b' } })
-  assert.notEqual(fixture.timers()['sync'], undefined, 'the follower is still expected')
+  assert.notEqual(fixture.timers()['sync'], undefined, 'the sync timer still runs for the follower')
   const late = fixture.sync({ memberId: follower, generation: 1 })
   assert.equal(late.reply.assignment.toString(), 'b')
   assert.equal(fixture.timers()['sync'], undefined)
@@ -135,7 +135,7 @@ test('if the log rejects the assignment, all waiting members receive the error a
   )
 })
 
-test('after an abandoned generation, no member has an assignment from an older one', () => {
+test('no member keeps an assignment from an older generation after a generation is abandoned', () => {
   const fixture = new ClassicFixture()
   const [leader] = fixture.stable({})
   fixture.join({ memberId: leader! })

@@ -5,7 +5,7 @@
 import type { Uuid } from '@ottla/metadata'
 import type { TopicPartitions } from '../assignors/topic-partitions.ts'
 
-/** Omits partitions that were assigned in the member's current epoch. */
+/** The assignment epoch of each partition, except for partitions that were assigned in the member's current epoch. */
 export type AssignmentEpochs = ReadonlyMap<Uuid, ReadonlyMap<number, number>>
 
 interface Owner {

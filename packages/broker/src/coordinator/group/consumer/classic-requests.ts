@@ -41,7 +41,7 @@ export function classicJoin(context: GroupContext, call: JoinCall, nowMs: number
   }
 }
 
-/** Throws ProtocolError. */
+/** Handles the JoinGroup request. Throws ProtocolError if the request is rejected. */
 function join(context: GroupContext, call: JoinCall, nowMs: number): Step {
   const { request, caller, ticket } = call
   const { consumerMigrationPolicy, consumerMaxSize } = context.settings()
@@ -63,12 +63,12 @@ function join(context: GroupContext, call: JoinCall, nowMs: number): Step {
   const update = { before, updated, owned: subscription.owned, isUpToDate: true, caller }
   const { member, work } = updateMember(context, draft, update, nowMs)
   const joined = step({ records: draft.records, work, ...joinResponse(context, call, member) })
-  // The member has replaced the last member that used the consumer protocol.
+  // Check whether this member has replaced the last member that used the consumer protocol.
   const isLast = before.classic === null && draft.members().every(({ classic }) => classic !== null)
   return isLast ? together([joined, downgradeSoon(context)]) : joined
 }
 
-/** A new dynamic member first receives its member id and must rejoin with it (KIP-394). */
+/** Whether the request comes from a new dynamic member, which first receives its member id and must then rejoin with it (KIP-394). */
 function mustComeBack({ request, caller }: JoinCall): boolean {
   const isUnnamed = request.memberId === '' && request.groupInstanceId === null
   return isUnnamed && caller.apiVersion >= JOIN_VERSION_THAT_REQUIRES_MEMBER_ID
@@ -80,7 +80,7 @@ function checkProtocols({ state }: GroupContext, request: JoinCall['request']): 
   if (protocolType !== CONSUMER_PROTOCOL_TYPE || !isCommon) throw notSupported(request)
 }
 
-/** The metadata of every protocol contains the same subscription, so the first is enough. */
+/** Reads the subscription from the first protocol, because the metadata of every protocol contains the same subscription. */
 function subscriptionIn({ environment }: GroupContext, request: JoinCall['request']): ClassicSubscription {
   const subscription = readSubscription(request.protocols[0]!.metadata, environment.image())
   if (subscription === null) throw notSupported(request)
@@ -167,7 +167,7 @@ export function classicHeartbeat(context: GroupContext, { request, ticket }: Hea
   })
 }
 
-/** All members of the request leave in one epoch. */
+/** Handles LeaveGroup. All members in the request are removed with a single epoch bump. */
 export function classicLeave(context: GroupContext, call: LeaveCall, nowMs: number): Step {
   const leaving = new Set<Member>()
   const reply = leaveEach(call, ({ memberId, groupInstanceId }) => {
@@ -203,7 +203,10 @@ function classicMember(
   throw new ProtocolError('UNKNOWN_MEMBER_ID', `Member ${member.memberId} does not use the classic protocol.`)
 }
 
-/** Members of either protocol can leave this way, because administrators have no other request to remove a member. */
+/**
+ * Finds the member that a LeaveGroup request removes. It may use either protocol, because administrators have no other request to remove a
+ * member.
+ */
 function leaver(context: GroupContext, memberId: string, groupInstanceId: string | null): Member {
   if (groupInstanceId === null) return knownMember(context, memberId)
   const holder = context.state.staticMembers.get(groupInstanceId)
@@ -222,7 +225,10 @@ function protocolError({ classic }: Member, request: SyncCall['request']): Error
   return isOther ? 'INCONSISTENT_GROUP_PROTOCOL' : null
 }
 
-/** Whether all partitions that the member waits for are released. If only some were, the member would have to rejoin again for the rest. */
+/**
+ * Whether other members have released all partitions that this member waits for. If the member rejoined when only some were released, it
+ * would have to rejoin again for the rest.
+ */
 function canHaveMore({ state }: GroupContext, member: Member): boolean {
   if (member.state !== 'unreleased') return false
   for (const [topicId, partitions] of state.targetOf(member.memberId)) {
@@ -242,7 +248,7 @@ function awaitJoin(context: GroupContext, member: Member): TimerStart[] {
   return [memberTimer(context, member, { purpose: 'join', afterMs: member.rebalanceTimeoutMs })]
 }
 
-/** Returns only the error code, because these responses have no error message field. */
+/** Calls `find`, and converts a ProtocolError into its error name, because classic responses have no error message field. */
 function caught<T>(find: () => T): T | ErrorName {
   try {
     return find()

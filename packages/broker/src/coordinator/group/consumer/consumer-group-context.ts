@@ -1,6 +1,6 @@
 /**
- * The context in which this folder handles an event: the group's state, the state machine's environment, and a little soft state that is
- * not in the log and may be lost on failover.
+ * The context in which a consumer group handles an event: the group's state, the state machine's environment, and soft state, which is not
+ * in the log and may be lost on failover.
  */
 import type { Step, TimerStart } from '../../runtime/state-machine.ts'
 import type { ClassicGroup } from '../classic/classic-group.ts'
@@ -16,7 +16,7 @@ type TimerPurpose = 'session' | 'rebalance' | 'join' | 'sync'
 
 const PURPOSES: readonly TimerPurpose[] = ['session', 'rebalance', 'join', 'sync']
 
-/** Also used for the members of streams groups. */
+/** Returns the key of a member's timer. Streams groups use the same keys. */
 export function timerKey(groupId: string, memberId: string, purpose: TimerPurpose): string {
   return JSON.stringify(['consumer', groupId, memberId, purpose])
 }
@@ -69,7 +69,7 @@ export function sessionTimer(context: GroupContext, member: Member): TimerStart 
   return memberTimer(context, member, { purpose: 'session', afterMs })
 }
 
-/** Runs while the member still has partitions to revoke. */
+/** The rebalance timer, which runs while the member still has partitions to revoke. */
 export function rebalanceTimer(context: GroupContext, member: Member): TimerStart {
   return memberTimer(context, member, { purpose: 'rebalance', afterMs: member.rebalanceTimeoutMs })
 }

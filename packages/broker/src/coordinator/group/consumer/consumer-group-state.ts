@@ -61,8 +61,8 @@ export class GroupState {
   metadataHash = 0n
   assignmentEpoch = FIRST_EPOCH
   /**
-   * Whether the log contains a partition metadata record, which Kafka wrote before 4.1. The record is removed with the group. The metadata
-   * image supersedes it.
+   * Whether the log contains a partition metadata record, which Kafka wrote before 4.1. The record is not used, because the metadata image
+   * supersedes it, but it must be deleted together with the group.
    */
   hasPartitionMetadata = false
   classicMemberCount = 0
@@ -120,10 +120,10 @@ export class GroupState {
    * another version may violate them.
    */
   verify(): void {
-    assert(this.assignmentEpoch <= this.groupEpoch, 'The target assignment is not ahead of the group')
+    assert(this.assignmentEpoch <= this.groupEpoch, 'The assignment epoch must not exceed the group epoch')
     let classicCount = 0
     for (const { memberId, instanceId, epoch, assigned, revoking, classic } of this.members.values()) {
-      assert(epoch <= this.groupEpoch, `Member "${memberId}" is not ahead of the group`)
+      assert(epoch <= this.groupEpoch, `The epoch of member "${memberId}" must not exceed the group epoch`)
       assert(
         instanceId === null || this.staticMembers.get(instanceId) === memberId,
         'An instance id maps to its member',
@@ -133,7 +133,7 @@ export class GroupState {
         const owner = this.owners.ownerOf(topicId, partition)
         assert(
           owner === memberId,
-          `Partition ${partition} of ${topicId} has one owner, not "${owner}" and "${memberId}"`,
+          `Partition ${partition} of ${topicId} is owned by both "${owner}" and "${memberId}"`,
         )
       }
     }
@@ -236,7 +236,7 @@ export class GroupState {
     this.members.delete(member.memberId)
   }
 
-  /** The instance id may belong to another member by now. */
+  /** Removes the mapping from the member's instance id, unless the instance id already belongs to another member. */
   #unmap({ instanceId, memberId }: Member): void {
     if (instanceId !== null && this.staticMembers.get(instanceId) === memberId) this.staticMembers.delete(instanceId)
   }

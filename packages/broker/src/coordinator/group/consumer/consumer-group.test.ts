@@ -42,7 +42,7 @@ test('members can commit offsets with their member epoch', () => {
   assert.equal(error({ generationOrEpoch: 2 }), 'UNKNOWN_MEMBER_ID')
 })
 
-test('members can fetch offsets with their member epoch, and so can any non-member', () => {
+test('allows an offset fetch from a member with its current epoch, and from a non-member', () => {
   const { group } = stable()
   assert.equal(group.checkFetch({ memberId: null, memberEpoch: -1 }), null)
   assert.equal(group.checkFetch({ memberId: 'm1', memberEpoch: 2 }), null)
@@ -51,7 +51,7 @@ test('members can fetch offsets with their member epoch, and so can any non-memb
   assert.equal(group.checkFetch({ memberId: null, memberEpoch: 2 }), 'UNKNOWN_MEMBER_ID')
 })
 
-test('a description contains the epochs, the assignor, and the current and target assignment of each member', () => {
+test('describing a group returns its epochs, its assignor, and the current and target assignment of each member', () => {
   const scene = stable()
   scene.join('m2', ['t'], { rackId: 'r' })
   const topicId = topicIdOf('t')
@@ -84,7 +84,7 @@ test('a description contains the epochs, the assignor, and the current and targe
   assert.equal(described.members[1]!.rackId, 'r')
 })
 
-test('the tombstones of a group remove all its state', () => {
+test('applying the tombstones of a group removes all of its state', () => {
   const scene = stable()
   scene.join('m2', [], { subscribedTopicNames: null, subscribedTopicRegex: 't' })
   scene.transcript.finishWork()
@@ -105,7 +105,7 @@ test('an empty classic group is replaced when the first consumer protocol member
   assert.equal(scene.group.memberCount(), 1)
 })
 
-test('the records of a member yield the same group in any order', () => {
+test('replaying the records of a member in any order produces the same group state', () => {
   const scene = stable()
   scene.join('m2', ['t'])
   const before = scene.group.describe()
@@ -136,7 +136,7 @@ test('a static member is found by its instance id even if its predecessor’s to
   assert.equal(compacted.told('m2', { epoch: 2, instanceId: 'i' }).epoch, 2)
 })
 
-test('a partition is owned by the member in the last record that contains it', () => {
+test('if the records of several members contain a partition, the last record determines its owner', () => {
   const owners = new PartitionOwners()
   const one = fromList([{ topicId: 't', partitions: [0, 1] }])
   owners.take('m1', one)
@@ -164,7 +164,7 @@ test('a topic change notifies only the groups that subscribe to the topic', () =
   assert.equal(watch.newTopicsVersion, 3)
 })
 
-test('a member whose state a newer version wrote must rejoin without partitions', () => {
+test('a member whose state was written by a newer broker version must rejoin without partitions', () => {
   const scene = stable()
   const at = scene.transcript.log.findLast(({ record }) => record.key.readInt16BE(0) === 8)!
   const value = Buffer.from(at.record.value!)

@@ -53,7 +53,10 @@ export class ConsumerGroup implements Group, TopicWatcher {
   /** Wall-clock time of the last epoch bump. For a group without members, this is when it became empty. */
   #epochSinceMs = 0
 
-  /** Creates a group that is not in the log yet, to handle the heartbeat of its first member or to `apply` records from the log. */
+  /**
+   * Creates a group that is not in the log yet. The group then either handles the heartbeat of its first member, or is loaded from the log
+   * through `apply`.
+   */
   constructor(parts: ConsumerGroupParts) {
     const { groupId, environment } = parts
     this.groupId = groupId
@@ -175,7 +178,7 @@ export class ConsumerGroup implements Group, TopicWatcher {
     return groupTombstones(this.#state)
   }
 
-  /** The topics may have changed while no coordinator watched them. */
+  /** Called when the group has been loaded. Its topics may have changed while no coordinator was watching them. */
   loaded(_nowMs: number): Step {
     this.#context.soft.areTopicsStale = true
     const members = [...this.#state.members.values()]
@@ -184,7 +187,7 @@ export class ConsumerGroup implements Group, TopicWatcher {
     return step({ timers: [...sessions, ...owing.map((member) => rebalanceTimer(this.#context, member))] })
   }
 
-  /** Every request is completed immediately, so none is pending. */
+  /** Called when the group is unloaded. No request is pending, because every request is completed immediately. */
   unloaded(): Step {
     return step()
   }

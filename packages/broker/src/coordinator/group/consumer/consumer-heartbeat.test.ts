@@ -19,7 +19,7 @@ test('the first member creates the group and receives all partitions in one hear
   assert.equal(scene.group.state(), 'Stable')
 })
 
-test('an unchanged heartbeat writes nothing, returns no assignment and renews the session', () => {
+test('a heartbeat without changes renews the session, writes no record and returns no assignment', () => {
   const scene = new Scene({ t: 3 })
   scene.join('m1', ['t'])
   scene.transcript.advance(30_000)
@@ -30,25 +30,25 @@ test('an unchanged heartbeat writes nothing, returns no assignment and renews th
   assert.deepEqual([...scene.timers.values()], [45_000])
 })
 
-test('a full request receives the whole assignment again', () => {
+test('a heartbeat that contains all fields receives the full assignment again', () => {
   const scene = new Scene({ t: 2 })
   scene.join('m1', ['t'])
   const full = { ...joining(['t']), epoch: 2, owned: { t: [0, 1] } }
   assert.deepEqual(scene.told('m1', full).assignment, { t: [0, 1] })
 })
 
-test('a joining member without partitions receives an empty assignment', () => {
+test('a joining member receives an empty assignment if no partitions are available for it', () => {
   const scene = new Scene()
   assert.deepEqual(scene.join('m1', ['nowhere']), { memberId: 'm1', epoch: 2, assignment: {} })
 })
 
-test('in version 0, the coordinator can generate the member id', () => {
+test('the coordinator generates the member id if a version 0 request has none', () => {
   const scene = new Scene({ t: 1 })
   const reply = scene.say('', joining(['t']), { apiVersion: 0 }).reply
   assert.equal(reply.memberId, '00000000-0000-4000-8000-000000000001')
 })
 
-test('a member heartbeats more often while it waits for partitions of other members', () => {
+test('shortens the heartbeat interval of a member that waits for other members to release partitions', () => {
   const scene = new Scene({ t: 2 })
   const intervalOf = (memberId: string, said: Said) => scene.say(memberId, said).reply.heartbeatIntervalMs
   assert.equal(intervalOf('m1', joining(['t'])), 5000)
@@ -78,7 +78,7 @@ test('a second member receives its partitions only after the first has revoked t
   assert.deepEqual(scene.told('m1', { epoch: 2 }), { memberId: 'm1', epoch: 2, assignment: { t: [0, 1] } })
   assert.equal(scene.timers.get('["consumer","g","m1","rebalance"]'), 60_000)
   assert.equal(scene.group.state(), 'Reconciling')
-  // Omitting the owned partitions, or reporting all of them, is not a revocation.
+  // A heartbeat that omits the owned partitions, or still reports all of them, does not complete the revocation.
   assert.equal(scene.told('m1', { epoch: 2 }).epoch, 2)
   assert.equal(scene.told('m1', { epoch: 2, owned: { t: [0, 1, 2, 3] } }).epoch, 2)
   assert.deepEqual(scene.told('m2', { epoch: 3, owned: {} }).assignment, null)
@@ -88,7 +88,7 @@ test('a second member receives its partitions only after the first has revoked t
   assert.equal(scene.group.state(), 'Stable')
 })
 
-test('partitions are assigned as each previous owner releases them', () => {
+test('assigns partitions to a new member incrementally, as each previous owner releases them', () => {
   const scene = new Scene({ t: 6 })
   scene.join('m1', ['t'])
   scene.join('m2', ['t'])
@@ -101,7 +101,7 @@ test('partitions are assigned as each previous owner releases them', () => {
   assert.deepEqual(scene.told('m3', { epoch: 4, owned: { t: [2] } }).assignment, { t: [2, 5] })
 })
 
-test('a wrong member epoch is fenced, except the previous epoch after a lost response', () => {
+test('fences a wrong member epoch, but accepts the previous epoch because a response may have been lost', () => {
   const scene = new Scene({ t: 2 })
   scene.join('m1', ['t'])
   assert.equal(scene.say('m1', { epoch: 3 }).error, 'FENCED_MEMBER_EPOCH')
@@ -135,7 +135,7 @@ test('an unknown member receives UNKNOWN_MEMBER_ID', () => {
   assert.equal(scene.say('m2', { epoch: -1 }).error, 'UNKNOWN_MEMBER_ID')
 })
 
-test('a group accepts members up to its maximum size', () => {
+test('rejects a new member once the group has reached its maximum size', () => {
   const scene = new Scene({ t: 1 })
   scene.environment.changedSettings = { consumerMaxSize: 1 }
   scene.join('m1', ['t'])
@@ -174,7 +174,7 @@ test('a member that stops sending heartbeats is removed when its session expires
   assert.equal(scene.say('m1', { epoch: 2 }).error, 'UNKNOWN_MEMBER_ID')
 })
 
-test('a member that does not revoke in time is removed although it is alive', () => {
+test('removes a member that does not revoke its partitions in time, even if it sends heartbeats', () => {
   const scene = new Scene({ t: 2 })
   scene.join('m1', ['t'], { rebalanceTimeoutMs: 20_000 })
   scene.join('m2', ['t'])
@@ -222,7 +222,7 @@ test('a new coordinator restarts session and revocation timeouts', () => {
   assert.deepEqual(scene.told('m2', { epoch: 3, owned: {} }).assignment, { t: [1] })
 })
 
-test('null and -1 leave the subscription unchanged, and an empty list clears it', () => {
+test('null and -1 in a heartbeat leave the subscription unchanged, and an empty topic list clears it', () => {
   const scene = new Scene({ t: 2, u: 1 })
   scene.join('m1', ['t', 'u'])
   assert.deepEqual(
@@ -244,7 +244,7 @@ test('reordered or duplicate topic names do not change the subscription', () => 
   )
 })
 
-test('a topic change bumps the epoch once, at the next heartbeat of any member', () => {
+test('a topic metadata change bumps the group epoch once, at the next heartbeat of any member', () => {
   const scene = new Scene({ t: 2, other: 1 })
   scene.join('m1', ['t', 'later'])
   assert.deepEqual(
@@ -271,7 +271,7 @@ test('a topic change bumps the epoch once, at the next heartbeat of any member',
   assert.equal(scene.told('m1', { epoch: 3, owned: { t: [0, 1, 2] } }).epoch, 4)
 })
 
-test('a new coordinator detects topic changes from before it took over', () => {
+test('a new coordinator detects topic changes that happened before it loaded the group', () => {
   const scene = new Scene({ t: 2 })
   scene.join('m1', ['t'])
   scene.failOver()
@@ -284,7 +284,7 @@ test('a new coordinator detects topic changes from before it took over', () => {
   assert.equal(scene.told('m1', { epoch: 2 }).epoch, 3)
 })
 
-test('rejected records change nothing', () => {
+test('the group is unchanged if the log rejects the records of a heartbeat', () => {
   const scene = new Scene({ t: 2 })
   scene.join('m1', ['t'])
   scene.setTopics({ t: 3 })
@@ -307,7 +307,7 @@ test('a member that keeps sending heartbeats stays in the group, whether or not 
   assert.equal(scene.present?.memberCount(), 0)
 })
 
-test('the assignor with the most votes is used, or the first configured one on a tie', () => {
+test('uses the assignor that most members request, or the first configured assignor on a tie', () => {
   const scene = new Scene({ t: 1, u: 1 })
   scene.join('m1', ['t', 'u'])
   assert.equal(scene.group.describe().assignorName, 'uniform')

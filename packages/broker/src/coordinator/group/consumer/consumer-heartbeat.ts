@@ -36,7 +36,7 @@ export type HeartbeatRequest = RequestOf<typeof ConsumerGroupHeartbeat>
 export type ConsumerHeartbeatReply = ResponseInputOf<typeof ConsumerGroupHeartbeat>
 export type ConsumerHeartbeatCall = Call<HeartbeatRequest, ConsumerHeartbeatReply>
 
-/** Throws ProtocolError before anything has changed. */
+/** Handles the heartbeat. If the request is rejected, this throws ProtocolError before any state has changed. */
 export function heartbeat(
   context: GroupContext,
   { request, caller, ticket }: ConsumerHeartbeatCall,
@@ -89,9 +89,9 @@ function isFullRequest(request: HeartbeatRequest): boolean {
 }
 
 /**
- * A member that waits for other members' partitions uses a short heartbeat interval. No member consumes these partitions between their
- * revocation and this member's next heartbeat, which in Kafka takes up to the whole interval. A large group sends at most 1,000 heartbeats
- * per second.
+ * Returns the member's heartbeat interval, which is short while the member waits for partitions of other members. No member consumes those
+ * partitions between their revocation and this member's next heartbeat; in Kafka, that gap can be a whole regular interval. In a large
+ * group, the short interval is raised so that it causes at most 1,000 heartbeats per second.
  */
 function intervalMs({ settings, state: { members } }: GroupContext, { state }: Member): number {
   const { consumerHeartbeatIntervalMs: usualMs } = settings()
@@ -110,14 +110,14 @@ function memberOf(context: GroupContext, draft: GroupDraft, request: HeartbeatRe
   const holder = instanceId === null ? undefined : context.state.staticMember(instanceId)
   if (holder === undefined) return context.state.members.get(memberId) ?? newMember(memberId)
   if (holder.classic === null && holder.epoch !== STATIC_LEAVE_EPOCH) {
-    // The member did not receive the response to its join, or was fenced. It rejoins, as a dynamic member can.
+    // The same member is joining again, because it did not receive its join response or was fenced. Allow that, as for a dynamic member.
     if (holder.memberId === memberId) return holder
     throw instanceInUse(holder, { memberId, instanceId })
   }
   return draft.replace(holder, memberId)
 }
 
-/** Fields that are null or -1 have not changed. */
+/** Updates the member's metadata from the request. A field that is null or -1 is unchanged. */
 function withMetadata(before: Member, request: HeartbeatRequest, { clientId, clientHost }: Caller): Member {
   const { instanceId, rackId, rebalanceTimeoutMs, serverAssignor } = request
   return {
@@ -140,7 +140,10 @@ function subscribed(before: Subscription, request: HeartbeatRequest): Subscripti
   return now.regex === before.regex && areSameNames(now.names, before.names) ? before : now
 }
 
-/** The timers of the member that this member replaces, or the classic protocol's timers if the member has switched protocols. */
+/**
+ * Returns the timers to cancel: those of the member that this member replaces, or the classic protocol's timers if the member has switched
+ * protocols.
+ */
 function obsoleteTimers(
   { state, groupId }: GroupContext,
   before: Member,

@@ -40,7 +40,7 @@ export interface MemberMetadata {
 /** The assignment that was sent to a member. */
 export interface CurrentAssignment {
   readonly epoch: number
-  /** Accepted in place of `epoch`, because the response with the new epoch may have been lost. */
+  /** The member's previous epoch. It is accepted in place of `epoch`, because the response with the new epoch may have been lost. */
   readonly previousEpoch: number
   readonly state: MemberState
   /** The partitions that the member may consume. */
@@ -78,7 +78,7 @@ export function newMember(memberId: string): Member {
   }
 }
 
-/** The client may send names in any order and more than once. */
+/** Builds a subscription with sorted, distinct names, because the client may send names in any order and more than once. */
 export function subscriptionOf(names: readonly string[], regex: string): Subscription {
   return { names: [...new Set(names)].sort(), regex }
 }
@@ -105,7 +105,10 @@ export function isSameMetadata(left: MemberMetadata, right: MemberMetadata): boo
   )
 }
 
-/** Ignores the previous epoch. A change to that field alone needs no record, because a request with that epoch changes nothing. */
+/**
+ * Whether two assignments are equal, ignoring the previous epoch. A change to that field alone needs no record, because a request with the
+ * previous epoch changes no state.
+ */
 export function isSameAssignment(left: CurrentAssignment, right: CurrentAssignment): boolean {
   return (
     left.epoch === right.epoch &&
@@ -125,7 +128,7 @@ export function metadataOf(value: MetadataValue): MemberMetadata {
   return { instanceId, rackId, clientId, clientHost, rebalanceTimeoutMs, serverAssignor, subscription, classic }
 }
 
-/** The log may contain a protocol more than once, if the member listed it more than once. */
+/** Removes duplicate protocols. The log contains duplicates if the member listed a protocol more than once. */
 function distinctTerms(terms: ClassicTerms): ClassicTerms {
   return { ...terms, supportedProtocols: distinctProtocols(terms.supportedProtocols) }
 }

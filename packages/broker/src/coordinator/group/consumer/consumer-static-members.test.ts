@@ -4,7 +4,7 @@ import { joining, Scene } from '../testing/consumer-fixture.ts'
 
 const instanceId = 'i'
 
-test('a static member that left temporarily is replaced under a new id, with its assignment', () => {
+test('a static member that left temporarily can rejoin under a new member id and keeps its assignment', () => {
   const scene = new Scene({ t: 2 })
   scene.join('m1', ['t'], { instanceId })
   const left = scene.records(() => {
@@ -64,7 +64,7 @@ test('after a failover, a static member that left temporarily has no revocation 
   assert.equal(scene.join('m3', ['t'], { instanceId }).epoch, 3)
 })
 
-test('a static member that rejoins after a lost response does not conflict with itself', () => {
+test('a static member that retries its join after a lost response is not rejected as a duplicate instance', () => {
   const scene = new Scene({ t: 2 })
   const joined = scene.join('m1', ['t'], { instanceId })
   assert.deepEqual(scene.join('m1', ['t'], { instanceId }), joined)
@@ -72,7 +72,7 @@ test('a static member that rejoins after a lost response does not conflict with 
   assert.equal(scene.told('m1', { epoch: 2, instanceId }).epoch, 2)
 })
 
-test('an instance id has one member', () => {
+test('rejects a second member that uses the instance id of an active member', () => {
   const scene = new Scene({ t: 2 })
   scene.join('m1', ['t'], { instanceId })
   assert.equal(scene.say('m2', joining(['t'], { instanceId })).error, 'UNRELEASED_INSTANCE_ID')
@@ -91,7 +91,7 @@ test('a static member that leaves permanently is removed immediately', () => {
   assert.equal(scene.join('m2', ['t'], { instanceId }).epoch, 4)
 })
 
-test('a replaced member is unknown', () => {
+test('rejects the old member id of a replaced static member as unknown', () => {
   const scene = new Scene({ t: 2 })
   scene.join('m1', ['t'], { instanceId })
   scene.told('m1', { epoch: -2, instanceId })

@@ -9,7 +9,7 @@ import type { GroupState } from './consumer-group-state.ts'
 import type { Member } from './consumer-member.ts'
 import { preferredAssignor } from './target-assignment.ts'
 
-/** Excludes the authorized operations, which the handler adds. */
+/** The description of a group, without the authorized operations, which the request handler adds. */
 export type DescribedConsumerGroup = ResponseInputOf<typeof ConsumerGroupDescribe>['groups'][number]
 type DescribedMember = DescribedConsumerGroup['members'][number]
 
@@ -50,7 +50,7 @@ function describedMember(state: GroupState, member: Member, image: MetadataImage
     clientHost,
     subscribedTopicNames: [...subscription.names],
     subscribedTopicRegex: subscription.regex,
-    // A member consumes a partition until it has revoked it.
+    // The assignment includes partitions pending revocation, because the member consumes them until it has revoked them.
     assignment: described(union(member.assigned, member.revoking), image),
     targetAssignment: described(state.targetOf(memberId), image),
     memberType: member.classic === null ? CONSUMER : CLASSIC,

@@ -9,7 +9,10 @@ import { groupTombstones } from './consumer-group-draft.ts'
 import type { Member } from './consumer-member.ts'
 import { writeAssignment } from './consumer-protocol.ts'
 
-/** Returns null if the group is not converted. The leaving members are still in the group when this is called. */
+/**
+ * Converts the group to a classic group, or returns null if it must not be converted. The leaving members are still in the group when this
+ * is called.
+ */
 export function downgrade(context: GroupContext, leaving: readonly Member[], nowMs: number): Step | null {
   if (!isDue(context, leaving)) return null
   const { state, groupId, environment } = context
@@ -51,7 +54,7 @@ export function downgradeKey(groupId: string): string {
   return JSON.stringify(['consumer', groupId, 'downgrade'])
 }
 
-/** Uses the member's current assignment, not its target. */
+/** Builds the classic member from the member's current assignment, not from its target assignment. */
 function classicMember({ environment }: GroupContext, member: Member) {
   const { memberId, instanceId, clientId, clientHost, rebalanceTimeoutMs, classic, assigned } = member
   const { sessionTimeoutMs, supportedProtocols } = classic!

@@ -10,7 +10,7 @@ import { type Member, STATIC_LEAVE_EPOCH } from './consumer-member.ts'
 import { downgrade } from './downgrade-group.ts'
 import { metadataHashOf } from './metadata-hash.ts'
 
-/** Throws ProtocolError. */
+/** Handles a heartbeat with which a member leaves the group. Throws ProtocolError if the request is rejected. */
 export function leaveByHeartbeat(
   context: GroupContext,
   { request, ticket }: ConsumerHeartbeatCall,
@@ -32,8 +32,8 @@ function leaveForNow({ state }: GroupContext, member: Member): Step {
 }
 
 /**
- * Removes all given members in one epoch. If they are the last members that use the consumer protocol, the group is downgraded to a classic
- * group.
+ * Removes all given members with a single epoch bump. If they are the last members that use the consumer protocol, the group is downgraded
+ * to a classic group.
  */
 export function removeMembers(context: GroupContext, members: readonly Member[], nowMs: number): Step {
   for (const { memberId } of members) context.soft.joinsAwaited.delete(memberId)
@@ -43,7 +43,7 @@ export function removeMembers(context: GroupContext, members: readonly Member[],
   for (const member of members) draft.remove(member)
   draft.dropUnusedRegexes(members.map(({ subscription }) => subscription.regex))
   draft.bumpGroupEpoch(metadataHashOf(draft.topicNames(), context.environment.image()))
-  // Nothing is left to assign.
+  // An empty group has nothing to assign, so its target assignment is already complete.
   if (draft.memberCount() === 0) draft.finishTarget()
   const cancelled = members.flatMap(({ memberId }) => allTimerKeys(context.groupId, memberId))
   return step({ records: draft.records, cancelled })

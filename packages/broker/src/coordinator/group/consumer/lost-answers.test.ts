@@ -5,7 +5,7 @@ import { topicIdOf } from '../testing/transcript.ts'
 
 const FULL = { rebalanceTimeoutMs: 60_000, subscribedTopicNames: ['t'] }
 
-test('a member stays in its group however many consecutive responses are lost', () => {
+test('a member stays in its group no matter how many consecutive heartbeat responses are lost', () => {
   const scene = new Scene({ t: 2 })
   scene.join('a', ['t'])
   const repeated = { epoch: 2, owned: { t: [0, 1] }, ...FULL }
@@ -20,7 +20,7 @@ test('a member stays in its group however many consecutive responses are lost', 
   assert.deepEqual([last.epoch, last.assignment], [6, { t: [0, 1, 2, 3, 4, 5] }])
 })
 
-test('a heartbeat with the previous epoch receives the assignment even if it is not a full request', () => {
+test('a heartbeat with the previous epoch receives the assignment even if the request omits unchanged fields', () => {
   const scene = new Scene({ t: 2 })
   scene.join('a', ['t'])
   scene.setTopics({ t: 3 })
@@ -29,7 +29,7 @@ test('a heartbeat with the previous epoch receives the assignment even if it is 
   assert.deepEqual([again.epoch, again.assignment], [3, { t: [0, 1, 2] }])
 })
 
-test('a subscription change in a retried heartbeat takes effect, and is assigned once the member sends the current epoch', () => {
+test('a subscription change in a retried heartbeat is stored, and its partitions are assigned once the member sends its current epoch', () => {
   const scene = new Scene({ t: 2, u: 1 })
   scene.join('a', ['t'])
   scene.setTopics({ t: 3, u: 1 })
@@ -40,7 +40,7 @@ test('a subscription change in a retried heartbeat takes effect, and is assigned
   assert.deepEqual(scene.told('a', { epoch: 3, owned: {} }).assignment, { u: [0] })
 })
 
-test('a stale duplicate of a heartbeat takes no partition from a member that still consumes it', () => {
+test('a stale duplicate heartbeat does not revoke a partition that the member still consumes', () => {
   const scene = new Scene({ t: 2 })
   scene.join('a', ['t'])
   scene.join('b', ['t'])
@@ -55,12 +55,12 @@ test('a stale duplicate of a heartbeat takes no partition from a member that sti
   const keeps = scene.told('a', { epoch: 4 }).assignment!
   const copy = scene.say('a', { ...sentTwice, owned: keeps })
   assert.equal(copy.error, 'FENCED_MEMBER_EPOCH')
-  assert.deepEqual(scene.told('c', { epoch: 5, owned: {} }).assignment, null, 'a has not revoked its partition')
+  assert.deepEqual(scene.told('c', { epoch: 5, owned: {} }).assignment, null, 'member a has not revoked its partition')
   const commit = { groupInstanceId: null, apiVersion: 9, isTransactional: false }
   assert.equal(scene.group.checkCommit({ ...commit, memberId: 'a', generationOrEpoch: 4 }, 0).error, null)
 })
 
-test('a stale duplicate that arrives before the next heartbeat revokes nothing either', () => {
+test('a stale duplicate heartbeat that arrives before the member’s next heartbeat revokes no partitions', () => {
   const scene = new Scene({ t: 2 })
   scene.join('a', ['t'])
   scene.setTopics({ t: 3 })
@@ -71,7 +71,7 @@ test('a stale duplicate that arrives before the next heartbeat revokes nothing e
   assert.deepEqual(scene.told('b', { epoch: 4, owned: {} }).assignment, null)
 })
 
-test('a member can commit a partition with any epoch since its assignment, but not with an older one', () => {
+test('accepts an offset commit with any epoch since the partition was assigned, and rejects an older epoch', () => {
   const scene = new Scene({ t: 2 })
   scene.join('a', ['t'])
   const errors = (generationOrEpoch: number, ...partitions: number[]) => {
@@ -102,7 +102,7 @@ test('a member can commit a partition with any epoch since its assignment, but n
   }
 })
 
-test('a duplicate on an older connection takes nothing from a member, even within the same epoch', () => {
+test('a duplicate heartbeat on an older connection revokes no partitions, even within the same epoch', () => {
   const scene = new Scene({ t: 2 })
   const [old, present] = [{ connectionId: 1 }, { connectionId: 2 }]
   scene.read(scene.say('a', { epoch: 0, owned: {}, ...FULL, subscribedTopicNames: ['t'] }, old).reply)
@@ -111,10 +111,10 @@ test('a duplicate on an older connection takes nothing from a member, even withi
   scene.join('b', ['t'])
   const kept = scene.read(scene.say('a', { epoch: 2, owned: everything, ...FULL }, present).reply)
   assert.equal(kept.assignment!['t']!.length, 1, 'the member is asked to revoke one partition')
-  // Duplicates of a heartbeat from before the member had partitions, and of its very first heartbeat.
+  // Deliver duplicates of two old heartbeats: one from before the member had partitions, and its very first one.
   for (const epoch of [1, 0]) {
     scene.say('a', { epoch, owned: {}, ...FULL, subscribedTopicNames: ['t'] }, old)
-    assert.deepEqual(scene.told('b', { epoch: 3, owned: {} }).assignment ?? {}, {}, 'a still consumes the partition')
+    assert.deepEqual(scene.told('b', { epoch: 3, owned: {} }).assignment ?? {}, {}, 'member a still consumes the partition')
   }
   scene.say('a', { epoch: 2, owned: kept.assignment!, ...FULL }, present)
   assert.equal(scene.told('b', { epoch: 3, owned: {} }).assignment!['t']!.length, 1)

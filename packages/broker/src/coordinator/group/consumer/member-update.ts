@@ -21,9 +21,9 @@ export interface MemberUpdate {
   /** The partitions that the member reports as owned, or null if the request omits them. */
   readonly owned: TopicPartitions | null
   /**
-   * False if the member sends its previous epoch, or if the request is a stale duplicate. In that case the member has not yet received the
-   * response with its current epoch, and its assignment does not change until it sends that epoch. The partitions that it reports are
-   * therefore not treated as proof of a revocation, and a second lost response cannot leave it two epochs behind.
+   * Whether the member has received its current epoch. False if it sends its previous epoch, or if the request is a stale duplicate. The
+   * member's assignment then does not change until it sends its current epoch. As a result, the partitions that it reports are not treated
+   * as proof of a revocation, and a second lost response cannot leave it two epochs behind.
    */
   readonly isUpToDate: boolean
   readonly caller: Caller
@@ -54,14 +54,14 @@ export function updateMember(
   return { member, work, ...rebalanceDeadline(context, update.updated, member) }
 }
 
-/** Returns whether the names of the subscribed topics have changed. */
+/** Writes the member's metadata, and returns whether the names of its subscribed topics have changed. */
 function writeMetadata(draft: GroupDraft, { before, updated }: MemberUpdate): boolean {
   if (isSameMetadata(before, updated)) return false
   draft.putMetadata(updated)
   return !areSameNames(before.subscription.names, updated.subscription.names)
 }
 
-/** Whether the members' votes now select a different assignor. */
+/** Whether this update changes which assignor most members prefer. */
 function hasAssignorChanged({ state, settings }: GroupContext, draft: GroupDraft, update: MemberUpdate): boolean {
   if (update.before.serverAssignor === update.updated.serverAssignor) return false
   const { consumerAssignors } = settings()
@@ -85,12 +85,12 @@ function updateRegex(
   return state.regexes.count(regex) > 0 && draft.resolved(regex) !== undefined ? 'resolved' : 'changed'
 }
 
-/** Bumps the epoch once for all changes of an event, and not at all if nothing has changed. */
+/** Bumps the group epoch once for all changes of an event. Does nothing if nothing has changed. */
 function bumpIfChanged({ soft, environment }: GroupContext, draft: GroupDraft, hasChanged: boolean): void {
   if (!hasChanged && !soft.areTopicsStale) return
   const hash = metadataHashOf(draft.topicNames(), environment.image())
   if (hasChanged || hash !== draft.state.metadataHash) draft.bumpGroupEpoch(hash)
-  // If the epoch is bumped, the flag is reset when the epoch's record is applied.
+  // Clear the stale flag here only if the epoch is not bumped. Otherwise it is cleared when the new epoch's record is applied.
   else soft.areTopicsStale = false
 }
 

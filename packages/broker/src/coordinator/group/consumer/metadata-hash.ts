@@ -4,10 +4,10 @@
  */
 import type { MetadataImage } from '@ottla/metadata'
 
-/** The hash if no topic exists. */
+/** The hash of an empty set of topics. */
 export const NO_TOPICS_HASH = 0n
 
-/** The order of the names does not matter. */
+/** Hashes the metadata of the named topics. The order of the names does not affect the result. */
 export function metadataHashOf(names: Iterable<string>, image: MetadataImage): bigint {
   let high = 0
   let low = 0
@@ -24,7 +24,7 @@ export function metadataHashOf(names: Iterable<string>, image: MetadataImage): b
 const SEED_HIGH = 0x811c9dc5
 const SEED_LOW = 0x2545f491
 
-/** FNV-1a with a final mix, because the caller adds up the hashes. */
+/** Computes FNV-1a with a final mixing step, which is needed because the caller adds the hashes together. */
 function hash32(text: string, seed: number): number {
   let hash = seed
   for (let at = 0; at < text.length; at++) hash = Math.imul(hash ^ text.charCodeAt(at), 0x01000193)

@@ -56,7 +56,7 @@ class ConsumerMember implements Member {
     // A member that does not know what the coordinator has received sends a full request.
     const everything = { ...joining(['t']), epoch: this.#epoch, owned: { t: [...this.reads] } }
     this.#heard = this.#scene.say(this.#id, this.#epoch === 0 ? joining(['t']) : everything)
-    assert.equal(this.#heard.error, null, `${this.#id} sends its heartbeats in time`)
+    assert.equal(this.#heard.error, null, `${this.#id} sent its heartbeats in time, so it must not receive an error`)
   }
 
   speak(): void {
@@ -201,7 +201,7 @@ class Life {
     if (this.#members.length === 0) this.#change()
     for (let round = 0; round < CALM_ROUNDS; round++) this.#round(true)
     const read = this.#members.reduce((sum, { reads }) => sum + reads.size, 0)
-    assert.equal(read, PARTITIONS, 'Each partition is read')
+    assert.equal(read, PARTITIONS, 'Every partition has a consumer')
   }
 
   #change(): void {
@@ -236,13 +236,13 @@ class Life {
     const readers = new Map<number, Member>()
     for (const member of this.#members) {
       for (const partition of member.reads) {
-        assert.ok(!readers.has(partition), `Partition ${partition} has one reader`)
+        assert.ok(!readers.has(partition), `Partition ${partition} has more than one consumer`)
         readers.set(partition, member)
       }
     }
   }
 }
 
-test('in a group with members of both protocols, each partition has at most one consumer, and eventually has one', async () => {
+test('in a group with members of both protocols, a partition never has two consumers and is eventually consumed', async () => {
   await eachSeed({ file: import.meta.url, count: SEEDS }, (seed) => new Life(seed).live())
 })

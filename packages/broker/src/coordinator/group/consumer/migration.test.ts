@@ -50,7 +50,7 @@ test('a consumer protocol member that joins a classic group upgrades it, and rec
   assert.equal(scene.group.describe().groupState, 'Stable')
 })
 
-test('a static member that rejoins with the consumer protocol ends a rebalance in progress', () => {
+test('a static member that rejoins with the consumer protocol upgrades the group and ends the classic rebalance in progress', () => {
   const { scene } = classicScene(2, { instanceId: 'i' })
   const waiting = scene.join11('', ['t'], { apiVersion: 3 })
   assert.deepEqual(scene.join('n', ['t'], { instanceId: 'i' }), { memberId: 'n', epoch: 2, assignment: { t: [0] } })
@@ -80,7 +80,7 @@ function takesTwoFrom(scene: Classic, c: string): void {
   assert.equal(scene.told('n', { epoch: 3, owned: {} }).assignment?.['t']?.length, 2)
 }
 
-test('a member that may not know yet which partitions to revoke keeps them during the upgrade', () => {
+test('during an upgrade, a member keeps its partitions if it may not yet know which of them to revoke', () => {
   const { scene, c } = sharing()
   const assignedPartitions = [{ topic: 't', partitions: [0, 1, 2] }]
   const assignment = encodeVersioned(ConsumerProtocolAssignment, 1, { assignedPartitions })
@@ -88,20 +88,20 @@ test('a member that may not know yet which partitions to revoke keeps them durin
   takesTwoFrom(scene, c)
 })
 
-test('a member also keeps its partitions during an upgrade in back-to-back rebalances, before any assignment', () => {
+test('a member keeps its partitions if the group is upgraded during consecutive rebalances, before any assignment is made', () => {
   const { scene, c, d } = sharing()
   scene.join11(d, ['t', 'u'])
   assert.equal(scene.classic.state(), 'PreparingRebalance')
   takesTwoFrom(scene, c)
 })
 
-test('partitions that the last group leader did not know are assigned when the group is upgraded', () => {
+test('an upgrade assigns the partitions that the last group leader did not know about', () => {
   const { scene } = classicScene(2, { instanceId: 'i' })
   scene.setTopics({ t: 3 })
   assert.deepEqual(scene.join('n', ['t'], { instanceId: 'i' }).assignment, { t: [0, 1, 2] })
 })
 
-test('the records of a conversion yield the same group after a failover', () => {
+test('replaying the records of a conversion after a failover restores the same group', () => {
   const { scene } = classicScene()
   scene.join('n', ['t'])
   const before = scene.group.describe()
@@ -141,7 +141,7 @@ test('a conversion that the log rejects leaves the classic group unchanged', () 
   assert.equal(scene.join('n', ['t']).epoch, 2)
 })
 
-test('members that are waiting in a classic group are asked to rejoin when it is upgraded', () => {
+test('members with a pending classic request are asked to rejoin when the group is upgraded', () => {
   const { scene, memberId } = classicScene()
   const waiting = scene.join11('', ['t'], { apiVersion: 3 })
   assert.equal(waiting.isAnswered, false)
@@ -163,7 +163,7 @@ test('when the last consumer protocol member leaves, the group is downgraded and
   assert.deepEqual([join.generationId, join.leader], [3, c])
 })
 
-test('the group is also downgraded when the session of its last consumer protocol member expires, unless the policy forbids it', () => {
+test('downgrades the group when the session of its last consumer protocol member expires, unless the migration policy forbids it', () => {
   const { scene, memberId: c } = classicScene()
   scene.join('n', ['t'])
   scene.join11(c, ['t'], { owned: { t: [0] } })
@@ -201,7 +201,7 @@ test('a failover before the members of a downgraded group have rejoined restarts
   assert.equal(scene.heartbeat12(c, 3), 'NONE')
 })
 
-test('a static rejoin before the rebalance of a downgraded group does not hide that rebalance from the next coordinator', () => {
+test('the next coordinator still rebalances a downgraded group if a static member rejoined before the rebalance started', () => {
   const { scene } = classicScene(2, { instanceId: 'i' })
   scene.join('n', ['t'])
   scene.told('n', { epoch: -1 })
@@ -231,7 +231,7 @@ test('a protocol that a member lists twice is counted once, so that the group ca
   assert.equal(scene.classic.memberCount(), 1)
 })
 
-test('a protocol that the log contains twice is counted once too', () => {
+test('a protocol that is listed twice in a member’s log record is counted once', () => {
   const { scene, memberId: c } = classicScene()
   scene.join('n', ['t'])
   const member = scene.transcript.records().findLast((record) => namesOf(record).length > 0)!
@@ -263,7 +263,7 @@ test('classic members that do not join or sync in time are removed', () => {
   assert.equal(scene.heartbeat12('d', generation), 'UNKNOWN_MEMBER_ID')
 })
 
-test('classic requests are validated against the member', () => {
+test('rejects classic requests that do not match the member’s state', () => {
   const { scene, memberId: c } = classicScene()
   scene.join('n', ['t'])
   assert.equal(scene.heartbeat12('n', 2), 'UNKNOWN_MEMBER_ID')
@@ -300,7 +300,7 @@ test('a joining member must share a protocol with all current classic members, b
   assert.equal(join([]), 'INCONSISTENT_GROUP_PROTOCOL')
 })
 
-test('a malformed subscription is rejected once its member has an id', () => {
+test('rejects a join with a malformed subscription, after the member has obtained its member id', () => {
   const { scene } = classicScene()
   scene.join('n', ['t'])
   const metadata = Buffer.from('x')
@@ -319,7 +319,7 @@ test('LeaveGroup also removes consumer protocol members, by member id or instanc
   assert.equal(scene.group.describe().groupState, 'Empty')
 })
 
-test('a static member that rejoins with the classic protocol replaces itself, and the group is downgraded', () => {
+test('a static member that rejoins with the classic protocol replaces its old member id, and the group is downgraded', () => {
   const { scene, memberId: c } = classicScene()
   scene.join('n', ['t'], { instanceId: 'i' })
   const joined = scene.join11('', ['t'], { instanceId: 'i' }).reply
@@ -330,7 +330,7 @@ test('a static member that rejoins with the classic protocol replaces itself, an
   assert.equal(scene.heartbeat12(c, scene.classic.generation), 'REBALANCE_IN_PROGRESS')
 })
 
-test('a static member can also rejoin a full group with the classic protocol', () => {
+test('a static member can rejoin a full group with the classic protocol', () => {
   const { scene } = classicScene()
   scene.join('n', ['t'], { instanceId: 'i' })
   scene.environment.changedSettings = { consumerMaxSize: 2 }

@@ -34,7 +34,7 @@ class Client {
     this.#scene = scene
   }
 
-  /** Whether the consumer has every reason to believe that it is a member. */
+  /** Whether the consumer should still be a member, given the responses that it has received. */
   get isSure(): boolean {
     return this.isIn && !this.#mayBeGone && !this.#wasSilent
   }
@@ -233,7 +233,7 @@ function checkReaders(scene: Scene, clients: readonly Client[]): void {
   for (const client of clients.filter(({ id, isIn }) => isIn && alive.has(id))) {
     for (const [topic, partitions] of Object.entries(client.owned)) {
       for (const partition of partitions) {
-        assert.ok(!readers.has(`${topic}-${partition}`), `${topic}-${partition} has one consumer`)
+        assert.ok(!readers.has(`${topic}-${partition}`), `${topic}-${partition} has more than one consumer`)
         readers.add(`${topic}-${partition}`)
       }
     }
@@ -256,7 +256,10 @@ function checkReplay(scene: Scene): void {
   assert.deepEqual(new Set(replayed.group.subscribedTopics()), scene.group.subscribedTopics())
 }
 
-/** Each change is one epoch. Convergence takes one round each to resend a lost response, announce the change, revoke, report and assign. */
+/**
+ * Each change bumps the epoch once. To converge, the group needs one round of heartbeats for each of these steps: resend a lost response,
+ * announce the change, revoke partitions, report the revocation, and assign the partitions.
+ */
 const ROUNDS_MAX = 7
 
 function updateMember(scene: Scene, clients: readonly Client[]): void {
@@ -275,7 +278,7 @@ function updateMember(scene: Scene, clients: readonly Client[]): void {
   assert.equal(scene.transcript.log.length, from, 'A stable group writes nothing')
 }
 
-test('in random runs each partition has one owner, live members stay, and the group becomes stable', () => {
+test('under random events, each partition has one owner, live members are not removed, and the group becomes stable', () => {
   fc.assert(
     fc.property(fc.array(act, { minLength: 10, maxLength: 80, size: 'max' }), (acts) => {
       const scene = new Scene({ t: 6, u: 2 })

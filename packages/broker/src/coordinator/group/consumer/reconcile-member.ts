@@ -20,7 +20,7 @@ import type { CurrentAssignment, Member } from './consumer-member.ts'
 export interface Target {
   readonly epoch: number
   readonly assigned: TopicPartitions
-  /** False for topics that the member has unsubscribed from since the target was computed. */
+  /** Whether the member subscribes to the topic. It may have unsubscribed since the target was computed. */
   isSubscribed(topicId: Uuid): boolean
   /** Whether no other member owns the partition. */
   isFree(topicId: Uuid, partition: number): boolean
@@ -107,8 +107,8 @@ function split(all: TopicPartitions, keeps: Test): { kept: TopicPartitions; revo
 }
 
 /**
- * The response with the new epoch may be lost, so the current epoch becomes the previous epoch. Older epochs are not needed, because a
- * member advances only after it has sent its current epoch.
+ * Returns the member with its next assignment. The current epoch is retained as the previous epoch, because the response with the new epoch
+ * may be lost. Older epochs are not needed, because a member advances only after it has sent its current epoch.
  */
 function moved(member: Member, next: Omit<CurrentAssignment, 'previousEpoch' | 'since'>): Member {
   const { epoch, state, assigned, revoking } = next

@@ -18,7 +18,10 @@ export function assignorNamed(name: string): Assignor | undefined {
   return ASSIGNORS.get(name)
 }
 
-/** `assignors` is in order of preference. */
+/**
+ * Returns the assignor that most members prefer if it is configured, and otherwise the first of `assignors`, which is in order of
+ * preference.
+ */
 export function preferredAssignor(votes: { most(): string | null }, assignors: readonly string[]): string {
   const voted = votes.most()
   if (voted !== null && assignors.includes(voted)) return voted
@@ -26,10 +29,13 @@ export function preferredAssignor(votes: { most(): string | null }, assignors: r
   return assignors[0]!
 }
 
-/** Writes only the changed targets, and writes the epoch last, so a target assignment is complete if its epoch is in the log. */
+/**
+ * Computes a new target assignment, and writes the targets that have changed. The assignment epoch is written last, so a target assignment
+ * is complete if its epoch is in the log.
+ */
 export function updateTarget(draft: GroupDraft, image: MetadataImage, assignors: readonly string[]): void {
   const assign = assignorNamed(preferredAssignor(draft.assignorVotes(), assignors))
-  assert(assign !== undefined, 'Configured assignors are known')
+  assert(assign !== undefined, 'Every configured assignor must have an implementation')
   for (const [memberId, assigned] of assign(assignorInput(draft, image))) {
     if (!areSame(assigned, draft.targetOf(memberId))) draft.putTarget(memberId, assigned)
   }
@@ -42,8 +48,8 @@ function assignorInput(draft: GroupDraft, image: MetadataImage): AssignorInput {
   for (const { memberId, instanceId, subscription } of draft.members()) {
     let ids = topicIds.get(subscription)
     if (ids === undefined) {
-      // Members in the state share one instance of equal subscriptions. A member in the draft may have an equal subscription in a different
-      // object.
+      // In the group state, members with equal subscriptions share one object. A member in the draft may have an equal subscription in a
+      // different object, so look up the shared one.
       const shared = draft.state.interned(subscription)
       ids = topicIds.get(shared) ?? subscribedTopicIds(draft, image, shared)
       topicIds.set(shared, ids).set(subscription, ids)

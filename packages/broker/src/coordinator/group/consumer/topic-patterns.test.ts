@@ -32,7 +32,7 @@ test('a regular expression must match the whole name, and never matches internal
   assert.deepEqual(scene.group.subscribedTopics(), new Set(['ab', 'abc']))
 })
 
-test('an invalid regular expression is rejected with the reason', () => {
+test('rejects an invalid regular expression with a message that explains the error', () => {
   const scene = new Scene({ t: 1 })
   assert.equal(scene.say('m1', joining([], byRegex('a['))).error, 'INVALID_REGULAR_EXPRESSION')
   assert.equal(scene.present, undefined)
@@ -57,7 +57,7 @@ test('a member that subscribes to an already resolved expression receives its to
   assert.deepEqual(scene.transcript.pendingWork, [])
 })
 
-test('an expression is removed with its last subscriber', () => {
+test('a regular expression is removed from the group when its last subscriber is gone', () => {
   const scene = new Scene({ a: 1, b: 1 })
   scene.join('m1', [], byRegex('a'))
   scene.transcript.finishWork()
@@ -78,7 +78,7 @@ test('an expression is removed with its last subscriber', () => {
   assert.ok(scene.records(() => scene.say('m2', { epoch: -1 })).includes('RegularExpression gone'))
 })
 
-test('the topics of an old expression are revoked before the new one is resolved', () => {
+test('when a member changes its regular expression, the old topics are revoked before the new expression is resolved', () => {
   const scene = new Scene({ a: 1, b: 1 })
   scene.join('m1', [], byRegex('a'))
   scene.transcript.finishWork()
@@ -93,7 +93,7 @@ test('the topics of an old expression are revoked before the new one is resolved
   assert.deepEqual(scene.told('m1', { epoch: 2, owned: {} }), { memberId: 'm1', epoch: 3, assignment: { b: [0] } })
 })
 
-test('an expression that matches nothing does not bump the epoch if no previous expression had assignments', () => {
+test('a regular expression that matches no topic does not bump the epoch, unless the previous expression had assigned partitions', () => {
   const scene = new Scene({ a: 2 })
   scene.join('m1', [], byRegex('none'))
   assert.deepEqual(
@@ -102,7 +102,7 @@ test('an expression that matches nothing does not bump the epoch if no previous 
   )
 })
 
-test('partitions that a member revokes for an expression that matches nothing are reassigned to other members', () => {
+test('reassigns the partitions of a member that switches to a regular expression that matches no topic', () => {
   const scene = new Scene({ a: 2 })
   scene.join('m1', [], byRegex('a'))
   scene.transcript.finishWork()
@@ -118,7 +118,7 @@ test('partitions that a member revokes for an expression that matches nothing ar
   assert.deepEqual(scene.told('m2', { epoch: 3, owned: { a: [1] } }).assignment, { a: [0, 1] })
 })
 
-test('new topics are matched at a heartbeat, but not within ten seconds of the last resolution', () => {
+test('a heartbeat triggers matching of new topics, but no sooner than ten seconds after the last resolution', () => {
   const scene = new Scene({ 'a-1': 1 })
   scene.join('m1', [], byRegex('a-.*'))
   scene.transcript.finishWork()
@@ -143,7 +143,7 @@ test('new topics are matched even after the clock was set back', () => {
   assert.deepEqual(scene.group.subscribedTopics(), new Set(['a1', 'a2']))
 })
 
-test('expressions are resolved again periodically, and no partition moves if nothing has changed', () => {
+test('regular expressions are re-resolved periodically, and no partition moves if the result is unchanged', () => {
   const scene = new Scene({ a: 1 })
   scene.environment.changedSettings = { consumerSessionTimeoutMs: 3_600_000 }
   scene.join('m1', [], byRegex('a'))
@@ -160,7 +160,7 @@ test('expressions are resolved again periodically, and no partition moves if not
   )
 })
 
-test('a long list of topics is matched in time slices', () => {
+test('matching a long list of topics is split into time slices', () => {
   const names = Object.fromEntries(Array.from({ length: 1000 }, (_, at) => [`t${at}`, 1]))
   const scene = new Scene(names)
   scene.join('m1', [], byRegex('t.*'))
@@ -168,7 +168,7 @@ test('a long list of topics is matched in time slices', () => {
   assert.equal(scene.group.subscribedTopics()!.size, 1000)
 })
 
-test('each match of an expression with thousands of steps takes its own time slice', () => {
+test('a very complex regular expression is matched against only one topic per time slice', () => {
   const names = Object.fromEntries(Array.from({ length: 50 }, (_, at) => [`t${at}`, 1]))
   const scene = new Scene(names)
   scene.join('m1', [], byRegex(`t.*|${'a?'.repeat(100)}${'b'.repeat(1000)}`))
@@ -176,7 +176,7 @@ test('each match of an expression with thousands of steps takes its own time sli
   assert.equal(scene.group.subscribedTopics()!.size, 50)
 })
 
-test('the resolution for a removed group writes nothing', () => {
+test('resolving a regular expression writes no records if the group has been removed meanwhile', () => {
   const scene = new Scene({ a: 1 })
   scene.join('m1', [], byRegex('a'))
   scene.say('m1', { epoch: -1 })

@@ -17,13 +17,13 @@ import { metadataHashOf } from './metadata-hash.ts'
 /** The minimum interval between two resolutions of a group's regular expressions. */
 const REFRESH_MS_MIN = 10_000
 /**
- * The budget of one time slice, in steps of the expressions that are matched against topic names. Most matches take few steps and only
- * microseconds. A match with thousands of steps may take milliseconds, and fills a slice by itself.
+ * The work limit of one time slice, measured in steps of the regular expressions that are matched against topic names. Most matches have
+ * few steps and take microseconds. A match with thousands of steps may take milliseconds, and uses a whole slice.
  */
 const STEPS_PER_SLICE = 1000
-/** The fixed cost of a match, however short the expression is. */
+/** The minimum cost of a match in steps, even for a very short expression. */
 const STEPS_MIN = 12
-/** Optional and repeated elements cost more. */
+/** The cost in steps of an optional or repeated element, which is more expensive to match than a literal. */
 const STEPS_PER_CHOICE = 5
 
 /**
@@ -46,7 +46,7 @@ export function refreshRegexes(
     {
       key: JSON.stringify(['consumer', groupId, 'regex']),
       *run() {
-        // The flag is not set earlier, because this task never starts if the log rejects the heartbeat's records.
+        // Set the flag only when the task starts, because the task never starts if the log rejects the heartbeat's records.
         soft.isResolving = true
         const matches = yield* matchTopics({ regexes: all, image, caller })
         return (endMs) => {
@@ -100,7 +100,7 @@ function needsNewTarget(state: GroupState, regex: string, topics: ReadonlySet<st
   })
 }
 
-/** Throws INVALID_REGULAR_EXPRESSION. */
+/** Throws INVALID_REGULAR_EXPRESSION if the expression is invalid. */
 export function checkRegex(regex: string): void {
   compiled(regex)
 }

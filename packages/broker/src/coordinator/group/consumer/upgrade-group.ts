@@ -38,7 +38,7 @@ export function upgrade(
   })
   const records = [...present.tombstones(), ...draft.records]
   const replaced = together([whenReplaced(present), step({ records, cancelled: [downgradeKey(parts.groupId)] })])
-  // The classic group and its pending requests remain unchanged.
+  // If the log rejects the records, the classic group and its pending requests remain unchanged.
   const rejected = (error: ConstructorParameters<typeof ProtocolError>[0]) =>
     step({ answers: [answerError(call.ticket, new ProtocolError(error))] })
   return { group, step: { ...together([replaced, joined]), rejected } }
@@ -98,7 +98,7 @@ function convertedMember(
   return { converted, owned: subscription.owned }
 }
 
-/** The assignor of the group leader may have assigned a partition twice. The first member keeps it. */
+/** Removes the partitions that an earlier member already has, because the group leader's assignor may have assigned a partition twice. */
 function onlyUntaken(assigned: TopicPartitions, taken: Map<string, Set<number>>): TopicPartitions {
   const own = new Map<string, Set<number>>()
   for (const [topicId, partitions] of assigned) {
@@ -112,10 +112,10 @@ function onlyUntaken(assigned: TopicPartitions, taken: Map<string, Set<number>>)
 }
 
 /**
- * The records that create the group, with the generation as its epoch. Their metadata hash is the hash of no topics, so the heartbeat
- * always bumps the epoch and a new target is computed, even if a static member only replaces itself. This is needed because members may
- * have joined or left since the leader assigned the partitions, and partitions may have been added. Otherwise, partitions without an owner
- * would never be assigned.
+ * Returns the records that create the consumer group, with the classic generation as its epoch. The records contain the metadata hash of an
+ * empty topic set, so the heartbeat always bumps the epoch and computes a new target, even if a static member only replaces itself. A new
+ * target is needed because members may have joined or left, and partitions may have been added, since the leader computed its assignment.
+ * Without it, partitions that have no owner would never be assigned.
  */
 function conversion(
   groupId: string,

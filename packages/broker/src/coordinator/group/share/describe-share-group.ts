@@ -7,7 +7,7 @@ import { toList } from '../assignors/topic-partitions.ts'
 import type { ShareGroupState } from './share-group-state.ts'
 import type { ShareMember } from './share-member.ts'
 
-/** Excludes the authorized operations, which the handler adds. */
+/** The description of a group, without the authorized operations, which the request handler adds. */
 export type DescribedShareGroup = ResponseInputOf<typeof ShareGroupDescribe>['groups'][number]
 
 export const SHARE_ASSIGNOR = 'simple'

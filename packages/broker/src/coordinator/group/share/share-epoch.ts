@@ -18,7 +18,10 @@ export function epochRecord(context: ShareContext, epoch: number, metadataHash: 
   return groupRecord('shareGroupMetadata', { groupId: context.groupId }, value)
 }
 
-/** A group written by an earlier release is treated as if it were created at its next epoch. */
+/**
+ * Returns the metadata revision at which the group was created. A group that an earlier release wrote has no such revision, and is treated
+ * as if it were created at its next epoch.
+ */
 function groupRevision({ state, environment }: ShareContext): number {
   return state.createdRevision < 0 ? environment.image().revision : state.createdRevision
 }
@@ -30,7 +33,7 @@ export function targetEpochRecord(groupId: string, assignmentEpoch: number): Coo
 /** The group after a heartbeat: its epoch and target assignment, and the states that the share coordinator must initialize. */
 export class NextEpoch {
   readonly records: CoordinatorRecord[] = []
-  /** These start the initialization of the states once the records are committed. */
+  /** The callbacks that start initializing the share-partition states once the records are committed. */
   readonly answers: Answer[] = []
   /** Whether some partitions are not assigned yet because their state is not initialized. */
   readonly isWaiting: boolean
@@ -58,7 +61,7 @@ export class NextEpoch {
     if (isRaised) this.records.push(epochRecord(context, epoch, hash))
     if (missing.size > 0) this.#initialize(missing, epoch)
     if (epoch > state.assignmentEpoch) this.#assign(members, epoch)
-    // If the epoch is bumped, the flag is reset when the epoch's record is applied.
+    // Clear the stale flag here only if the epoch is not bumped. Otherwise it is cleared when the new epoch's record is applied.
     if (!isRaised && soft.change === null) soft.isStale = false
     this.isWaiting = missing.size > 0 || soft.change !== null
   }
@@ -127,8 +130,9 @@ function missingStates(state: ShareGroupState, names: Iterable<string>, image: M
 }
 
 /**
- * The partitions that were created after the group: those of newer topics, and those added to a topic that the group consumes. With the
- * default `share.auto.offset.reset=latest`, the group would miss records produced before the partition leader learns of the group.
+ * Returns the partitions that were created after the group: partitions of newer topics, and partitions added to a topic that the group
+ * already consumes. They need special handling because, with the default `share.auto.offset.reset=latest`, the group would miss records
+ * produced before the partition leader learns of the group.
  */
 function youngerThanGroup(context: ShareContext, partitions: TopicPartitions): TopicPartitions {
   const { stored } = context.state

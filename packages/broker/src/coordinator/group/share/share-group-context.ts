@@ -1,19 +1,22 @@
-/** The context in which this folder handles an event, including a little soft state that is not in the log. Contains only types. */
+/** The types of the context in which a share group handles an event, including soft state that is not in the log. */
 import type { Step } from '../../runtime/state-machine.ts'
 import type { TopicPartitions } from '../assignors/topic-partitions.ts'
 import type { GroupEnvironment } from '../group.ts'
 import type { ShareGroupState } from './share-group-state.ts'
 
 /**
- * Identifies one change to the states at the share coordinator. Only a group's latest change takes effect: the completion of an earlier
- * change, or of one that a previous coordinator began, is ignored.
+ * Identifies one change to the share-partition states at the share coordinator. Only a group's latest change takes effect. The group
+ * ignores the completion of an earlier change, or of a change that a previous coordinator began.
  */
 export type StateChange = Readonly<Record<string, never>>
 
 export interface Initialization {
   readonly groupId: string
   readonly change: StateChange
-  /** Higher than the epoch of every earlier initialization, so that stale duplicates of those are rejected. */
+  /**
+   * The state epoch. It is higher than that of every earlier initialization, so that the share coordinator rejects stale duplicates of
+   * earlier requests.
+   */
   readonly stateEpoch: number
   readonly partitions: TopicPartitions
   /**

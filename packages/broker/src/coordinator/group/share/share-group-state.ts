@@ -44,7 +44,7 @@ export class ShareGroupState {
       case 'shareGroupMemberMetadata':
         return this.#put(record.key.memberId, record.value === null ? null : metadataOf(record.value))
       case 'shareGroupCurrentMemberAssignment':
-        // The tombstone of the member follows.
+        // A tombstone is ignored here, because the member's own tombstone follows it.
         if (record.value !== null) this.#put(record.key.memberId, assignmentOf(record.value))
         return
       case 'shareGroupTargetAssignmentMetadata':
@@ -82,17 +82,17 @@ export class ShareGroupState {
 
   /** For tests and the simulator: asserts the invariants that hold between events. */
   verify(): void {
-    assert(this.assignmentEpoch <= this.groupEpoch, 'The target assignment is not ahead of the group')
+    assert(this.assignmentEpoch <= this.groupEpoch, 'The assignment epoch must not exceed the group epoch')
     const topics = new Counter<string>()
     for (const { memberId, epoch, topicNames } of this.members.values()) {
-      assert(epoch <= this.groupEpoch, `Member "${memberId}" is not ahead of the group`)
+      assert(epoch <= this.groupEpoch, `The epoch of member "${memberId}" must not exceed the group epoch`)
       for (const name of topicNames) topics.add(name)
     }
     for (const name of topics.keys()) assert(topics.count(name) === this.topics.count(name), `"${name}" is counted`)
-    assert(topics.size === this.topics.size, 'No other topic is counted')
+    assert(topics.size === this.topics.size, 'The topic counts must include only subscribed topics')
   }
 
-  /** Null removes the member. */
+  /** Applies the change to the member, or removes the member if `change` is null. */
   #put(memberId: string, change: Partial<ShareMember> | null): void {
     const before = this.members.get(memberId)
     const now = change === null ? undefined : { ...(before ?? newMember(memberId)), ...change }

@@ -19,7 +19,7 @@ import type { StateDeletion } from './stored-partition-changes.ts'
 
 const GROUP = 'g'
 
-/** A machine with one share group. The test acts as the share coordinator. */
+/** A state machine with one share group. The test acts as the share coordinator. */
 class Scene {
   readonly environment = new TestEnvironment()
   readonly asked: Initialization[] = []
@@ -103,7 +103,7 @@ class Scene {
   }
 }
 
-/** Members A and B in epoch 4 with all partitions. */
+/** Sets up members A and B in epoch 4, with all partitions assigned. */
 function settled(topics: Readonly<Record<string, number>>): Scene {
   const scene = new Scene(topics)
   const names = Object.keys(topics)
@@ -128,7 +128,7 @@ test('partitions are assigned once the share coordinator has initialized their s
   assert.equal(scene.say('A', 3).reply.heartbeatIntervalMs, 5000)
 })
 
-test('members share the partitions, and take over those of a member that leaves or expires', () => {
+test('distributes partitions among the members, and reassigns the partitions of a member that leaves or expires', () => {
   const scene = settled({ t: 2 })
   assert.deepEqual(
     [scene.told('A', 4, ['t']), scene.told('B', 4, ['t'])],
@@ -205,13 +205,13 @@ test('partitions and topics that are newer than the group are consumed from the 
   scene.setTopics({ t: 4, u: 1, v: 1 })
   scene.failOver()
   scene.say('A', 0, ['t', 'u', 'v'])
-  assert.equal(younger(), 't3 v0', 'Even if no member was subscribed when the topic was created')
+  assert.equal(younger(), 't3 v0', 'A new topic is consumed from the beginning even if no member was subscribed when it was created')
   scene.failOver()
   scene.say('A', 0, ['t', 'u', 'v'])
-  assert.deepEqual([scene.asked.length, younger()], [2, 't3 v0'], 'Even after a failover during the initialization')
+  assert.deepEqual([scene.asked.length, younger()], [2, 't3 v0'], 'New partitions are consumed from the beginning even after a failover during the initialization')
 })
 
-test('if an operator has set the offset of one partition, the settings still apply to the other partitions of the topic', () => {
+test('when an operator sets the offset of one partition, the topic’s other partitions still start according to the group’s settings', () => {
   const scene = new Scene({ t: 2 })
   const partitions = new Map([[topicIdOf('t'), new Set([0])]])
   const { reply } = scene.transcript.submit<Omit<Initialization, 'groupId'>>((machine, ticket) =>
@@ -237,7 +237,7 @@ test('a failed initialization is retried in a later epoch', () => {
   assert.deepEqual(scene.told('A', 3), [4, 't01'])
 })
 
-test('a new coordinator retries incomplete initializations, and ignores the completion of one that its predecessor began', () => {
+test('a new coordinator retries incomplete initializations, and ignores the completion of one that the old coordinator began', () => {
   const scene = new Scene({ t: 1 })
   scene.say('A', 0, ['t'])
   scene.failOver()
@@ -262,7 +262,7 @@ test('if the log rejects the records of a join, the next join restarts the initi
   assert.equal(scene.asked.length, 1)
 })
 
-test('an operator can set the offsets of an empty or new group only', () => {
+test('an operator can alter a share group’s offsets only if the group is empty or does not exist yet', () => {
   const scene = new Scene({ t: 1 })
   const partitions = new Map([[topicIdOf('t'), new Set([0])]])
   const alter = () =>
@@ -295,7 +295,7 @@ test('an offset change that the log rejects does not block the assignment of par
   )
 })
 
-test('an offset change is eventually recorded, even if the log rejects it at first', () => {
+test('an offset change is eventually written, even if the log first rejects its record', () => {
   const scene = new Scene({ t: 1 })
   const partitions = new Map([[topicIdOf('t'), new Set([0])]])
   const { reply } = scene.transcript.submit<Omit<Initialization, 'groupId'>>((machine, ticket) =>
@@ -310,7 +310,7 @@ test('an offset change is eventually recorded, even if the log rejects it at fir
   assert.equal(end(), 'FENCED_STATE_EPOCH', 'The change is no longer in progress')
 })
 
-test('a change whose end record the log never accepts is abandoned', () => {
+test('abandons an offset change if the log never accepts its completion record', () => {
   const scene = new Scene({ t: 1 })
   scene.say('A', 0, ['t'])
   scene.transcript.rejectNext('UNKNOWN_SERVER_ERROR')
@@ -330,7 +330,7 @@ test('members return to the regular heartbeat interval after a failover during a
   assert.equal(scene.say('A', 0, ['t']).reply.heartbeatIntervalMs, 5000)
 })
 
-test('a topic whose offsets were deleted is consumed again as if the group were new', () => {
+test('after the offsets of a topic are deleted, the group consumes the topic as a new group would', () => {
   const scene = settled({ t: 1, u: 1 })
   const remove = () =>
     scene.act<StateDeletion>((group, ticket) => group.beginDeletion(new Set([topicIdOf('t')]), ticket))
@@ -360,7 +360,7 @@ test('a share group has no committed offsets, and members of other group types c
   assert.equal(joined.error, 'GROUP_ID_NOT_FOUND')
 })
 
-test('an empty share group does not expire, and leaves nothing in the log when it is deleted', () => {
+test('an empty share group does not expire, and deleting it removes all of its records', () => {
   const scene = settled({ t: 1 })
   scene.say('A', -1)
   scene.say('B', -1)

@@ -39,7 +39,10 @@ export class ShareGroup implements Group, TopicWatcher {
   readonly #state: ShareGroupState
   readonly #context: ShareContext
 
-  /** Creates a group that is not in the log yet, to handle the heartbeat of its first member or to `apply` records from the log. */
+  /**
+   * Creates a group that is not in the log yet. The group then either handles the heartbeat of its first member, or is loaded from the log
+   * through `apply`.
+   */
   constructor({ groupId, environment, watch, initialize }: ShareGroupParts) {
     this.groupId = groupId
     this.#state = new ShareGroupState(groupId, (topic, isSubscribed) =>
@@ -96,12 +99,12 @@ export class ShareGroup implements Group, TopicWatcher {
     return endDeletion(this.#context, ended, ticket)
   }
 
-  /** A share group has no committed offsets. */
+  /** Rejects every offset commit, because a share group has no committed offsets. */
   checkCommit(): CommitCheck {
     return { error: 'GROUP_ID_NOT_FOUND', timers: [] }
   }
 
-  /** As for a missing group, there are no offsets, and that is not an error. */
+  /** Allows every offset fetch. As for a group that does not exist, the fetch returns no offsets and no error. */
   checkFetch(): null {
     return null
   }
@@ -124,13 +127,16 @@ export class ShareGroup implements Group, TopicWatcher {
     return this.#state.tombstones()
   }
 
-  /** The topics may have changed while no coordinator watched them, and a state change may have been left incomplete. */
+  /**
+   * Called when the group has been loaded. Its topics may have changed while no coordinator was watching them, and a state change may have
+   * been left incomplete.
+   */
   loaded(): Step {
     this.#context.soft.isStale = true
     return step({ timers: Array.from(this.#state.members.keys(), (memberId) => sessionTimer(this.#context, memberId)) })
   }
 
-  /** Every request is completed immediately, so none is pending. */
+  /** Called when the group is unloaded. No request is pending, because every request is completed immediately. */
   unloaded(): Step {
     return step()
   }

@@ -40,12 +40,13 @@ export type ShareHeartbeatReply = ResponseInputOf<typeof ShareGroupHeartbeat>
 export type ShareHeartbeatCall = Call<Request, ShareHeartbeatReply>
 
 /**
- * The heartbeat interval of a member while the states of its partitions are initialized, in ms. In Kafka, the member waits for its next
- * regular heartbeat and consumes nothing until then. A large group sends at most 1,000 heartbeats per second.
+ * The heartbeat interval of a member while its share-partition states are being initialized, in ms. In Kafka, the member waits for its next
+ * regular heartbeat and consumes nothing until then. In a large group, this interval is raised so that it causes at most 1,000 heartbeats
+ * per second.
  */
 const WAITING_INTERVAL_MS = 100
 
-/** Throws ProtocolError before anything has changed. */
+/** Handles the heartbeat. If the request is rejected, this throws ProtocolError before any state has changed. */
 export function heartbeat(context: ShareContext, { request, caller, ticket }: ShareHeartbeatCall): Step {
   const { state, environment, groupId } = context
   const before = memberOf(context, request)
@@ -57,7 +58,7 @@ export function heartbeat(context: ShareContext, { request, caller, ticket }: Sh
     ...next.records,
     ...(member === reported ? [] : [assignmentRecord(groupId, member)]),
   ]
-  // A member that missed a response resends its subscribed topics.
+  // A member that missed a response resends its subscribed topics, so such a request also receives the assignment.
   const sendsAssignment = request.memberEpoch === 0 || request.subscribedTopicNames !== null
   const settings = environment.settings(groupId)
   const reply: ShareHeartbeatReply = {
@@ -82,7 +83,7 @@ export function heartbeat(context: ShareContext, { request, caller, ticket }: Sh
   })
 }
 
-/** Throws ProtocolError. */
+/** Handles a heartbeat with which a member leaves the group. Throws ProtocolError if the request is rejected. */
 export function leave(context: ShareContext, { request, ticket }: ShareHeartbeatCall): Step {
   const { memberId, memberEpoch } = request
   const member = knownMember(context, memberId)
@@ -96,7 +97,7 @@ export function removeMember(context: ShareContext, { memberId, topicNames }: Sh
   const hash = metadataHashOf([...state.topics.keys()].filter(isLeft), environment.image())
   const epoch = state.groupEpoch + 1
   const records = [...memberTombstones({ groupId, memberId }), epochRecord(context, epoch, hash)]
-  // Nothing is left to assign.
+  // When the last member leaves there is nothing to assign, so the target assignment is already complete.
   if (state.members.size === 1) records.push(targetEpochRecord(groupId, epoch))
   return step({ records, cancelled: [timerKey(groupId, memberId)] })
 }
@@ -128,7 +129,7 @@ function memberOf(context: ShareContext, { memberId, memberEpoch }: Request): Sh
   return member
 }
 
-/** Fields that are null have not changed. */
+/** Updates the member's metadata from the request. A field that is null is unchanged. */
 function withMetadata(before: ShareMember, { rackId, subscribedTopicNames }: Request, caller: Caller): ShareMember {
   const { clientId, clientHost } = caller
   const topicNames = subscribedTopicNames === null ? before.topicNames : sortedNames(subscribedTopicNames)

@@ -14,7 +14,7 @@ export interface ShareMemberMetadata {
 /** The assignment that was sent to a member. */
 export interface ShareAssignment {
   readonly epoch: number
-  /** Accepted in place of `epoch`, because the response with the new epoch may have been lost. */
+  /** The member's previous epoch. It is accepted in place of `epoch`, because the response with the new epoch may have been lost. */
   readonly previousEpoch: number
   readonly assigned: TopicPartitions
 }
@@ -54,7 +54,7 @@ export function assignmentValue(member: ShareAssignment): GroupRecordValue<'shar
 /** The only state that Kafka defines for a share group member, because such a member releases partitions as soon as it is notified. */
 const STABLE = 0
 
-/** The client may send names in any order and more than once. */
+/** Sorts the names and removes duplicates, because the client may send names in any order and more than once. */
 export function sortedNames(names: readonly string[]): readonly string[] {
   return [...new Set(names)].sort()
 }

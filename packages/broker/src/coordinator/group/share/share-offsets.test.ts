@@ -4,7 +4,7 @@ import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { ProtocolError } from '@ottla/protocol'
 import { ShareOffsets, type ShareOffsetsOptions } from './share-offsets.ts'
 
-test('offsets that the group could not record are not reported as set', async () => {
+test('altering offsets returns an error if the group coordinator fails to record the change', async () => {
   const time = new FakeTime()
   const partitions = new Map([['t', new Set([0])]])
   const answers = [
@@ -20,7 +20,7 @@ test('offsets that the group could not record are not reported as set', async ()
   await assert.rejects(time.until(altered), { error: 'NOT_COORDINATOR' })
 })
 
-test('the end of a change is retried on a coordinator that rejects it but keeps its partition', async () => {
+test('retries the completion of a change if the coordinator rejects it but still leads its partition', async () => {
   const time = new FakeTime()
   let asked = 0
   const ask = async () => (++asked < 3 ? Promise.reject(new ProtocolError('NOT_COORDINATOR')) : null)
@@ -38,7 +38,7 @@ test('the end of a change is retried on a coordinator that rejects it but keeps 
   assert.equal(asked, 3)
 })
 
-test('partitions that are newer than their group start at the log start offset, and the others follow the settings', async () => {
+test('partitions newer than the group start at the log start offset, and older partitions start according to the settings', async () => {
   const time = new FakeTime()
   const starts: [number, number][] = []
   const groups = { ask: async () => null }
@@ -55,7 +55,7 @@ test('partitions that are newer than their group start at the log start offset, 
   ])
 })
 
-test('a change that a reloaded coordinator does not know does not block the next one', async () => {
+test('a change that was begun before the coordinator reloaded does not block the next change', async () => {
   const time = new FakeTime()
   const epochs: number[] = []
   const groups = {

@@ -30,7 +30,7 @@ export interface ShareOffsetsOptions extends WithProbes {
 }
 
 export interface DescribedShare {
-  /** -1 if not known yet. */
+  /** The share-partition start offset, or -1 if it is not known yet. */
   readonly startOffset: number
   readonly leaderEpoch: number
   /** The number of records whose delivery is not complete, or -1 if unknown. */
@@ -88,7 +88,7 @@ export class ShareOffsets implements Disposable {
       )
       const startOf = (topicId: Uuid, index: number): number => offsets.get(topicId)!.get(index)!
       const { outcomeOf, notNoted } = await this.#initialize({ groupId, ...begun }, startOf)
-      // The group's next coordinator would reinitialize the states from the group's settings.
+      // Fail if the change was not recorded, because the group's next coordinator would reinitialize the states from the group's settings.
       if (notNoted !== null && partitions.size > 0) throw notNoted
       return outcomeOf
     })
@@ -172,7 +172,7 @@ export class ShareOffsets implements Disposable {
     return outcomes
   }
 
-  /** Never rejects. If `ask` rejects for a partition, that error is the partition's outcome. */
+  /** Calls `ask` for each partition. The returned promise never rejects: if `ask` rejects, its error becomes that partition's outcome. */
   async #each(places: TopicPartitions, ask: (topicId: Uuid, index: number) => Promise<void>): Promise<ShareOutcomes> {
     const errors = new Map<string, ErrorName>()
     const all = [...places].flatMap(([topicId, indexes]) => Array.from(indexes, (index) => ({ topicId, index })))
@@ -189,8 +189,8 @@ export class ShareOffsets implements Disposable {
   }
 
   /**
-   * Records the completion of a change, and returns the error if that fails. If the group has moved, its new coordinator detects what is
-   * missing.
+   * Records the completion of a change, and returns the error if that fails. If the group has moved to another broker, the new coordinator
+   * detects the incomplete change.
    */
   async #end(groupId: string, operation: Operation<GroupMachine, null>): Promise<ProtocolError | null> {
     const { groups, timers, logger } = this.#options
@@ -201,9 +201,10 @@ export class ShareOffsets implements Disposable {
         return null
       } catch (error) {
         if (!(error instanceof ProtocolError)) throw error
-        // The machine that began the change was unloaded. Later changes of the group wait for this one, so it must not be retried.
+        // The state machine that began the change was unloaded. Do not retry, because later changes of the group are waiting for this one.
         if (error.error === 'FENCED_STATE_EPOCH') return new ProtocolError('NOT_COORDINATOR')
-        // A leader without a session also rejects requests. If it retains the partition, its machine still waits for this completion.
+        // A leader that has lost its broker session also returns NOT_COORDINATOR. If it still leads the partition, its state machine is
+        // still waiting for this completion, so retry.
         const isStillLeader = error.error === 'NOT_COORDINATOR' && groups.topic.ledPartitionOf(groupId) !== undefined
         if (error.error !== 'COORDINATOR_NOT_AVAILABLE' && !isStillLeader) return error
         logger.debug('Failed to record a change to the offsets of a share group; retrying', {

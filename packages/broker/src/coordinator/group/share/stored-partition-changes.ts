@@ -20,7 +20,7 @@ export interface EndedInitialization extends Pick<Initialization, 'change'> {
   readonly done: TopicPartitions
 }
 
-/** Begins to reinitialize states at offsets that an operator has set. Throws ProtocolError. */
+/** Begins to reinitialize states at the offsets that an operator has set. Throws ProtocolError if the group rejects the change. */
 export function beginAlteration(
   context: ShareContext,
   partitions: TopicPartitions,
@@ -30,7 +30,7 @@ export function beginAlteration(
   checkEmpty(context)
   const stateEpoch = state.groupEpoch + 1
   const { initializing, younger, deleting, initialized } = state.stored
-  // The other partitions of a topic that the group has not consumed yet are not newer than the group.
+  // If the group has not consumed a topic yet, the partitions that the operator does not set must not be treated as newer than the group.
   const unread = [...partitions.keys()].filter((topicId) => !initializing.has(topicId) && !initialized.has(topicId))
   const { topicsById } = context.environment.image()
   const others = new Map(unread.map((topicId) => [topicId, new Set(topicsById.get(topicId)?.partitions.keys())]))
@@ -51,8 +51,9 @@ export function beginAlteration(
 }
 
 /**
- * The next heartbeat initializes the partitions that failed, unless they already had a state. If the change is no longer in progress, this
- * fails with FENCED_STATE_EPOCH, which must not be retried: nothing is stored, and the next heartbeat may start another change.
+ * Completes an initialization. The next heartbeat retries the partitions that failed, unless they already had a state. If the change is no
+ * longer in progress, this fails with FENCED_STATE_EPOCH, which must not be retried: nothing is stored, and the next heartbeat may start
+ * another change.
  */
 export function endInitialization(
   context: ShareContext,
@@ -120,7 +121,10 @@ function begin({ soft }: ShareContext): StateChange {
   return soft.change
 }
 
-/** Abandons the change if the log rejects its begin record. Otherwise no partition would ever be initialized again. */
+/**
+ * Wraps the ticket so that the change is abandoned if the log rejects its begin record. Otherwise the change would stay in progress, and no
+ * partition would ever be initialized again.
+ */
 function begun<Reply>({ soft }: ShareContext, change: StateChange, ticket: Ticket<Reply>): Ticket<Reply> {
   const reject = (error: ProtocolError): void => {
     finish(soft, change)
@@ -129,7 +133,10 @@ function begun<Reply>({ soft }: ShareContext, change: StateChange, ticket: Ticke
   return { resolve: (reply) => ticket.resolve(reply), reject }
 }
 
-/** The change is complete once its end record is committed. Until then the caller retries, but only after COORDINATOR_NOT_AVAILABLE. */
+/**
+ * Wraps the ticket so that the change is complete once its end record is committed. The caller retries only after
+ * COORDINATOR_NOT_AVAILABLE.
+ */
 function ended({ soft }: ShareContext, change: StateChange, ticket: Ticket<null>): Ticket<null> {
   const resolve = (): void => {
     finish(soft, change)
@@ -142,7 +149,7 @@ function ended({ soft }: ShareContext, change: StateChange, ticket: Ticket<null>
   return { resolve, reject }
 }
 
-/** Does nothing if a later change has superseded this one. */
+/** Marks the change as no longer in progress, unless a later change has superseded it. */
 function finish(soft: ShareContext['soft'], change: StateChange): void {
   if (soft.change !== change) return
   soft.change = null

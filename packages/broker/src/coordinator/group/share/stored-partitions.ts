@@ -1,6 +1,6 @@
 /**
- * Tracks the partitions for which the share coordinator holds a state of this group. Only those are assigned to members. The group stores
- * this in a record, so that the states can be found and deleted. All functions are pure.
+ * Tracks the partitions for which the share coordinator holds a share-partition state of this group. Only these partitions are assigned to
+ * members. The group stores the list in a record, so that the states can later be found and deleted. All functions are pure.
  */
 import type { MetadataImage, Uuid } from '@ottla/metadata'
 import type { CoordinatorRecord } from '../../runtime/state-machine.ts'
@@ -37,7 +37,10 @@ export function storedPartitions(value: GroupRecordValue<'shareGroupStatePartiti
   }
 }
 
-/** Omits topics that no longer exist, because the share coordinator deletes their states itself. */
+/**
+ * Builds the record of the stored partitions. Topics that no longer exist are omitted, because the share coordinator deletes their states
+ * itself.
+ */
 export function storedPartitionsRecord(
   groupId: string,
   { initializing, younger, initialized, deleting }: StoredPartitions,

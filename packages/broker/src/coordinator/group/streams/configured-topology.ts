@@ -36,7 +36,7 @@ export interface ConfiguredTopology {
   readonly topology: Topology
   /** The metadata hash of the required topics. */
   readonly metadataHash: bigint
-  /** Null if tasks can be assigned. */
+  /** The status that explains why no tasks can be assigned, or null if they can. */
   readonly problem: Status | null
   /** Keyed by subtopology id. Empty if source topics are missing or partition counts are wrong. */
   readonly subtopologies: ReadonlyMap<string, ConfiguredSubtopology>
@@ -53,7 +53,7 @@ interface TopologyCache {
   readonly environment: { image(): MetadataImage }
 }
 
-/** Throws ProtocolError if the topology is invalid. */
+/** Returns the configured topology, from the cache if possible. Throws ProtocolError if the topology is invalid. */
 export function configuredOf({ soft, environment }: TopologyCache, topology: Topology): ConfiguredTopology {
   if (soft.configured?.topology !== topology) soft.configured = configureTopology(topology, environment.image())
   return soft.configured

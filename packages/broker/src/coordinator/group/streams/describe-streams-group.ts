@@ -11,7 +11,7 @@ import { NO_OFFSETS, offsetsList, type TaskOffsets } from './task-offsets.ts'
 import { type Tasks, tasksToList } from './tasks.ts'
 import type { InternalTopic, Topology } from './topology.ts'
 
-/** Excludes the authorized operations, which the handler adds. */
+/** The description of a group, without the authorized operations, which the request handler adds. */
 export type DescribedStreamsGroup = ResponseInputOf<typeof StreamsGroupDescribe>['groups'][number]
 type DescribedMember = DescribedStreamsGroup['members'][number]
 type DescribedTopology = NonNullable<DescribedStreamsGroup['topology']>

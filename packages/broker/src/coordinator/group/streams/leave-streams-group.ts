@@ -13,7 +13,7 @@ import type { StreamsHeartbeatCall } from './streams-heartbeat-request.ts'
 import type { StreamsMember } from './streams-member.ts'
 import { NO_TASKS } from './tasks.ts'
 
-/** Throws ProtocolError. */
+/** Handles a heartbeat with which a member leaves the group. Throws ProtocolError if the request is rejected. */
 export function leaveByHeartbeat(context: StreamsContext, { request, ticket }: StreamsHeartbeatCall): Step {
   const { memberId, memberEpoch, instanceId, shutdownApplication } = request
   const member = instanceId === null ? knownMember(context, memberId) : knownStaticMember(context, instanceId, memberId)
@@ -38,7 +38,7 @@ function leaveForNow({ state }: StreamsContext, member: StreamsMember): Step {
   return step({ records: draft.records })
 }
 
-/** The next heartbeat of another member computes the new target. */
+/** Removes the member. The new target assignment is computed at the next heartbeat of another member. */
 export function removeMember({ state, groupId }: StreamsContext, member: StreamsMember): Step {
   const draft = new StreamsGroupDraft(state)
   draft.remove(member)

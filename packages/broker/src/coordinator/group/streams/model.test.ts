@@ -21,7 +21,7 @@ import {
 const SESSION_MS = 45_000
 const DELAY_MS = 3000
 const TOPICS = { in: 3, hop: 3, log: 3 }
-/** Two processes have two members each. */
+/** There are two processes with two members each. */
 const PROCESSES = ['p', 'p', 'q', 'q', 'r']
 
 /** A stream thread that follows the protocol. It applies each assignment before its next heartbeat. */
@@ -222,12 +222,12 @@ function checkTasks(scene: StreamsScene, threads: readonly Thread[]): void {
   const places = new Set<string>()
   for (const { owned, processId } of threads.filter(({ memberId, isIn }) => isIn && alive.has(memberId))) {
     for (const task of owned.active) {
-      assert.ok(!active.has(task), `${task} has one active owner`)
+      assert.ok(!active.has(task), `${task} has more than one active owner`)
       active.add(task)
     }
     for (const task of [...owned.active, ...owned.standby, ...owned.warmup]) {
       const place = `${processId} ${task}`
-      assert.ok(!places.has(place), `${task} has one owner in process ${processId}`)
+      assert.ok(!places.has(place), `${task} has more than one owner in process ${processId}`)
       places.add(place)
     }
   }
@@ -242,14 +242,17 @@ function checkReplay(scene: StreamsScene): void {
   assert.deepEqual(replayed.group.subscribedTopics(), scene.group.subscribedTopics())
 }
 
-/** Each change is one epoch. Convergence takes one round each to resend a lost response, announce the change, revoke, report and assign. */
+/**
+ * Each change bumps the epoch once. To converge, the group needs one round of heartbeats for each of these steps: resend a lost response,
+ * announce the change, revoke tasks, report the revocation, and assign the tasks.
+ */
 const ROUNDS_MAX = 8
 
 function settle(scene: StreamsScene, threads: readonly Thread[]): void {
   scene.transcript.rejectNext(null)
   scene.transcript.releaseCommits()
   scene.setTopics(TOPICS)
-  // Members that crashed are removed, and then a new group waits for more members.
+  // Wait until crashed members have been removed, and until the initial rebalance delay of a new group has passed.
   for (const ms of [SESSION_MS / 3, SESSION_MS / 3, SESSION_MS / 3, DELAY_MS]) {
     for (const thread of threads) thread.beat()
     pass(scene, threads, ms)
@@ -270,7 +273,7 @@ function settle(scene: StreamsScene, threads: readonly Thread[]): void {
   assert.equal(scene.transcript.log.length, from, 'A stable group writes nothing')
 }
 
-test('in random runs each task has one active owner, live members stay, and the group becomes stable', () => {
+test('under random events, each task has one active owner, live members are not removed, and the group becomes stable', () => {
   fc.assert(
     fc.property(fc.array(act, { minLength: 10, maxLength: 80, size: 'max' }), fc.boolean(), (acts, isDelayed) => {
       const scene = new StreamsScene(TOPICS, { initialRebalanceDelayMs: isDelayed ? DELAY_MS : 0 })

@@ -47,8 +47,8 @@ export function largest(counts: readonly number[]): number {
 }
 
 /**
- * Computes the partition counts of repartition topics. A subtopology that reads only such topics is deferred until the count of one of them
- * is known. Topics that depend on each other in a cycle are missing from the result.
+ * Computes the partition counts of repartition topics. A subtopology that reads only repartition topics is deferred until the count of one
+ * of those topics is known. Topics that depend on each other in a cycle are missing from the result.
  */
 function handedOn(
   subtopologies: readonly Subtopology[],
@@ -72,7 +72,7 @@ function handedOn(
     }
   }
   for (const writer of subtopologies) resolveCounts(writer)
-  // The list grows during the iteration.
+  // `resolveCounts` appends newly resolved topics to the list, so this loop visits them too.
   for (const topic of news) for (const reader of waiting.get(topic) ?? []) resolveCounts(reader)
   return decided
 }
@@ -99,7 +99,10 @@ function sharedCount({ group, internal, fixed, countOf }: Copartitioned): number
   return counts[0] ?? largest(group.map((topic) => countOf(topic)!))
 }
 
-/** A co-partition group lists indexes into the topic lists of its subtopology. Request validation has already checked them. */
+/**
+ * Returns the topic names of each co-partition group. A group lists indexes into the topic lists of its subtopology, which request
+ * validation has already checked.
+ */
 function copartitionGroups(each: Subtopology): string[][] {
   return each.copartitionGroups
     .map(({ sourceTopics, repartitionSourceTopics }) => [

@@ -79,7 +79,10 @@ function towards(member: StreamsMember, target: TaskTarget, owned: Tasks | null)
   return withTasks(member, { epoch: target.epoch, state, assigned, revoking: NO_TASKS })
 }
 
-/** `awaited` contains the active tasks that the member will receive later. The member keeps its local state for them. */
+/**
+ * Adds the standby and warm-up tasks that await promotion. `awaited` contains the active tasks that the member will receive later; the member
+ * keeps its local state for them until then.
+ */
 function withPromoted({ assigned }: StreamsMember, tasks: Tasks, awaited: TaskIds): Tasks {
   const { active, standby, warmup } = tasks
   return {

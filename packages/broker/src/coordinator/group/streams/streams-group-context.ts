@@ -1,4 +1,4 @@
-/** The context in which this folder handles an event, including a little soft state that is not in the log. */
+/** The context in which a streams group handles an event, including soft state that is not in the log. */
 import type { Step, TimerStart } from '../../runtime/state-machine.ts'
 import { type Expiry, memberTimer } from '../consumer/consumer-group-context.ts'
 import type { GroupEnvironment } from '../group.ts'
@@ -11,7 +11,7 @@ import type { StreamsMember } from './streams-member.ts'
 import type { TaskOffsets } from './task-offsets.ts'
 
 export interface SoftState {
-  /** Null if a topic may have changed since the topology was last configured. */
+  /** The cached configured topology, or null if a topic may have changed since it was computed. */
   configured: ConfiguredTopology | null
   /** Whether a new group is still waiting for more members before its first assignment. */
   isDelayed: boolean
@@ -41,7 +41,7 @@ export function sessionTimer(context: StreamsContext, member: StreamsMember): Ti
   return memberTimer(context, member, { purpose: 'session', afterMs: settingsOf(context).sessionTimeoutMs })
 }
 
-/** Runs while the member still has tasks to revoke. */
+/** The rebalance timer, which runs while the member still has tasks to revoke. */
 export function rebalanceTimer(context: StreamsContext, member: StreamsMember): TimerStart {
   return memberTimer(context, member, { purpose: 'rebalance', afterMs: member.rebalanceTimeoutMs })
 }

@@ -30,7 +30,7 @@ export class StreamsGroupState {
   groupEpoch = FIRST_EPOCH
   /** The hash of the required topics' metadata at the group's epoch. */
   metadataHash = 0n
-  /** The epoch of the topology, if all its topics existed at the group's epoch. */
+  /** The topology epoch, if all topics of the topology existed when the group epoch was last bumped. */
   validatedTopologyEpoch = NOT_VALIDATED
   /** The settings with which the last target assignment was computed. */
   assignmentConfigs: AssignmentConfigs = []
@@ -88,7 +88,7 @@ export class StreamsGroupState {
    */
   tombstones(): CoordinatorRecord[] {
     const { groupId } = this
-    // Compaction may have left a target without its member.
+    // Include the ids of the targets, because compaction may have left a target assignment without its member.
     const memberIds = new Set([...this.members.keys(), ...this.targets.keys()])
     return [
       ...[...memberIds].flatMap((memberId) => memberTombstones({ groupId, memberId })),
@@ -100,17 +100,17 @@ export class StreamsGroupState {
 
   /** For tests and the simulator: asserts the invariants that hold between events. A log written by Kafka may violate them. */
   verify(): void {
-    assert(this.assignmentEpoch <= this.groupEpoch, 'The target assignment is not ahead of the group')
+    assert(this.assignmentEpoch <= this.groupEpoch, 'The assignment epoch must not exceed the group epoch')
     const owners = new Map<string, string>()
     for (const { memberId, instanceId, epoch, assigned, revoking } of this.members.values()) {
-      assert(epoch <= this.groupEpoch, `Member "${memberId}" is not ahead of the group`)
+      assert(epoch <= this.groupEpoch, `The epoch of member "${memberId}" must not exceed the group epoch`)
       assert(
         instanceId === null || this.staticMembers.get(instanceId) === memberId,
         'An instance id maps to its member',
       )
       for (const [subtopologyId, partition] of [...eachTask(assigned.active), ...eachTask(revoking.active)]) {
         const task = `${subtopologyId}_${partition}`
-        assert(!owners.has(task), `Task ${task} has one active owner, not both "${owners.get(task)}" and "${memberId}"`)
+        assert(!owners.has(task), `Task ${task} is active on both "${owners.get(task)}" and "${memberId}"`)
         owners.set(task, memberId)
       }
     }
@@ -126,7 +126,7 @@ export class StreamsGroupState {
     for (const topic of before.difference(now)) this.#topicsChanged(topic, false)
   }
 
-  /** Null removes the member. */
+  /** Applies the change to the member, or removes the member if `change` is null. */
   #put(memberId: string, change: Partial<StreamsMember> | null): void {
     const before = this.members.get(memberId)
     if (before !== undefined) {

@@ -14,7 +14,7 @@ import { STATUS } from './configured-topology.ts'
 const TOPICS = { in: 2, hop: 2, log: 2 }
 const ALL = ['0_0', '0_1', '1_0', '1_1']
 
-test('the first member is assigned all tasks in epoch 2, and receives them once', () => {
+test('assigns all tasks to the first member in epoch 2, and sends the assignment only once', () => {
   const scene = new StreamsScene(TOPICS)
   assert.deepEqual(scene.told('A', joining()), { epoch: 2, tasks: { ...NOTHING, active: ALL }, status: [] })
   assert.deepEqual(scene.told('A', { epoch: 2 }), { epoch: 2, tasks: null, status: [] })
@@ -44,7 +44,7 @@ test('a member whose response was lost is asked again to revoke its tasks', () =
   assert.deepEqual(scene.told('A', { epoch: 2, owned }), lost)
 })
 
-test('missing internal topics are requested, and tasks are assigned once they exist', () => {
+test('requests the creation of missing internal topics, and assigns tasks once they exist', () => {
   const scene = new StreamsScene({ in: 3 })
   const { reply, missingTopics } = scene.say('A', joining()).reply
   assert.deepEqual(
@@ -58,14 +58,14 @@ test('missing internal topics are requested, and tasks are assigned once they ex
   assert.deepEqual([told.epoch, told.tasks?.active.length, told.status], [3, 6, []])
 })
 
-test('with missing source topics or wrong partition counts, an application receives no tasks, and a status explains why', () => {
+test('assigns no tasks and returns an explanatory status if source topics are missing or partition counts are wrong', () => {
   const scene = new StreamsScene({})
   assert.deepEqual(scene.told('A', joining()).status, [STATUS.missingSourceTopics])
   scene.setTopics({ in: 2, hop: 5 })
   assert.deepEqual(scene.told('A', { epoch: 2 }).status, [STATUS.incorrectlyPartitionedTopics])
 })
 
-test('a new group waits for more members', () => {
+test('a new group waits for the initial rebalance delay before it assigns tasks', () => {
   const scene = new StreamsScene(TOPICS, { initialRebalanceDelayMs: 3000 })
   const waiting = { epoch: 1, tasks: NOTHING, status: [STATUS.assignmentDelayed] }
   assert.deepEqual(scene.told('A', joining()), waiting)
@@ -110,7 +110,7 @@ test('a standby task is promoted to active on its member, and keeps its local st
   assert.deepEqual([told.tasks?.active, told.tasks?.standby], [['0_0', '1_0'], []])
 })
 
-test('the topology of the first member applies until the group is empty', () => {
+test('the group keeps the topology of its first member until the group is empty', () => {
   const scene = new StreamsScene(TOPICS)
   const changed = { ...COUNTING, subtopologies: [subtopology('0', { sourceTopics: ['in'] })] }
   scene.told('A', joining())
@@ -151,7 +151,7 @@ test('offset retention starts when the last instance of an application stops, ev
   assert.deepEqual(scene.group.offsetAging(), { fromMs })
 })
 
-test('one member can shut down the whole application', () => {
+test('a shutdown request from one member is forwarded to all members of the application', () => {
   const scene = new StreamsScene(TOPICS)
   scene.told('A', joining())
   scene.say('B', joining({ processId: 'q' }))
@@ -161,7 +161,7 @@ test('one member can shut down the whole application', () => {
   assert.deepEqual(scene.told('A', joining()).status, [])
 })
 
-test('instances receive the partitions of each endpoint', () => {
+test('heartbeat responses list the partitions that each interactive query endpoint serves', () => {
   const scene = new StreamsScene(TOPICS)
   const userEndpoint = { host: 'a', port: 1 }
   const { reply } = scene.say('A', joining({ userEndpoint })).reply
@@ -179,7 +179,7 @@ test('instances receive the partitions of each endpoint', () => {
   assert.equal(scene.say('A', { epoch: 2, endpointInformationEpoch }).reply.reply.partitionsByUserEndpoint, undefined)
 })
 
-test('a deleted group leaves no live records', () => {
+test('deleting a streams group writes a tombstone for each of its records', () => {
   const scene = new StreamsScene(TOPICS)
   scene.told('A', joining())
   const remove = () =>

@@ -43,7 +43,10 @@ export class StreamsGroup implements Group, TopicWatcher {
   /** Wall-clock time of the last epoch bump. For a group without members, this is when it became empty. */
   #epochSinceMs = 0
 
-  /** Creates a group that is not in the log yet, to handle the heartbeat of its first member or to `apply` records from the log. */
+  /**
+   * Creates a group that is not in the log yet. The group then either handles the heartbeat of its first member, or is loaded from the log
+   * through `apply`.
+   */
   constructor({ groupId, environment, watch }: StreamsGroupParts) {
     this.groupId = groupId
     this.#state = new StreamsGroupState(groupId, (topic, isNeeded) =>
@@ -82,7 +85,7 @@ export class StreamsGroup implements Group, TopicWatcher {
     return answeringErrors(call.ticket, () => handle(this.#context, call))
   }
 
-  /** The callback must not change the group. */
+  /** Calls `describe` with the group's context. The callback must not change the group. */
   describe<Description>(describe: (context: StreamsContext) => Description): Description {
     return describe(this.#context)
   }
@@ -125,7 +128,8 @@ export class StreamsGroup implements Group, TopicWatcher {
   /** After a failover, a new group skips the rest of its initial delay: the next heartbeat assigns the tasks. */
   loaded(nowMs: number): Step {
     const { soft } = this.#context
-    // Members may hold endpoint epochs from a previous coordinator, which must not be mistaken for current ones.
+    // Derive the endpoint epoch from the clock, so that an epoch that a member received from a previous coordinator is not mistaken for the
+    // current one.
     soft.endpointEpoch = Math.floor(nowMs / 1000) % 2 ** 30
     const members = [...this.#state.members.values()]
     const owing = members.filter(({ revoking, epoch }) => epoch >= 0 && taskCount(revoking) > 0)
@@ -137,7 +141,7 @@ export class StreamsGroup implements Group, TopicWatcher {
     })
   }
 
-  /** Every request is completed immediately, so none is pending. */
+  /** Called when the group is unloaded. No request is pending, because every request is completed immediately. */
   unloaded(): Step {
     return step()
   }

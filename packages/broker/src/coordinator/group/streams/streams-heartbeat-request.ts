@@ -1,6 +1,6 @@
 /**
- * The types of StreamsGroupHeartbeat, and the validation that does not need the group, in Kafka's order. The request handler runs this
- * validation.
+ * The types of StreamsGroupHeartbeat, and the request validation that does not depend on the group. The request handler runs these checks,
+ * in the same order as Kafka.
  */
 
 import { ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
@@ -25,7 +25,10 @@ export type StreamsHeartbeatCall = Call<StreamsRequest, StreamsHeartbeatOutcome>
 type SentTopology = NonNullable<StreamsRequest['topology']>
 type SentSubtopology = SentTopology['subtopologies'][number]
 
-/** The group log would reject the record of a larger topology. The limit also bounds the work spent on such a request. */
+/**
+ * The maximum number of topics in a topology. The log would reject the record of a larger topology. The limit also bounds the work spent on
+ * such a request.
+ */
 const TOPICS_MAX = 10_000
 
 export function heartbeatProblem(request: StreamsRequest): ProtocolError | null {
@@ -84,7 +87,7 @@ export function ownedTasks({ memberEpoch, activeTasks, standbyTasks, warmupTasks
   }
 }
 
-/** Kafka validates only the changelogs, and fails with UNKNOWN_SERVER_ERROR in the other cases. */
+/** Validates the topology. Kafka checks only the changelog topics, and fails with UNKNOWN_SERVER_ERROR for the other problems. */
 function topologyProblem(topology: SentTopology): ProtocolError | null {
   const { epoch, subtopologies } = topology
   if (epoch < 0) return invalid('Topology epoch must be non-negative.')

@@ -29,7 +29,7 @@ import { forgetOthers, NO_OFFSETS, updatedOffsets } from './task-offsets.ts'
 import { areSameTasks, eachTask, NO_TASKS, TASK_ROLES, type Tasks } from './tasks.ts'
 import { isSameTopology, type Topology, topologyOf } from './topology.ts'
 
-/** Throws ProtocolError before anything has changed. */
+/** Handles the heartbeat. If the request is rejected, this throws ProtocolError before any state has changed. */
 export function handleHeartbeat(context: StreamsContext, call: StreamsHeartbeatCall): Step {
   return isLeaving(call.request) ? leaveByHeartbeat(context, call) : heartbeat(context, call)
 }
@@ -120,8 +120,8 @@ function agreedTopology({ state, groupId }: StreamsContext, { topology: sent }: 
 }
 
 /**
- * Kafka also rejects a partition number that is too high. Ottla does not, because the member may have received that task before its topic
- * was recreated with fewer partitions, and would then never make progress.
+ * Checks that the reported tasks belong to the topology. Kafka also rejects a partition number that is too high. Ottla does not, because
+ * the member may have received that task before its topic was recreated with fewer partitions, and would then never make progress.
  */
 function checkTasks(owned: Tasks, { subtopologies }: Topology): void {
   const ids = new Set(subtopologies.map(({ subtopologyId }) => subtopologyId))
@@ -152,12 +152,12 @@ function memberOf(context: StreamsContext, draft: StreamsGroupDraft, request: St
     return state.members.get(memberId) ?? newMember(memberId)
   }
   if (holder.epoch === STATIC_LEAVE_EPOCH) return draft.replace(holder, memberId)
-  // The member did not receive the response to its join, or was fenced. It rejoins, as a dynamic member can.
+  // The same member is joining again, because it did not receive its join response or was fenced. Allow that, as for a dynamic member.
   if (holder.memberId === memberId) return holder
   throw instanceInUse(holder, { memberId, instanceId })
 }
 
-/** Fields that are null or -1 have not changed. A member that joins sends all of them. */
+/** Updates the member's metadata from the request. A field that is null or -1 is unchanged. A joining member sends all fields. */
 function withMetadata(before: StreamsMember, request: StreamsRequest, { clientId, clientHost }: Caller): StreamsMember {
   const { memberEpoch, instanceId, rackId, rebalanceTimeoutMs, topology, processId, userEndpoint, clientTags } = request
   return {
@@ -210,7 +210,9 @@ function moved(draft: StreamsGroupDraft, { reported, owned }: ReceivedHeartbeat)
   return member
 }
 
-/** The timers of the static member that this member replaces, and the rebalance timer once the tasks are revoked. */
+/**
+ * Returns the timers to cancel: those of the static member that this member replaces, and the rebalance timer once the tasks are revoked.
+ */
 function obsoleteTimers(
   { groupId, state }: StreamsContext,
   { reported, request }: ReceivedHeartbeat,

@@ -40,7 +40,7 @@ export type StreamsMemberState = 'stable' | 'unrevoked' | 'unreleased' | 'unknow
 /** The tasks that were sent to a member. */
 export interface CurrentTasks {
   readonly epoch: number
-  /** Accepted in place of `epoch`, because the response with the new epoch may have been lost. */
+  /** The member's previous epoch. It is accepted in place of `epoch`, because the response with the new epoch may have been lost. */
   readonly previousEpoch: number
   readonly state: StreamsMemberState
   readonly assigned: Tasks
@@ -92,7 +92,7 @@ export function isSameMetadata(left: StreamsMemberMetadata, right: StreamsMember
   )
 }
 
-/** Whether the two are equal in every field that a target assignment may depend on. */
+/** Whether the metadata of two members is equal in every field that a target assignment may depend on. */
 export function isSameForAssignor(left: StreamsMemberMetadata, right: StreamsMemberMetadata): boolean {
   const [ours, theirs] = [left.clientTags, right.clientTags]
   return (
@@ -209,7 +209,7 @@ function withEpochs(member: CurrentTasks, tasks: TaskIds): StoredTasks {
   return tasksToList(tasks).map(({ subtopologyId, partitions }) => ({
     subtopologyId,
     partitions,
-    // A static member that has left temporarily has a negative epoch.
+    // Clamp the epoch to 0, because a static member that has left temporarily has a negative epoch.
     assignmentEpochs: partitions.map((partition) => Math.max(0, activeSince(member, subtopologyId, partition)!)),
   }))
 }

@@ -13,7 +13,10 @@ import { isSameEndpoint, type StreamsMember } from './streams-member.ts'
 import { areSameTasks, type TaskIds, type Tasks, tasksToList, unionOf } from './tasks.ts'
 import type { Topology } from './topology.ts'
 
-/** The heartbeat interval of a member that waits for its tasks, in ms. A large group sends at most 1,000 heartbeats per second. */
+/**
+ * The heartbeat interval of a member that waits for its tasks, in ms. In a large group, this interval is raised so that it causes at most
+ * 1,000 heartbeats per second.
+ */
 const WAITING_INTERVAL_MS = 500
 /** The first version in which a member understands the status for missing client tags. */
 const CLIENT_TAGS_VERSION = 1
@@ -51,8 +54,8 @@ export function replyTo(context: StreamsContext, draft: StreamsGroupDraft, answe
     configured.problem?.statusCode === STATUS.missingInternalTopics
   const waitingMs = Math.min(usualMs, Math.max(WAITING_INTERVAL_MS, context.state.members.size))
   const haveTasksChanged = !areSameTasks(member.assigned, before.assigned)
-  // The response that revoked tasks may have been lost. Kafka sends a change only once, and then removes the member for not acknowledging
-  // it.
+  // Resend the assignment if the member reports different tasks, because the response that revoked them may have been lost. Kafka sends a
+  // change only once, and then removes the member for not acknowledging it.
   const hasOthers = owned !== null && !areSameTasks(owned, member.assigned)
   const sendsTasks = request.memberEpoch === 0 || !isUpToDate || haveTasksChanged || hasOthers
   return {
@@ -136,7 +139,7 @@ function partitionsByEndpoint(
   )
 }
 
-/** The topics of a subtopology may have fewer partitions than it has tasks. */
+/** Returns the topic partitions of the tasks. A topic of a subtopology may have fewer partitions than the subtopology has tasks. */
 function partitionsOf(
   tasks: TaskIds,
   { subtopologies }: ConfiguredTopology,

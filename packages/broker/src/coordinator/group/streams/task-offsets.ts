@@ -18,7 +18,10 @@ export const NO_OFFSETS: TaskOffsets = { offsets: new Map(), endOffsets: new Map
 
 type Reported = Pick<RequestOf<typeof StreamsGroupHeartbeat>, 'taskOffsets' | 'taskEndOffsets'>
 
-/** A null list means no change. Entries for nonexistent tasks are dropped, so the entries per member are bounded by the number of tasks. */
+/**
+ * Updates a member's task offsets from its heartbeat; a null list means no change. Entries for nonexistent tasks are dropped, so a member
+ * has at most as many entries as there are tasks.
+ */
 export function updatedOffsets(
   before: TaskOffsets,
   { taskOffsets, taskEndOffsets }: Reported,
@@ -56,7 +59,10 @@ export function offsetsList(all: OffsetsByTask): { subtopologyId: string; partit
 /** The maximum number of members that failed to join and whose offsets are still held. */
 const FORGOTTEN_MAX = 100
 
-/** Drops the offsets of non-members. The log may reject a member after it has reported its offsets. */
+/**
+ * Drops the task offsets of clients that are not members. They exist because the log may reject a member's join after it has reported its
+ * offsets.
+ */
 export function forgetOthers(all: Map<string, TaskOffsets>, members: ReadonlyMap<string, unknown>): void {
   if (all.size <= members.size + FORGOTTEN_MAX) return
   for (const memberId of all.keys()) if (!members.has(memberId)) all.delete(memberId)

@@ -54,7 +54,7 @@ export function topologyOf(sent: NonNullable<RequestOf<typeof StreamsGroupHeartb
   return { epoch: sent.epoch, subtopologies: sent.subtopologies }
 }
 
-/** The order of subtopologies does not matter. */
+/** Whether two topologies are equal, ignoring the order of their subtopologies. */
 export function isSameTopology(left: Topology, right: Topology): boolean {
   return left === right || textOf(left) === textOf(right)
 }

@@ -22,7 +22,7 @@ import { TestEnvironment, TestTicket, Transcript, testCaller } from './transcrip
 
 export const GROUP_ID = 'g'
 
-/** The machine must not remove empty groups while a test lets time pass. */
+/** A duration that never elapses, so that the state machine does not remove empty groups while a test advances the clock. */
 const NEVER_MS = Number.MAX_SAFE_INTEGER
 
 export interface JoinParts {
@@ -63,7 +63,7 @@ export class ClassicFixture {
 
   get group(): ClassicGroup {
     const group = this.transcript.subject.groups.get(GROUP_ID)
-    assert.ok(group?.kind === 'classic', 'There is a classic group')
+    assert.ok(group?.kind === 'classic', 'A classic group must exist')
     return group
   }
 
@@ -178,7 +178,10 @@ export class ClassicFixture {
     )
   }
 
-  /** Checks that every ticket is either completed (the ticket itself fails on a second completion) or pending at exactly one member. */
+  /**
+   * Checks that every ticket is either completed or pending at exactly one member. A ticket that is completed twice fails the test by
+   * itself.
+   */
   check(): void {
     const waiting: unknown[] = []
     if (this.hasGroup) {

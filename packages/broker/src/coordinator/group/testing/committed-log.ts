@@ -79,7 +79,10 @@ export class CommittedLog {
     }
   }
 
-  /** Elects another broker. It has all committed records and possibly more, and does not know the high watermark yet. */
+  /**
+   * Elects another broker as coordinator. It has all committed records and possibly some uncommitted ones, and does not know the high
+   * watermark yet.
+   */
   failOver(): void {
     for (const answer of this.machine.unloaded().answers) answer.give()
     this.#rejectParked('NOT_COORDINATOR', Infinity)

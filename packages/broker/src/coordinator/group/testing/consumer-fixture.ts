@@ -11,7 +11,7 @@ import type { AnyGroup } from '../groups-by-id.ts'
 import { imageWith, TestEnvironment, type TestTicket, Transcript, testCaller, topicIdOf } from './transcript.ts'
 
 export const GROUP = 'g'
-/** The machine must not remove empty groups while a test lets time pass. */
+/** A duration that never elapses, so that the state machine does not remove empty groups while a test advances the clock. */
 const NEVER_MS = Number.MAX_SAFE_INTEGER
 
 /** The fields of a request, with partitions keyed by topic name. */
@@ -46,13 +46,13 @@ export class Scene {
 
   get group(): ConsumerGroup {
     const { present } = this
-    assert.ok(present?.kind === 'consumer', 'There is a consumer group')
+    assert.ok(present?.kind === 'consumer', 'A consumer group must exist')
     return present
   }
 
   get classic(): ClassicGroup {
     const { present } = this
-    assert.ok(present?.kind === 'classic', 'There is a classic group')
+    assert.ok(present?.kind === 'classic', 'A classic group must exist')
     return present
   }
 

@@ -16,7 +16,7 @@ import type { TaskList } from '../streams/tasks.ts'
 import { imageWith, TestEnvironment, type TestTicket, Transcript, testCaller } from './transcript.ts'
 
 export const GROUP = 'app'
-/** The machine must not remove empty groups while a test lets time pass. */
+/** A duration that never elapses, so that the state machine does not remove empty groups while a test advances the clock. */
 const NEVER_MS = Number.MAX_SAFE_INTEGER
 
 type SentTopology = NonNullable<StreamsRequest['topology']>
@@ -68,7 +68,7 @@ export class StreamsScene {
 
   get group(): StreamsGroup {
     const { present } = this
-    assert.ok(present !== undefined, 'There is a group')
+    assert.ok(present !== undefined, 'The group must exist')
     return present
   }
 

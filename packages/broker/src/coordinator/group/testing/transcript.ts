@@ -1,7 +1,7 @@
 /**
- * For tests: drives a machine, or a part of one, as the runtime does. It appends and applies the records of each step, sends the responses,
- * runs the timers on a fake clock, and replays the log into a new machine. Everything that the machine returns is recorded, so that tests
- * can compare it.
+ * For tests: drives a state machine, or a part of one, as the runtime does. It appends and applies the records of each step, sends the
+ * responses, runs the timers on a fake clock, and replays the log into a new state machine. All output of the state machine is recorded, so
+ * that tests can assert on it.
  */
 import assert from 'node:assert/strict'
 import { emptyImage, type MetadataImage, type TopicImage, type Uuid } from '@ottla/metadata'
@@ -33,7 +33,7 @@ export class TestTicket<Reply> implements Ticket<Reply> {
 
   /** Fails the test unless there is a successful response. */
   get reply(): Reply {
-    assert.ok(this.#outcome !== null, 'The ticket is completed')
+    assert.ok(this.#outcome !== null, 'The ticket must be completed')
     assert.ok('reply' in this.#outcome, `The outcome is a successful response, not ${JSON.stringify(this.#outcome)}`)
     return this.#outcome.reply
   }
@@ -44,7 +44,7 @@ export class TestTicket<Reply> implements Ticket<Reply> {
   }
 
   #settle(outcome: { readonly reply: Reply } | { readonly error: ErrorName }): void {
-    assert.equal(this.#outcome, null, 'A ticket is completed once')
+    assert.equal(this.#outcome, null, 'A ticket must be completed only once')
     this.#outcome = outcome
   }
 }
@@ -59,12 +59,12 @@ export interface LoggedRecord {
 }
 
 const NO_TRANSACTION = { producerId: -1, producerEpoch: -1 }
-/** Everything is committed immediately. */
+/** The origin of a record that is committed immediately. */
 const COMMITTED = { baseOffset: 0, endOffset: 0 }
 export const START_MS = 1_700_000_000_000
 
 export class Transcript<S extends Subject> {
-  /** Replaced on each call of `restart`. */
+  /** The object under test. Each call of `restart` replaces it. */
   subject: S
   nowMs = START_MS
   /** Everything that was appended. */
@@ -131,7 +131,9 @@ export class Transcript<S extends Subject> {
     else this.#timers.set(start.key, { atMs: this.nowMs + start.afterMs, start })
   }
 
-  /** Appends a record that the machine did not write itself: a transactional record, or one from the past. */
+  /**
+   * Appends a record that the state machine did not write itself, such as a transactional record or a record from an earlier coordinator.
+   */
   append(record: CoordinatorRecord, transaction = NO_TRANSACTION): void {
     const origin = { timestampMs: this.nowMs, ...transaction, ...COMMITTED }
     this.log.push({ record, origin })
@@ -300,7 +302,7 @@ export function imageWith(topics: { readonly [name: string]: number }, revision 
 
 /** The id that `imageWith` gives the topic. */
 export function topicIdOf(name: string): Uuid {
-  assert.ok(Buffer.byteLength(name) <= 16, 'A name of up to 16 bytes')
+  assert.ok(Buffer.byteLength(name) <= 16, 'The topic name must not exceed 16 bytes')
   return Buffer.concat([Buffer.from(name), Buffer.alloc(16)], 16).toString('base64url') as Uuid
 }
 
