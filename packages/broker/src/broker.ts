@@ -81,7 +81,10 @@ export class Broker implements AsyncDisposable {
     shares.verify()
   }
 
-  /** Returns the proof with which a service in this process connects on behalf of a caller. Null before registration. @internal */
+  /**
+   * Returns the signed principal with which a service in this process connects on behalf of a caller. Returns null until the broker has
+   * registered. @internal
+   */
   signPrincipal(caller: ForwardedPrincipal): Buffer | null {
     const { current, brokerId } = this.#serving
     return signPrincipal(current.image, brokerId, caller)
@@ -92,7 +95,7 @@ export class Broker implements AsyncDisposable {
     return this.#serving.requests
   }
 
-  /** Has a client of this broker disposed first, because its open requests would delay the shutdown. @internal */
+  /** Registers a client of this broker to dispose before the broker stops, because its open requests would delay the shutdown. @internal */
   stopAfter(dependent: AsyncDisposable): void {
     this.#dependent = dependent
   }

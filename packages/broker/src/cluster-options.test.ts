@@ -17,14 +17,14 @@ const addressOf = (options: StartOptions) => {
   return `${advertisedHost}:${advertisedPort}`
 }
 
-test('the brokers advertise consecutive ports, starting at the address of a single broker', () => {
+test('the brokers advertise consecutive ports, starting at the port that a single broker would use', () => {
   assert.equal(addressOf({}), '127.0.0.1:9094')
   assert.equal(addressOf({ host: '::1', port: 1000 }), '::1:1002')
   assert.equal(addressOf({ advertise: 'proxy:7000', port: 1000 }), 'proxy:7002')
   assert.equal(addressOf({ ...file('advertised.listeners=PLAINTEXT://name:8000'), host: '0.0.0.0' }), 'name:8002')
 })
 
-test('on etcd a specified node id applies to the first broker, and without one each broker claims a free id', () => {
+test('with etcd, a specified node id applies to the first broker; without a node id, each broker claims a free id', () => {
   const idOf = (options: StartOptions) => {
     const { config } = configFor(optionsOnEtcd(options, 3))
     return config.isNodeIdGiven ? config.nodeId : null
@@ -34,13 +34,13 @@ test('on etcd a specified node id applies to the first broker, and without one e
   assert.equal(idOf({}), null)
 })
 
-test('on etcd the brokers of a machine also use consecutive ports', () => {
+test('with etcd, the brokers of one machine use consecutive ports', () => {
   const secured = optionsOnEtcd(file('listeners=SSL://127.0.0.1:5\ninter.broker.listener.name=SSL'), 2)
   assert.equal(secured.settings?.['listeners'], 'SSL://127.0.0.1:6')
   assert.equal(optionsOnEtcd({}, 2).port, 9093)
 })
 
-test('starts one broker for each core, and at least as many as already have data', () => {
+test('starts one broker per core, but no fewer than the number of brokers that already have data', () => {
   const disk = new MemoryDisk()
   assert.equal(brokersFor(2, { dataDirectory: '/data' }, disk), 2)
   for (const id of [1, 2, 3, 4]) disk.makeDirectory(`/data/broker-${id}`)
@@ -49,7 +49,7 @@ test('starts one broker for each core, and at least as many as already have data
   assert.equal(brokersFor(1000, { dataDirectory: '/data' }, disk), 128)
 })
 
-test('TLS and SASL listeners are kept, on consecutive ports, unless an address is specified', () => {
+test('keeps configured TLS and SASL listeners and gives them consecutive ports, unless an address is specified', () => {
   const text = 'listeners=SASL_SSL://:9094,PLAINTEXT://[::1]:9095\nadvertised.listeners=SASL_SSL://name:9094'
   const listenersOf = (options: StartOptions, id: number) =>
     configFor(optionsOfBroker(options, id)).config.listeners.map(
@@ -69,14 +69,14 @@ test('TLS and SASL listeners are kept, on consecutive ports, unless an address i
   assert.deepEqual(listenersOf({ settings }, 2), ['PLAINTEXT://:6 name:8'])
 })
 
-test('the brokers of one machine rebalance leaders early, unless the interval is configured', () => {
+test('brokers on one machine use a shorter leader rebalance interval, unless the interval is configured', () => {
   const secondsOf = (options: StartOptions) =>
     configFor(withEvenLeaders(options)).config.int('leader.imbalance.check.interval.seconds')
   assert.equal(secondsOf({}), 10)
   assert.equal(secondsOf(file('leader.imbalance.check.interval.seconds=300')), 300)
 })
 
-test('no two brokers use the same port, however far apart their listeners are', () => {
+test('no two brokers use the same port, regardless of the distance between the listener ports', () => {
   const portsOf = (first: number, second: number) => {
     const settings = {
       listeners: `A://:${first},B://:${second}`,
@@ -104,7 +104,7 @@ test('several brokers share one data directory, in which each creates a subdirec
   assert.throws(() => checkClusterOptions({ brokers: 2, dataDirectory: 'one,two' }), message)
 })
 
-test('brokers that could not authenticate to each other are not started', () => {
+test('startup is rejected if the brokers would be unable to authenticate to each other', () => {
   const text = `
 listeners=SASL_PLAINTEXT://:9094
 inter.broker.listener.name=SASL_PLAINTEXT

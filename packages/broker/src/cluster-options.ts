@@ -31,7 +31,7 @@ const PORT_MAX = 65_535
 const BALANCE_INTERVAL = 'leader.imbalance.check.interval.seconds'
 const BALANCE_SECONDS = 10
 
-/** Throws ConfigError. */
+/** Validates the options. Throws ConfigError if they are invalid. */
 export function checkClusterOptions(options: LocalClusterOptions): void {
   const { brokers, port = DEFAULT_PORT, settings = {}, dataDirectory = DEFAULT_DIRECTORY } = options
   if (!Number.isInteger(brokers) || brokers < 1 || brokers > BROKERS_MAX) {
@@ -56,14 +56,16 @@ export function isOnEtcd(options: StartOptions): boolean {
   return metadataStorePlace(config.text('metadata.store')!).type === 'etcd'
 }
 
-/** The stack disposes the store. */
+/** Opens the metadata store that the brokers share, and adds it to `stack` for disposal. */
 export async function openSharedStore(options: StartOptions, stack: AsyncDisposableStack): Promise<MetadataStore> {
   const { openStore } = portsFor(options)
   const { config } = configFor(optionsOfBroker(options, 1))
   return stack.use(await openStore(options.dataDirectory ?? DEFAULT_DIRECTORY, config))
 }
 
-/** The stack releases the lock. Throws LogDirectoryError if the directory holds the data of a single broker. */
+/**
+ * Locks the shared data directory until `stack` is disposed. Throws LogDirectoryError if the directory holds the data of a single broker.
+ */
 export function lockSharedDirectory(options: StartOptions, stack: AsyncDisposableStack): void {
   if (options.storage === 'memory') return
   const { disk } = portsFor(options)
@@ -81,22 +83,28 @@ export function isFormatted(options: StartOptions): boolean {
 }
 
 /**
- * When brokers shut down together, the last one ends up with all leaderships. With Kafka's default it would lead every partition for the
- * first five minutes after the next start.
+ * Shortens the leader rebalance interval. When brokers shut down together, the last one ends up as the leader of all partitions. With
+ * Kafka's default interval, it would remain so for the first five minutes after the next start.
  */
 export function withEvenLeaders<Options extends StartOptions>(options: Options): Options {
   if (configFor(options).config.isSet(BALANCE_INTERVAL)) return options
   return { ...options, settings: { ...options.settings, [BALANCE_INTERVAL]: String(BALANCE_SECONDS) } }
 }
 
-/** Treats the listeners of a file like those of `settings`, unless an address is specified. For long-running brokers. */
+/**
+ * Applies the listeners of a configuration file as if they were in `settings`, unless an address is specified. Intended for long-running
+ * brokers.
+ */
 export function withListenersOfFiles<Options extends StartOptions>(options: Options): Options {
   const { config } = configFor(options)
   if (options.host !== undefined || options.port !== undefined || !config.isSet('listeners')) return options
   return { ...options, settings: { ...options.settings, listeners: config.text('listeners')! } }
 }
 
-/** One broker for each core, but at least as many as already have data, which would otherwise be unreadable. */
+/**
+ * Returns the number of brokers to start: one per core, but no fewer than the number that already have data, which would otherwise be
+ * unreadable.
+ */
 export function brokersFor(cores: number, { dataDirectory = DEFAULT_DIRECTORY }: StartOptions, disk: Disk): number {
   let brokers = Math.min(cores, BROKERS_MAX)
   while (disk.exists(directoryOfBroker(dataDirectory, brokers + 1))) brokers++
@@ -133,8 +141,9 @@ function optionsAt(options: StartOptions, id: number, ids: StartOptions['setting
 }
 
 /**
- * The configured listeners, each at the next free port. Null if none are configured, or if an address is specified. A file may have been
- * written for a single broker, so its listeners apply only if one of them uses TLS or SASL, which an operator relies on.
+ * Returns the configured listeners, each moved to this broker's port. Returns null if none are configured, or if an address is specified. A
+ * configuration file may have been written for a single broker, so its listeners apply only if one of them uses TLS or SASL, which an
+ * operator relies on.
  */
 function namedListeners(options: StartOptions, id: number): StartOptions['settings'] | null {
   if (options.host !== undefined || options.port !== undefined) return null
@@ -176,7 +185,7 @@ function advertisedBy(options: StartOptions, id: number): string {
   return `${bracketed(advertisedHost)}:${portAfter(advertisedPort, id)}`
 }
 
-/** Port 0 selects a free port. */
+/** Returns the port of the broker with this id. Port 0 stays 0, which selects a free port. */
 function portAfter(first: number, id: number): number {
   return first === 0 ? 0 : first + id - 1
 }

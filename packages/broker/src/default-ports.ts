@@ -1,4 +1,4 @@
-/** The default ports of a broker: the machine's clock, disk and network, or an in-memory disk for `storage: 'memory'`. */
+/** The default external dependencies of a broker: the machine's clock, disk and network, or an in-memory disk for `storage: 'memory'`. */
 
 import { systemRandom } from '@ottla/base'
 import { MemoryDisk, NodeDisk } from '@ottla/base/disk'

@@ -19,7 +19,7 @@ import { encodeCall } from './cluster/commands/forwarded-call.ts'
 import { LocalCluster } from './local-cluster.ts'
 import { batchOf, fetchRequest } from './testing/broker-fixture.ts'
 
-test('brokers in one process form one cluster: each knows a topic that was created at another, and its replicas', async () => {
+test('brokers in one process form a cluster in which every broker knows the topics and replicas created through another', async () => {
   await using cluster = await LocalCluster.start({ brokers: 3, storage: 'memory', port: 0 })
   const connections = await Promise.all(cluster.bootstrap.split(',').map(connect))
   const topic = { name: 't', numPartitions: 1, replicationFactor: 3, assignments: [], configs: [] }
@@ -33,7 +33,7 @@ test('brokers in one process form one cluster: each knows a topic that was creat
   for (const connection of connections) await connection[Symbol.asyncDispose]()
 })
 
-test('a client has one mutation quota for the whole cluster, and each broker throttles it', async () => {
+test('a client has one mutation quota for the whole cluster, and is throttled on every broker', async () => {
   await using cluster = await LocalCluster.start({ brokers: 2, storage: 'memory', port: 0 })
   const connections = await Promise.all(cluster.bootstrap.split(',').map(connect))
   const entity = [{ entityType: 'user', entityName: null }]
@@ -49,7 +49,7 @@ test('a client has one mutation quota for the whole cluster, and each broker thr
   for (const connection of connections) await connection[Symbol.asyncDispose]()
 })
 
-test('brokers inherit the shareable settings of a single-broker file, but have their own id, address and directory', async () => {
+test('brokers inherit the common settings of a single-broker file, but have their own id, address and directory', async () => {
   const text = `
 node.id=7
 broker.id=7
@@ -98,7 +98,7 @@ test('a single broker can also use etcd', async () => {
   )
 })
 
-test('a single broker rejects the data directory of several, and vice versa, because neither would find its records', async () => {
+test('a single broker rejects the data directory of a multi-broker cluster, and vice versa', async () => {
   const machine = () => {
     const [disk, content] = [new MemoryDisk(), memoryContent()]
     const ports = { disk, openStore: async () => new MemoryStore({ content }) }
@@ -118,7 +118,7 @@ test('a single broker rejects the data directory of several, and vice versa, bec
   await run(Broker.start(one))
 })
 
-test('with an authorizer, brokers still replicate and forward, and a client cannot impersonate a broker', async () => {
+test('with an authorizer, brokers still replicate and forward requests, and a client cannot impersonate a broker', async () => {
   const settings = {
     'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
     'allow.everyone.if.no.acl.found': 'true',

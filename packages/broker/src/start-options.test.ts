@@ -11,7 +11,7 @@ test('the data directory comes from log.dirs or log.dir in a file, and defaults 
   assert.deepEqual(directoriesOf('log.dir=/a', '/given'), ['/given'])
 })
 
-test('advertises the listening address instead of a file’s address, except for a wildcard address', () => {
+test('advertises the listening address instead of the configuration file’s address, unless it is a wildcard address', () => {
   const text = 'listeners=PLAINTEXT://:9092\nadvertised.listeners=PLAINTEXT://of.the.file:9092'
   const toldWith = (options: StartOptions) => {
     const [listener] = configFor({ files: [{ name: 'server.properties', text }], ...options }).config.listeners
@@ -27,7 +27,7 @@ test('advertises the listening address instead of a file’s address, except for
   assert.deepEqual(toldWith({ host: '10.0.0.1', port: 9192, settings }), ['set', 2])
 })
 
-test('warns when an address replaces a TLS or SASL listener', () => {
+test('warns when the address option replaces a TLS or SASL listener', () => {
   const toldOf = (text: string, options: StartOptions = { port: 0 }) =>
     configFor({ files: [{ name: 'server.properties', text }], ...options }).ignored.map(({ key }) => key)
   const text = 'listeners=SASL_SSL://:9093\ninter.broker.listener.name=SASL_SSL'
@@ -37,7 +37,7 @@ test('warns when an address replaces a TLS or SASL listener', () => {
   assert.deepEqual(toldOf('listeners=PLAINTEXT://:9092'), [])
 })
 
-test('an address replaces custom-named listeners, including the inter-broker listener', () => {
+test('the address option replaces listeners with custom names, including the inter-broker listener', () => {
   const map = 'listener.security.protocol.map=OUT:PLAINTEXT,IN:PLAINTEXT\ninter.broker.listener.name=IN'
   const files = [{ name: 'server.properties', text: `listeners=OUT://:9092,IN://:9093\n${map}` }]
   const namesWith = (options: StartOptions) => configFor({ files, ...options }).config.listeners.map(({ name }) => name)
@@ -45,7 +45,7 @@ test('an address replaces custom-named listeners, including the inter-broker lis
   assert.deepEqual(namesWith({ port: 0 }), ['PLAINTEXT'])
 })
 
-test('warns when a data directory replaces those of a file', () => {
+test('warns when the data directory option overrides the log directories of a configuration file', () => {
   const toldOf = (text: string, dataDirectory = '/data') =>
     configFor({ files: [{ name: 'server.properties', text }], dataDirectory }).ignored.map(
       ({ key, reason, isWarning }) => {
@@ -61,7 +61,7 @@ test('warns when a data directory replaces those of a file', () => {
   assert.deepEqual(toldOf('log.dirs=/data', '/data/broker-1'), [], 'one of several brokers')
 })
 
-test('accepts numbers as settings from untyped callers, and rejects an unknown storage', () => {
+test('accepts numeric setting values from untyped callers, and rejects an unknown storage type', () => {
   const settings = { 'num.partitions': 6, 'auto.create.topics.enable': false } as unknown as Record<string, string>
   const { config } = configFor({ settings })
   assert.deepEqual([config.int('num.partitions'), config.boolean('auto.create.topics.enable')], [6, false])

@@ -45,7 +45,10 @@ export interface StartOptions {
     readonly port: number
     /** Enables TLS with the certificates of `listener.name.http.ssl.…` and `ssl.…`, as for a listener. */
     readonly tls?: boolean
-    /** Serves all other paths, instead of `services`. The reference lists it, so applications may use it. @internal */
+    /**
+     * The handler for all other paths, used instead of `services`. It is listed in the API reference, so applications may rely on it.
+     * @internal
+     */
     readonly console?: HttpHandler
   }
   /** The HTTP services that `ottla start` runs alongside the broker. @internal */
@@ -63,7 +66,10 @@ export interface StartOptions {
 
 /** The interface that the service host provides to a broker. */
 export interface HttpServices {
-  /** Handles an HTTP request at the named client listener. Without a name, handles a path at `http` that is not the broker's own. */
+  /**
+   * Handles an HTTP request that arrived on the named client listener. Without a listener name, handles a request to the `http` endpoint
+   * for a path that the broker does not serve itself.
+   */
   answer(request: HttpRequest, listener?: string): Promise<HttpAnswer>
   /** Returns text to append to /metrics. Never rejects. */
   metrics(): Promise<string>
@@ -71,7 +77,7 @@ export interface HttpServices {
   readonly schemaIds?: SchemaIds | undefined
 }
 
-/** The ports that threads need. */
+/** The dependencies that worker threads need. */
 export type ThreadPorts = Pick<BrokerPorts, 'disk' | 'clock' | 'timers'>
 
 /** All external dependencies of the broker. */
@@ -104,9 +110,9 @@ export interface BrokerPorts {
   readonly addressOf: (host: string) => Promise<string>
   /** The resident memory of the process, for the metrics. */
   readonly residentBytes: () => number
-  /** For tests. See `Journal`. */
+  /** Overrides the journal's limits in tests. See `Journal`. */
   readonly journalLimits?: JournalLimits
-  /** For the simulator. */
+  /** The probes through which the simulator observes and steers the broker. */
   readonly probes?: Probes | undefined
 }
 
@@ -117,12 +123,12 @@ export const DEFAULTS = {
 /** An in-memory disk needs no journal. */
 const MEMORY_DEFAULTS = { ...DEFAULTS, 'log.journal': 'false' }
 
-/** Throws ConfigError. */
+/** Builds the broker's configuration from the options. Throws ConfigError if it is invalid. */
 export function configFor(options: StartOptions): LoadedConfig {
   const { storage = 'disk', files = [], host, port, advertise, dataDirectory, foreignSettings = [] } = options
   if (storage !== 'disk' && storage !== 'memory')
     throw new ConfigError([`Cannot use storage "${storage}": expected "disk" or "memory"`])
-  // An untyped caller may pass numbers.
+  // Convert the values to strings, because an untyped caller may pass numbers.
   const settings = Object.fromEntries(Object.entries(options.settings ?? {}).map(([name, value]) => [name, `${value}`]))
   const overrides: Record<string, string> = { ...settings }
   if (host !== undefined || port !== undefined) {
@@ -164,7 +170,10 @@ function isSecured({ securityProtocol }: Listener): boolean {
   return securityProtocol !== 'PLAINTEXT'
 }
 
-/** Several brokers on one machine each have a subdirectory, in the file's data directory or in another one. */
+/**
+ * Returns a warning if the data directory option overrides the log directories of a configuration file. Several brokers on one machine each
+ * have a subdirectory, either in the file's data directory or in another one.
+ */
 function replacedDirectories(given: BrokerConfig, dataDirectory: string): IgnoredKey[] {
   const key = ['log.dirs', 'log.dir'].find((name) => given.isSet(name))
   const isInside = `${dataDirectory}/`.startsWith(`${given.logDirs.join()}/`)
@@ -181,7 +190,7 @@ function withoutOptions(
   try {
     return loadConfig({ ...sources, defaults: { listeners: DEFAULTS.listeners } }).config
   } catch (error) {
-    // The files may be meant for another machine, and be unusable without the address option.
+    // Ignore a configuration error: the files may be meant for another machine, and be invalid without the address option.
     if (!(error instanceof ConfigError)) throw error
     return null
   }

@@ -72,7 +72,7 @@ test('a broker without an authorizer does not let clients bypass authorization o
   }
 })
 
-test('a broker without an authorizer is the controller only while no broker with one is available', async () => {
+test('a broker without an authorizer becomes the controller only if no broker with an authorizer is available', async () => {
   const store = new MemoryStore()
   await using open = await startIn(store, 1, {})
   using client = await RawClient.connect(open.port)

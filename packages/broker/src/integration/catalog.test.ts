@@ -1,4 +1,4 @@
-/** What a broker writes to the object store so that the store is self-contained: names, settings, and merged diskless records. */
+/** Tests the data that a broker writes to make the object store self-contained: topic names, settings, and merged diskless records. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
@@ -22,7 +22,7 @@ async function storedAfter(fixture: BrokerFixture, delayMs: number): Promise<Sto
   return await listTopics(access, (await listClusters(access))[0]!)
 }
 
-test('the descriptor of a topic without records follows its partitions, its settings and the defaults of the cluster', async () => {
+test('the stored descriptor of an empty topic is updated when its partitions, its settings or the cluster defaults change', async () => {
   await using opened = await openTieredBroker()
   const { fixture, client } = opened
   await fixture.createTopic(client, 'plain')
@@ -46,7 +46,7 @@ test('the descriptor of a topic without records follows its partitions, its sett
   assert.deepEqual(await shape(), [['t', 'removed', 3, '5000', '-1']])
 })
 
-test('the descriptor says whether the default cleanup policy lets retention delete records', async () => {
+test('the topic descriptor records whether the default cleanup policy allows retention to delete records', async () => {
   await using opened = await openTieredBroker()
   for (const [policy, stored] of Object.entries({ compact: '', 'compact,delete': 'delete', '': '' })) {
     assert.equal(await alterBrokers(opened.client, { 'log.cleanup.policy': policy }), '')
@@ -68,7 +68,7 @@ test('the records of an idle tiered partition are uploaded after segment.ms', as
   assert.deepEqual(await endsAfter(5 * MINUTE_MS), [1])
 })
 
-test('a deleted topic is marked as removed although its objects cannot be deleted', async (t) => {
+test('a deleted topic is marked as removed in the object store even if its objects cannot be deleted', async (t) => {
   await using opened = await openTieredBroker()
   const { fixture, client } = opened
   const [old] = await storedAfter(fixture, 3000)
@@ -79,7 +79,7 @@ test('a deleted topic is marked as removed although its objects cannot be delete
   assert.deepEqual(Object.fromEntries(states), { [old!.topicId]: 'removed', [topicId]: 'active' })
 })
 
-test('a descriptor is written after an outage, and again after its loss, but not while nothing changes', async (t) => {
+test('writes the topic descriptor after an outage and after it is lost, but does not rewrite an unchanged descriptor', async (t) => {
   await using opened = await openTieredBroker({ settings: { 'remote.log.manager.task.interval.ms': '30000' } })
   const { fixture, client } = opened
   await fixture.time.run(3000)
@@ -97,7 +97,7 @@ test('a descriptor is written after an outage, and again after its loss, but not
 })
 
 for (const restarts of [false, true]) {
-  test(`a single diskless record is in a manifest within 12 minutes${restarts ? ', also after a restart' : ''}`, async () => {
+  test(`a single diskless record is added to a manifest within 12 minutes${restarts ? ', also after a restart' : ''}`, async () => {
     const { 'object.store': store, 'remote.log.storage.system.enable': enable } = TIERED_BROKER
     const first = await BrokerFixture.start({
       settings: { 'object.store': store!, 'remote.log.storage.system.enable': enable! },

@@ -48,7 +48,7 @@ test('an incrementally updated image equals one built from the documents', () =>
   forImages('images', (image, _before, metadata) => assert.deepEqual(plain(image), plain(metadata.rebuilt)))
 })
 
-test('the changed topics are those that differ', () => {
+test('the list of changed topics contains exactly the topics that differ between two images', () => {
   forImages('topics', (image, before) => {
     const names = new Set([...before.topicsByName.keys(), ...image.topicsByName.keys()])
     const different = [...names].filter((name) => before.topicsByName.get(name) !== image.topicsByName.get(name))
@@ -60,7 +60,7 @@ test('the changed topics are those that differ', () => {
   })
 })
 
-test('the controller checks its partitions after the same changes, however images are compared', () => {
+test('the controller makes the same reconciliation decision for an incrementally updated image as for a full copy', () => {
   const whole = (image: MetadataImage): MetadataImage => ({
     ...image,
     configs: new Map(image.configs),
@@ -75,7 +75,7 @@ test('the controller checks its partitions after the same changes, however image
   assert.equal(answers.size, 2)
 })
 
-test('authorization decisions match those of a freshly started broker', () => {
+test('authorization decisions after incremental image updates match those of a freshly started broker', () => {
   const options = { superUsers: new Set<string>(), allowsUnlisted: true }
   const known = new AclAuthorizer(options, new MemoryLogger())
   forImages('access', (image, _before, metadata) => {
@@ -95,7 +95,7 @@ test('authorization decisions match those of a freshly started broker', () => {
   })
 })
 
-test('quotas match those of a freshly started broker', () => {
+test('quotas after incremental image updates match those of a freshly started broker', () => {
   const windows = () => ({ windows: 2, windowMs: 1000 })
   const known = new ClientQuotas({ windows })
   const knownRates = new ConnectionRates(() => '10.0.0.3')
@@ -125,7 +125,7 @@ test('quotas match those of a freshly started broker', () => {
   })
 })
 
-test('partitions have the state and the settings of the newest image', async () => {
+test('partitions have the state and settings of the newest image after incremental updates', async () => {
   const random = seededRandom('partitions')
   const metadata = new ChangingMetadata(random)
   const one = new PartitionsFixture()

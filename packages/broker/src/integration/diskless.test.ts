@@ -1,4 +1,4 @@
-/** Diskless topics as clients see them: a whole broker with an object store in memory. */
+/** Tests diskless topics from a client's point of view, on a whole broker with an in-memory object store. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ObjectStoreError } from '@ottla/base/objects'
@@ -55,7 +55,7 @@ async function deleteShared({ objects }: BrokerFixture): Promise<void> {
   await objects.delete((await objects.list('diskless/')).map(({ key }) => key))
 }
 
-test('records go to the object store and references to the log, transparently to clients', async () => {
+test('stores records in the object store and only references in the log, transparently to clients', async () => {
   await using opened = await open()
   const { fixture } = opened
   await produce(opened, ['a'.repeat(5000), 'b'])
@@ -68,7 +68,7 @@ test('records go to the object store and references to the log, transparently to
   assert.deepEqual(await offsetAt(opened, NOW_MS + 1), ['NONE', 1])
 })
 
-test('a restart finds all records again', async () => {
+test('all diskless records are readable after a restart', async () => {
   const opened = await open()
   await produce(opened, ['a', 'b'])
   await using fixture = await opened.fixture.restart()
@@ -77,7 +77,7 @@ test('a restart finds all records again', async () => {
   assert.deepEqual(await readAll({ fixture, client }), ['a', 'b', 'c'])
 })
 
-test('after a while the records are in ordinary segments of tiered storage, and the references are gone', async () => {
+test('diskless records are eventually merged into ordinary tiered segments, and their references are deleted', async () => {
   await using opened = await open({ 'internal.segment.bytes': '2000' })
   const { fixture } = opened
   const values = Array.from({ length: 30 }, (_, at) => `${at}`.padEnd(300, '.'))
@@ -106,7 +106,7 @@ test('corruption of the broker’s disk cache does not corrupt the records', asy
   assert.deepEqual(await readAll(opened), ['a'.repeat(5000)])
 })
 
-test('shared objects are deleted when no log needs them, and those from before a restart after a quarantine', async () => {
+test('deletes shared objects that no log references, but waits for a quarantine period if they predate a restart', async () => {
   const opened = await open({ 'retention.ms': '-1' })
   await produce(opened, ['a'])
   await using fixture = await opened.fixture.restart()
@@ -123,7 +123,7 @@ test('shared objects are deleted when no log needs them, and those from before a
   assert.deepEqual(await readAll({ fixture, client }), ['a', 'b'])
 })
 
-test('references to deleted objects are harmless if tiered storage has the records', async () => {
+test('records remain readable from tiered storage if the log still references deleted objects', async () => {
   // Simulates a newly elected follower whose previous leader uploaded everything.
   const opened = await open({}, { 'log.retention.check.interval.ms': '100000000' })
   await produce(opened, ['a', 'b'])
@@ -138,7 +138,7 @@ test('references to deleted objects are harmless if tiered storage has the recor
   assert.deepEqual(await offsetAt(again, NOW_MS + 1), ['NONE', 1])
 })
 
-test('reading records that are in no object returns an error, without endless requests to the object store', async () => {
+test('reading records that are missing from the object store returns an error instead of retrying endlessly', async () => {
   const opened = await open()
   await produce(opened, ['a'])
   await deleteShared(opened.fixture)
@@ -170,7 +170,7 @@ test('a consumer makes progress without a cache, even if its records span more o
   assert.deepEqual(read, values)
 })
 
-test('a partition whose records are in many objects is merged after a restart, although reads are slow', async () => {
+test('a partition whose records span many objects is merged after a restart, even if reads are slow', async () => {
   const opened = await open()
   const values = Array.from({ length: 100 }, (_, at) => `${at}`)
   for (const value of values) await produce(opened, [value])
@@ -232,7 +232,7 @@ test('a produced batch with the reference flag set is treated as an ordinary bat
   }
 })
 
-test('the second batch of a new producer does not take the place of the first, whose upload has failed', async () => {
+test('a new producer’s second batch is not appended in place of its first batch, whose upload has failed', async () => {
   await using opened = await open()
   const { fixture, client } = opened
   const put = fixture.objects.put.bind(fixture.objects)
@@ -255,7 +255,7 @@ test('the second batch of a new producer does not take the place of the first, w
   assert.deepEqual(await readAll(opened), ['a', 'b'])
 })
 
-test('the copy quota is charged for the records, not for their references', async () => {
+test('the tiered storage copy quota is charged for the size of the records, not the size of their references', async () => {
   const limit = { 'remote.log.manager.copy.max.bytes.per.second': '1000' }
   await using opened = await open({ 'internal.segment.bytes': '6000' }, limit)
   const { time, objects } = opened.fixture
@@ -279,7 +279,7 @@ test('a broker logs the cause at startup if the object store fails the probe', a
   )
 })
 
-test('a broker without an object store rejects records for a diskless topic with a reason', async () => {
+test('a broker without an object store rejects records for a diskless topic with an explanatory error', async () => {
   const opened = await open()
   await produce(opened, ['a'])
   await opened.fixture[Symbol.asyncDispose]()
@@ -292,7 +292,7 @@ test('a broker without an object store rejects records for a diskless topic with
   assert.ok(fixture.logger.lines.some(({ message }) => message.includes(errorMessage!)))
 })
 
-test('whether a topic is diskless is fixed when it is created', async () => {
+test('a topic cannot be switched to or from diskless after it is created', async () => {
   for (const [first, other] of [
     ['true', 'false'],
     ['false', 'true'],
@@ -309,7 +309,7 @@ test('whether a topic is diskless is fixed when it is created', async () => {
   }
 })
 
-test('a diskless topic without a policy of its own stays diskless while log.cleanup.policy is compact', async () => {
+test('a diskless topic without its own cleanup.policy stays diskless when log.cleanup.policy is compact', async () => {
   await using opened = await open()
   await produce(opened, ['first'])
   assert.equal(await opened.fixture.time.until(alterBrokers(opened.client, { 'log.cleanup.policy': 'compact' })), '')

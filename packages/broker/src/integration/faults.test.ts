@@ -1,4 +1,4 @@
-/** A broker with a failing disk: the errors that clients get meanwhile, and recovery without intervention. */
+/** Tests a broker with a failing disk: the errors that clients receive during the failure, and recovery without operator intervention. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DiskError } from '@ottla/base/disk'
@@ -127,7 +127,7 @@ test('a log that cannot be opened at startup returns KAFKA_STORAGE_ERROR until i
   assert.equal((await shown(client)).error, 'NONE')
 })
 
-test('a full disk is reported for its directory, and freed space is used without a restart', async () => {
+test('reports a full disk for the affected log directory, and uses freed space without a restart', async () => {
   await using fixture = await BrokerFixture.start({ settings: SETTINGS })
   using client = await fixture.connect()
   await fixture.createTopic(client, 't')

@@ -11,7 +11,7 @@ import type { RawClient } from '../testing/raw-client.ts'
 
 const MEBIBYTE = 1_048_576
 const CLIENTS = 100
-/** Each of the broker's budgets is an eighth of this. */
+/** Each of the broker's memory budgets is an eighth of this size. */
 const MEMORY_BYTES = 64 * MEBIBYTE
 const BATCHES = 30
 const BATCH_BYTES = 900_000

@@ -1,6 +1,6 @@
 /**
- * Groups and transactional IDs keep their state under bulk operations on all topics. A script that adds partitions, sets retention or
- * deletes old records also hits the internal topics.
+ * Tests that groups and transactional IDs keep their state under bulk operations on all topics. A script that adds partitions, sets
+ * retention or deletes old records also affects the internal topics.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -21,7 +21,7 @@ import type { RawClient } from '../testing/raw-client.ts'
 const SEEDS = 6
 const STEPS = 25
 const TRIES_MAX = 100
-/** Longer than the intervals of retention and compaction. */
+/** This duration exceeds the retention and compaction intervals. */
 const CHECK_MS = 310_000
 const GROUPS = ['a', 'b', 'c', 'd', 'e']
 const TOPICS = ['t', '__consumer_offsets', '__transaction_state']
@@ -90,7 +90,7 @@ class Run {
     if (this.#random.below(3) === 0) await this.#fixture.time.run(CHECK_MS)
   }
 
-  /** After a restart the state comes from the topics alone. */
+  /** After a restart, the state is loaded only from the internal topics. */
   async check(): Promise<void> {
     await this.#restart()
     for (const [groupId, offset] of this.#offsets) assert.equal(await this.#committed(groupId), offset, groupId)
@@ -124,7 +124,7 @@ class Run {
     return answer.topics[0]!.partitions[0]!.committedOffset
   }
 
-  /** Keeps its producer id, and gets the next epoch. */
+  /** The transactional id keeps its producer id, and receives the next epoch. */
   async #initProducer(transactionalId: string = this.#pick(GROUPS)): Promise<void> {
     const request = { transactionalId, transactionTimeoutMs: 60_000, producerId: -1, producerEpoch: -1 }
     const reply = await this.#retried(() => this.#client.ask(InitProducerId, 4, request))

@@ -1,4 +1,4 @@
-/** Whether a broker has a journal if `log.journal` is not set. */
+/** Tests whether a broker uses a journal when `log.journal` is not set. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MemoryDisk } from '@ottla/base/disk'
@@ -63,7 +63,7 @@ test('a cluster that earlier versions can join uses journals if log.journal=true
   assert.deepEqual(await machine.journalOf(broker), { value: 'true', source: 'static-broker', isJournaled: true })
 })
 
-test('a cluster that earlier versions can join has no journals by default, until the first restart after its feature level is raised', async () => {
+test('a cluster that earlier versions can join uses journals by default only after a feature upgrade and a restart', async () => {
   const machine = new Machine(EARLIER)
   const none = { value: 'false', source: 'default', isJournaled: false }
   {

@@ -34,7 +34,7 @@ const TWO_LISTENERS: Settings = {
   'inter.broker.listener.name': 'IN',
 }
 
-/** A machine whose time the test moves, and on which brokers are started. */
+/** A simulated machine on which brokers are started, and whose clock the test controls. */
 class Machine {
   readonly time = new FakeTime()
   readonly disk = new MemoryDisk({ random: seededRandom(1), clock: this.time })
@@ -121,7 +121,7 @@ test('rejects an invalid configuration before any side effect', async () => {
   assert.deepEqual([machine.disk.operations, machine.time.pendingTimers], [0, 0])
 })
 
-test('a failed startup, or one that cannot open a log, leaves no clean shutdown marker, so the next startup checks all logs', async () => {
+test('a startup that fails or cannot open a log leaves no clean shutdown marker, so the next startup checks all logs', async () => {
   const machine = new Machine()
   const first = await machine.start()
   using client = await machine.connect()
@@ -132,7 +132,7 @@ test('a failed startup, or one that cannot open a log, leaves no clean shutdown 
   const list = machine.disk.list.bind(machine.disk)
   let lists = 0
   machine.disk.list = (path) => {
-    // The first listing looks for a journal, and nothing has been modified before it.
+    // The first directory listing looks for a journal. Nothing on the disk has been modified before it.
     if (path === '/data' && ++lists === 2) throw new DiskError(`Cannot list "${path}"`, 'EIO')
     return list(path)
   }
@@ -192,7 +192,7 @@ test('the clean shutdown marker is written last, and removed before the next sta
   await machine.stop(second)
 })
 
-test('shutdown completes even if the marker cannot be written', async () => {
+test('shutdown completes even if the clean shutdown marker cannot be written', async () => {
   const machine = new Machine()
   const broker = await machine.start()
   machine.disk.failNext({ operation: 'create', path: `${MARKER}.tmp`, code: 'ENOSPC' })
@@ -242,7 +242,7 @@ test('shutdown completes pending writes and ends long polls, without waiting for
   const reply = await producer.receive(Produce, 12)
   assert.equal(errorName(reply!.responses[0]!.partitionResponses[0]!.errorCode), 'NONE')
   await stopping
-  assert.equal(machine.time.monotonicMs() < 1000, true, 'no grace was needed')
+  assert.equal(machine.time.monotonicMs() < 1000, true, 'the shutdown did not wait for the grace period')
   machine.assertFree()
 })
 
@@ -283,7 +283,7 @@ test('a disk failure in one partition does not affect the others', async () => {
   await machine.stop(again)
 })
 
-test('a broker can shut down after losing its disk, whatever it was doing', async () => {
+test('a broker can shut down after a disk failure at any point in its work', async () => {
   for (let operation = 1; operation <= 40; operation += 8) {
     const machine = new Machine()
     const broker = await machine.start()
@@ -330,7 +330,7 @@ test('a partition whose only replica is in a missing log directory stays offline
   await machine.stop(again)
 })
 
-test('a full disk acknowledges no writes, and loses no acknowledged ones', async () => {
+test('a broker with a full disk acknowledges no new writes and loses no acknowledged records', async () => {
   const machine = new Machine()
   const broker = await machine.start()
   using client = await machine.connect()

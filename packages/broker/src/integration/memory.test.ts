@@ -26,7 +26,7 @@ const FETCH_BYTES_MAX = 50_000_000
 /** The leader sets the base offset and leader epoch before this position. The rest of the batch is unchanged from the producer. */
 const OWN_BYTES_AT = 16
 
-/** Random batches. Remembers all by their checksums. */
+/** Generates random batches, and remembers each of them by its checksum. */
 class Load {
   readonly #random: Random
   readonly #noise: Buffer
@@ -41,7 +41,7 @@ class Load {
     return this.#random.below(below)
   }
 
-  /** Every fourth one is large and not compressed. */
+  /** Every fourth batch is large and uncompressed. */
   batch(): Buffer {
     const isLarge = this.below(4) === 0
     const valueBytes = isLarge ? 300_000 + this.below(600_000) : 2 ** this.below(15) + this.below(100)
@@ -136,7 +136,7 @@ for (const [place, tailBytes] of [
   ['memory', 24 * 1024 * 1024],
   ['files', 2 * 1024 * 1024],
 ] as const) {
-  test(`records from ${place} reach slow readers unchanged, even if their topic is deleted and others are written`, async () => {
+  test(`records from ${place} reach slow readers intact, even if their topic is deleted and other topics are written`, async () => {
     const load = new Load(tailBytes)
     const tail = new TailBudget(tailBytes)
     const ports = { openTail: () => tail }

@@ -57,7 +57,7 @@ test('a producer that stalls in the middle of a request stops blocking others on
 })
 
 for (const memoryMebibytes of [512, 4096]) {
-  test(`a client that sends large requests slowly does not block others, with ${memoryMebibytes} MiB`, async () => {
+  test(`a client that sends large requests slowly does not block other clients, with ${memoryMebibytes} MiB of broker memory`, async () => {
     await using fixture = await BrokerFixture.start({ memoryBytes: memoryMebibytes * 1_048_576 })
     const other = await fixture.connect({ host: 'other' })
     await fixture.createTopic(other, 't')

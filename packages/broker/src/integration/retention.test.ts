@@ -1,4 +1,4 @@
-/** Retention and deletion as clients see them: a whole broker, with days of simulated time between requests. */
+/** Tests retention and deletion from a client's point of view, on a whole broker with days of simulated time between requests. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { errorName, ZERO_UUID } from '@ottla/protocol'
@@ -60,7 +60,7 @@ async function alter(client: RawClient, resource: { type: number; name: string }
   assert.equal(reply.responses[0]!.errorCode, 0, `${reply.responses[0]!.errorMessage}`)
 }
 
-test('offsets deleted by retention are out of range, and the log continues after them', async () => {
+test('fetching offsets that retention has deleted returns OFFSET_OUT_OF_RANGE, and new records continue at later offsets', async () => {
   await using opened = await open({ 'retention.ms': String(HOUR_MS) })
   const { fixture, client } = opened
   const producer = { producerId: 7, producerEpoch: 0 }

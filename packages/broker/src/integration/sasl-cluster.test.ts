@@ -63,7 +63,7 @@ for (const name of ['SASL_PLAINTEXT', 'SASL_SSL']) {
   })
 }
 
-test('brokers that start concurrently each add the inter-broker SCRAM user, and the first one wins', async () => {
+test('if brokers that start concurrently all add the inter-broker SCRAM user, the first broker’s credentials are kept', async () => {
   const store = new MemoryStore()
   const jaas = (password: string) => `ScramLoginModule required username="peer" password="${password}";`
   const between = {

@@ -1,4 +1,4 @@
-/** Tiered storage as clients see it: a whole broker with an object store in memory. */
+/** Tests tiered storage from a client's point of view, on a whole broker with an in-memory object store. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred } from '@ottla/base'
@@ -131,7 +131,7 @@ test('after a restart the partition keeps its start offset, and uploads continue
   assert.deepEqual(await readAll(client, 2), [2, 3, 4, 5])
 })
 
-test('deleted records are gone from the object store, and stay gone after a restart', async () => {
+test('deleted records are removed from the object store, and do not reappear after a restart', async () => {
   const opened = await open()
   const { fixture, client } = opened
   await produce(client, 6)
@@ -168,7 +168,7 @@ test('retention.bytes counts the bytes of both tiers', async () => {
   assert.equal((await segments(fixture)).length, 3)
 })
 
-test('an idle partition is deleted from the local disk after local.retention.ms', async () => {
+test('the records of an idle partition are deleted from the local disk after local.retention.ms', async () => {
   await using opened = await open({ 'local.retention.bytes': '-2', 'local.retention.ms': '5000' })
   const { fixture, client } = opened
   await produce(client, 3)
@@ -185,7 +185,7 @@ test('an empty cleanup.policy keeps all records in the object store', async () =
   assert.deepEqual(await readAll(client), [0, 1, 2])
 })
 
-test('while the object store is unavailable, its records are neither lost nor reported as lost', async () => {
+test('during an object store outage, remote records are neither lost nor reported as lost', async () => {
   const opened = await open()
   await produce(opened.client, 4)
   await opened.fixture.time.run(10_000)
@@ -304,7 +304,7 @@ test('returns the end offset of a leader epoch whose records are only in the obj
   assert.deepEqual([leaderEpoch, endOffset], [0, 3])
 })
 
-test('the copy quota holds on average, and can be raised', async () => {
+test('uploads stay within the copy quota on average, and the quota can be raised at runtime', async () => {
   const quota = 'remote.log.manager.copy.max.bytes.per.second'
   await using opened = await open({}, { [quota]: '100' })
   const { fixture, client } = opened
@@ -344,7 +344,7 @@ test('a future timestamp does not block uploads under remote.copy.lag.ms', async
   assert.equal((await offsets(client))['-5'], 1)
 })
 
-test('a broker that has lost its object store retains up to retention.bytes, and logs what is missing', async () => {
+test('a broker that restarts without its object store retains up to retention.bytes locally, and logs what is missing', async () => {
   const opened = await open({ 'retention.bytes': '3500' })
   await produce(opened.client, 4)
   await opened.fixture.time.run(10_000)
@@ -427,7 +427,7 @@ test('disabling and enabling tiering during an object store outage loses no reco
   assert.deepEqual(await readAll(await again.connect(), local), [0, 1, 2, 3, 4, 5, 6, 7, 8, 9].slice(local))
 })
 
-test('a tiered topic without a policy of its own loses nothing while log.cleanup.policy is compact', async () => {
+test('a tiered topic without its own cleanup.policy loses no records when log.cleanup.policy is compact', async () => {
   await using opened = await open({ 'retention.ms': '20000' }, { 'log.cleaner.backoff.ms': '1000' })
   const { fixture, client } = opened
   await produce(client, 6)
@@ -441,7 +441,7 @@ test('a tiered topic without a policy of its own loses nothing while log.cleanup
   assert.deepEqual(await readAll(client), [0, 1, 2, 3, 4, 5, 6, 7])
 })
 
-test('a topic that becomes tiered while retention deletes its oldest segment is copied from there on', async () => {
+test('if tiering is enabled while retention deletes the oldest segment, uploads start after that segment', async () => {
   await using opened = await open({ 'remote.storage.enable': 'false', 'retention.bytes': '2000' })
   const { fixture, client } = opened
   const { disk } = fixture

@@ -51,7 +51,7 @@ async function init(fixture: BrokerFixture, client: RawClient): Promise<Identity
   return identity
 }
 
-/** One record in the transaction; `version` 12 leaves it to the leader to add the partition. */
+/** Produces one record in the transaction. With `version` 12, the leader adds the partition to the transaction. */
 async function write(
   client: RawClient,
   { producerId, epoch }: Identity,
@@ -133,7 +133,7 @@ test('aborted transactions are reported to read_committed consumers, even after 
   assert.equal(await until(second, () => write(again, identity)), 'NONE', 'the producer can continue')
 })
 
-test('a client of the older protocol adds its partitions explicitly, and keeps its epoch and sequences', async () => {
+test('a client of the older transaction protocol adds partitions explicitly, and keeps its epoch and sequence numbers', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   await fixture.createTopic(client, 't')
@@ -161,7 +161,7 @@ test('a client of the older protocol adds its partitions explicitly, and keeps i
   assert.equal(await end(client, identity, false, 4), 'INVALID_TXN_STATE')
 })
 
-test('a producer that keeps its epoch continues its sequences, even if the leader adds its partitions', async () => {
+test('a producer whose epoch does not change continues its sequence numbers, even if the leader adds its partitions', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   await fixture.createTopic(client, 't')
@@ -174,7 +174,7 @@ test('a producer that keeps its epoch continues its sequences, even if the leade
   assert.equal(await write(client, next, { version: 12, sequence: 2 }), 'OUT_OF_ORDER_SEQUENCE_NUMBER')
 })
 
-test('of two producers with one transactional id the older one is fenced, whatever it does next', async () => {
+test('when two producers share a transactional id, every subsequent request of the older producer is fenced', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   await fixture.createTopic(client, 't')
@@ -190,7 +190,7 @@ test('of two producers with one transactional id the older one is fenced, whatev
   assert.deepEqual((await committedOf(client)).aborted, [`${older.producerId} from 0`])
 })
 
-test('transactional offsets take effect with the records, and not before', async () => {
+test('transactional offsets become visible only when the transaction commits, together with its records', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   await fixture.createTopic(client, 't')
@@ -250,7 +250,7 @@ test('an abandoned transaction is aborted after its timeout', async () => {
   assert.equal(await end(client, identity, true), 'PRODUCER_FENCED')
 })
 
-test('an unavailable partition of a committed transaction does not block the readers of another', async () => {
+test('an unavailable partition of a committed transaction does not block consumers of its other partitions', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   await fixture.createTopic(client, 't')
@@ -330,7 +330,7 @@ test('a batch with a stale producer epoch is rejected, and does not join the tra
   assert.equal(transactionStates[0]!.transactionState, 'Empty')
 })
 
-test('a marker applies only to the preceding transaction, and one that has lost its marker is aborted', async () => {
+test('a commit marker for a later epoch aborts an open transaction whose own marker was lost, instead of committing it', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   await fixture.createTopic(client, 't')
@@ -363,7 +363,7 @@ test('a transaction that has lost its marker is aborted before the next one begi
   assert.deepEqual([stable, aborted, lostMarkersOf(fixture)], [high, [`${identity.producerId} from 0`], 1])
 })
 
-test('with write.caching a marker is on the disk before the next transaction begins', async () => {
+test('with write.caching, a transaction marker is fsynced before the next transaction begins', async () => {
   const time = new FakeTime({ wallMs: NOW_MS })
   // With this seed the disk loses the marker if it is not synced.
   const fixture = await BrokerFixture.start({ time, disk: new MemoryDisk({ random: seededRandom(3), clock: time }) })
@@ -384,7 +384,7 @@ test('with write.caching a marker is on the disk before the next transaction beg
   assert.deepEqual([stable, high, aborted], [2, 2, [`${identity.producerId} from 0`]])
 })
 
-test('log.write.caching does not apply to the coordinator: no record is accepted before its transaction is durable', async () => {
+test('log.write.caching does not apply to the coordinator, so no record is accepted before its transaction is durable', async () => {
   await using fixture = await BrokerFixture.start({ settings: { 'log.write.caching': 'true' } })
   const client = await fixture.connect()
   await fixture.createTopic(client, 't')

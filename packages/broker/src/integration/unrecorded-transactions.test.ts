@@ -55,7 +55,7 @@ async function stateOf(client: RawClient, topic: string) {
 }
 
 for (const shutdown of ['killed', 'stopped'] as const) {
-  test(`the producer of an unrecorded transaction commits it in all partitions (${shutdown})`, async () => {
+  test(`a transaction without a coordinator record can be committed in all partitions (${shutdown})`, async () => {
     await using fixture = await upgraded(shutdown)
     const client = await fixture.connect()
     assert.equal((await stateOf(client, 'debit')).isOpen, true)
@@ -72,7 +72,7 @@ for (const shutdown of ['killed', 'stopped'] as const) {
       assert.deepEqual(await stateOf(client, topic), { isOpen: false, aborted: [] })
   })
 
-  test(`an unrecorded transaction times out if its producer does not return (${shutdown})`, async () => {
+  test(`a transaction without a coordinator record times out if its producer does not return (${shutdown})`, async () => {
     await using fixture = await upgraded(shutdown)
     const client = await fixture.connect()
     await fixture.time.run(75_000)
@@ -80,7 +80,7 @@ for (const shutdown of ['killed', 'stopped'] as const) {
     assert.equal(await commit(client, IDLE), 'PRODUCER_FENCED')
   })
 
-  test(`an unrecorded transaction that has timed out is aborted, and the one before is committed (${shutdown})`, async () => {
+  test(`a timed-out transaction without a coordinator record is aborted, and its predecessor is committed (${shutdown})`, async () => {
     await using fixture = await upgraded(shutdown)
     const client = await fixture.connect()
     assert.deepEqual(await stateOf(client, 'overdue'), { isOpen: false, aborted: [2] })

@@ -14,12 +14,12 @@ type Clusters = Pick<ComparedClusters, 'source' | 'own' | 'bounds'>
 /** ACLs on the cluster, its users and its tokens belong to that cluster's operators, and are not copied. */
 const OF_APPLICATIONS: ReadonlySet<string> = new Set(['topic', 'group', 'transactionalId'])
 
-/** This cluster rejects an ACL that can apply to no client, and the source may have some. */
+/** Whether to copy the ACL. The source may have ACLs that can apply to no client, which this cluster would reject. */
 function isWanted(acl: Acl): boolean {
   return OF_APPLICATIONS.has(acl.resourceType) && canApply(acl)
 }
 
-/** Null if the cluster has no authorizer. */
+/** Returns the ACLs of a cluster, or null if it has no authorizer. */
 async function aclsOf(client: Client, options: AdminOptions): Promise<Acl[] | null> {
   return await listAcls(client, {}, options).catch((error: unknown) => {
     if (hasError(error, 'SECURITY_DISABLED')) return null
@@ -48,21 +48,25 @@ export async function compareAcls({ source, own, bounds, differences }: Compared
   const ours = await aclsOf(own, bounds)
   const [status, remedy] =
     ours === null
-      ? (['different', 'Set authorizer.class.name on the brokers here'] as const)
+      ? (['different', 'Set authorizer.class.name on the brokers of this cluster'] as const)
       : (['pending', WAIT] as const)
   for (const acl of without(theirs, ours ?? [])) {
     differences.add('acls', { status, reason: `An ACL is missing here: ${aclText(acl)}`, remedy })
   }
   for (const acl of without(ours ?? [], theirs)) {
     const reason = `An ACL exists only here: ${aclText(acl)}`
-    differences.add('acls', { status: 'note', reason, remedy: 'Remove it if it was removed in the source' })
+    differences.add('acls', {
+      status: 'note',
+      reason,
+      remedy: 'Delete the ACL in this cluster if it was deleted in the source',
+    })
   }
 }
 
 /** Returns each quota entity of the source, with its quotas in this cluster if it has any. */
 async function pairedQuotas({ source, own, bounds }: Clusters) {
   const theirs = await listQuotas(source, {}, bounds)
-  // The order of an entity's parts differs between brokers.
+  // Sort the keys, because brokers return the parts of an entity in different orders.
   const textOf = (entity: object): string => JSON.stringify(entity, Object.keys(entity).sort())
   const ours = new Map((await listQuotas(own, {}, bounds)).map(({ entity, values }) => [textOf(entity), values]))
   return theirs.map((quotas) => ({ ...quotas, text: textOf(quotas.entity), here: ours.get(textOf(quotas.entity)) }))

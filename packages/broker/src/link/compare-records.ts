@@ -14,7 +14,7 @@ export interface SharedTopic {
   /** False if the topic was promoted or created in this cluster. */
   readonly isMirror: boolean
   readonly isCompacted: boolean
-  /** Whether its leader epochs show that it was copied from another cluster. False proves nothing. */
+  /** Whether the topic's leader epochs show that it was copied from another cluster. If false, the topic may still have been copied. */
   readonly wasCopied: boolean
   /** The mirror state of each partition. */
   readonly copies: ReadonlyMap<number, MirrorDescription>
@@ -37,18 +37,18 @@ export const COPY_AGAIN = 'Delete the topic here, and the link copies it again'
 
 /** Size limit of each fetch in a full comparison. */
 const FETCH_BYTES_MAX = 1024 * 1024
-/** After this time, a full comparison responds with its progress. */
+/** The time after which a full comparison stops and responds with its progress so far. */
 const ROUND_MS = 3000
 
 export async function compareLogs(clusters: ComparedClusters, topic: SharedTopic): Promise<ComparedLog[]> {
   const { source, own, bounds, differences } = clusters
-  // The source is read first, so a mirror that has reached this end offset is complete as of that moment.
+  // Read the source first. A mirror that has reached the source's end offset then contains everything that the source had at that moment.
   const theirs = await rangesOf(source, topic, bounds)
   const ours = await rangesOf(own, topic, bounds)
   const logs = theirs.map((range, partition) => {
     return { topic: topic.name, partition, isCompacted: topic.isCompacted, theirs: range, ours: ours[partition]! }
   })
-  // A promotion ends each log with a batch, so a topic whose logs are empty was never promoted.
+  // A promotion appends a batch to each log, so a topic whose logs are all empty was never promoted.
   if (!topic.isMirror && ours.every(({ end }) => end === 0)) {
     const reason = 'A topic of this name was created here, so the link does not copy it'
     differences.add(`topic:${topic.name}`, { status: 'different', reason, remedy: COPY_AGAIN })
@@ -93,7 +93,12 @@ async function ofMirror(
   const lag = Math.max(0, theirs.end - Math.max(ours.end, theirs.start))
   if (copy?.state === 'failed') {
     const reason = `Cannot copy ${place}, which lacks ${lag} records: ${copy.error}`
-    return { status: 'different', reason, remedy: 'Fix the cause. The link retries if the error is retriable', lag }
+    return {
+      status: 'different',
+      reason,
+      remedy: 'Fix the cause. The link retries automatically if the error is retriable',
+      lag,
+    }
   }
   if (await haveDiverged(clusters, log)) {
     const reason = `${place} has diverged from the source, where it was recreated or truncated`
@@ -116,13 +121,13 @@ async function ofMirror(
   return { status: 'pending', reason, remedy: WAIT }
 }
 
-/** The mirror may have followed a deletion since the source was read. */
+/** Reads the source's log start offset again, because the mirror may have followed a deletion since the source was last read. */
 async function sourceStart({ source, bounds }: ComparedClusters, { topic, partition }: ComparedLog) {
   const [found] = await listOffsets(source, [{ topic, partition, at: 'beginning' }], bounds)
   return found!.offset
 }
 
-/** Compares a writable topic, which has its own records after those of the source and applies its own retention. */
+/** Compares the log of a writable topic. Such a topic has its own records after the source's records, and applies its own retention. */
 async function ofWritable(clusters: ComparedClusters, log: ComparedLog, topic: SharedTopic): Promise<Finding | null> {
   const { theirs, ours } = log
   if (theirs.start === theirs.end) return null
@@ -138,7 +143,7 @@ async function ofWritable(clusters: ComparedClusters, log: ComparedLog, topic: S
   return { status: 'different', reason, remedy }
 }
 
-/** Compares the last batch that both logs have. */
+/** Whether the logs have diverged, judging by the last batch that both of them contain. */
 async function haveDiverged({ source, own, bounds }: ComparedClusters, log: ComparedLog): Promise<boolean> {
   const { topic, partition, theirs, ours, isCompacted } = log
   const offset = Math.min(theirs.end, ours.end) - 1
@@ -150,15 +155,16 @@ async function haveDiverged({ source, own, bounds }: ComparedClusters, log: Comp
   const isSkipped = batchBaseOffset(here, 0) > offset && batchBaseOffset(there, 0) <= offset
   if (!isSkipped || batchRecordCount(there, 0) === 0) return contradict(there, here)
   const leaderEpoch = batchLeaderEpoch(there, 0)
-  // Compaction may have removed the batch here. If it was copied, it lies within its leader epoch.
+  // Compaction may have removed the batch in this cluster. If the batch was copied, its offsets lie within the range of its leader epoch in
+  // this log.
   return (
     !isCompacted || (leaderEpoch >= 0 && offset >= (await endOfEpoch(own, { topic, partition, leaderEpoch }, bounds)))
   )
 }
 
 /**
- * Compares all batches from the positions on, for a few seconds, and returns where to resume. `isCompacted` names the topics in which a
- * batch may be missing on one side.
+ * Compares all batches, starting at the given positions, for a few seconds, and returns the positions at which to resume. `isCompacted`
+ * identifies the topics in which a batch may be missing in one of the clusters.
  */
 export async function compareBatches(
   clusters: ComparedClusters,
@@ -201,7 +207,10 @@ async function compareFetch(clusters: ComparedClusters, position: BatchPosition,
   return null
 }
 
-/** Retention may overtake the comparison. Null if the offset is beyond the end of a log instead. */
+/**
+ * Returns the later log start offset at which to resume if retention has overtaken the comparison. Returns null if the offset is instead
+ * beyond the end of a log.
+ */
 async function laterStart({ source, own, bounds }: ComparedClusters, { topic, partition, offset }: BatchPosition) {
   const ask = async (client: Client) => await listOffsets(client, [{ topic, partition, at: 'beginning' }], bounds)
   const start = Math.max(...(await Promise.all([ask(source), ask(own)])).map(([found]) => found!.offset))

@@ -20,7 +20,7 @@ export const WAIT = 'Wait for the link'
 export const NO_ACTION = 'No action is needed'
 
 export class Differences {
-  /** One entry per name and status, because a topic may have thousands of partitions. */
+  /** The differences, with only one entry per name and status, because a topic may have thousands of partitions. */
   readonly #found = new Map<string, { readonly first: LinkDifference; count: number; lag: number }>()
 
   add(name: string, { lag = 0, ...finding }: Finding): void {
@@ -35,7 +35,7 @@ export class Differences {
   unknown(name: string, error: unknown): void {
     const reason = `Cannot compare: ${textOf(error)}`
     const remedy = hasError(error, 'AUTHORIZATION_FAILED')
-      ? 'Grant the permission to the user of the link'
+      ? 'Grant the missing permission to the user that the link authenticates as'
       : 'Check that both clusters are available, and retry'
     this.add(name, { status: 'unknown', reason, remedy })
   }
@@ -55,7 +55,7 @@ export async function compareEach<Item>(
 ): Promise<void> {
   let lost: unknown = null
   const attempt = async (item: Item): Promise<void> => {
-    // Otherwise each of thousands of items would wait for the same timeout.
+    // Skip the remaining items once a cluster is unreachable. Otherwise each of thousands of items would wait for the same timeout.
     if (lost !== null) return differences.unknown(nameOf(item), lost)
     await compare(item).catch((error: unknown) => {
       if (!(error instanceof ProtocolError)) lost = error

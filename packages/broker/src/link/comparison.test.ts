@@ -1,4 +1,4 @@
-/** What a link copies from unusual sources, and what the comparison with the source reports. */
+/** Tests what a link copies from unusual source clusters, and what the comparison with the source reports. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred } from '@ottla/base'
@@ -56,7 +56,7 @@ async function recreateUnseen(clusters: LinkedClusters, values: readonly string[
   await clusters.link('orders')
 }
 
-test('a log that starts inside a batch is copied, and starts at the same offset', async () => {
+test('copies a source log whose start offset lies inside a batch, and gives the mirror the same start offset', async () => {
   await using clusters = await withOrders(['a', 'b'])
   const { there, own, source } = clusters
   const producer = new Producer(there)
@@ -70,7 +70,7 @@ test('a log that starts inside a batch is copied, and starts at the same offset'
   assert.deepEqual(await differences(clusters, true), [])
 })
 
-test('a topic that is recreated in a source without ids is not appended to the old one', async () => {
+test('does not append the records of a recreated topic to the old mirror if the source has no topic ids', async () => {
   await using clusters = await withOrders(['a', 'b'])
   await linkWithoutIds(clusters)
   await clusters.reach(isCaughtUp(2))
@@ -81,7 +81,7 @@ test('a topic that is recreated in a source without ids is not appended to the o
   assert.equal(mirror!.endOffset, 3)
 })
 
-test('the comparison detects a recreated topic of the same length, and a full comparison one with the same last batch', async () => {
+test('the comparison detects a recreated topic of the same length, and a full comparison even if the last batch matches', async () => {
   await using clusters = await withOrders(['a', 'b'])
   await linkWithoutIds(clusters)
   await clusters.reach(isCaughtUp(2))
@@ -92,7 +92,7 @@ test('the comparison detects a recreated topic of the same length, and a full co
   assert.match(all.at(-1)!.reason, /^The batch at offset 0 of orders-0 differs/)
 })
 
-test('consumers get an empty batch for the mirror’s end record, and wait for records after it', async () => {
+test('consumers receive an empty batch in place of the mirror’s end record, and then wait for later records', async () => {
   await using clusters = await withOrders(['a'])
   await clusters.link('orders')
   await clusters.reach(isCaughtUp(1))
@@ -115,7 +115,7 @@ test('consumers get an empty batch for the mirror’s end record, and wait for r
   assert.deepEqual(await fetch(0), { counts: [1, 0, 1], hasWaited: false })
 })
 
-test('a promoted topic equals its source until the source gets another record', async () => {
+test('a promoted topic is reported as equal to its source until another record is produced to the source', async () => {
   await using clusters = await withOrders(['a'])
   await clusters.link('orders')
   await clusters.reach(isCaughtUp(1))
@@ -126,7 +126,7 @@ test('a promoted topic equals its source until the source gets another record', 
   assert.deepEqual(await differences(clusters), ['records:orders different'])
 })
 
-test('a group with a member here follows the source in the topics that the member does not consume', async () => {
+test('copies the offsets of a group that has a local member, for the topics that this member does not consume', async () => {
   await using clusters = await withOrders(['a', 'b', 'c'])
   const { there, here, time } = clusters
   await clusters.until(createTopics(there, [{ name: 'bills' }]))
@@ -151,7 +151,7 @@ test('a group with a member here follows the source in the topics that the membe
   assert.deepEqual(await differences(clusters), ['group:both pending'])
 })
 
-test('a topic that was created here is a difference and a failure of the link, until it is deleted', async () => {
+test('a local topic with the name of a source topic is reported as a difference and a link failure until it is deleted', async () => {
   await using clusters = await withOrders(['a'])
   const { here, time } = clusters
   await clusters.until(createTopics(here, [{ name: 'orders' }]))
@@ -180,7 +180,7 @@ test('an open transaction is reported, but does not prevent promotion', async ()
   await clusters.until(producer[Symbol.asyncDispose]())
 })
 
-test('an unavailable source is reported as unknown, not equal', async () => {
+test('reports the comparison result as unknown, not as equal, if the source is unavailable', async () => {
   await using clusters = await withOrders(['a'])
   await clusters.link('orders')
   await clusters.reach(isCaughtUp(1))
@@ -189,7 +189,7 @@ test('an unavailable source is reported as unknown, not equal', async () => {
   clusters.network.heal('source')
 })
 
-test('a mirror retains what its source retains, and applies its own retention only after promotion', async () => {
+test('a mirror retains the same records as its source, and applies its own retention only after promotion', async () => {
   const settings = { 'log.retention.check.interval.ms': '1000', 'log.initial.task.delay.ms': '0' }
   await using clusters = await LinkedClusters.start({}, settings)
   const { there, own, time } = clusters
@@ -215,7 +215,7 @@ test('a local topic of the same name whose old records were deleted is not mista
   assert.deepEqual(await differences(clusters), ['records:orders unknown'])
 })
 
-test('a record that the source gets after the promotion of a compacted topic is a difference', async () => {
+test('reports a difference if a record is produced to the source after a compacted topic was promoted', async () => {
   await using clusters = await LinkedClusters.start()
   await clusters.until(createTopics(clusters.there, [{ name: 'orders', configs: { 'cleanup.policy': 'compact' } }]))
   await produce(clusters, clusters.there, ['a'])
@@ -228,7 +228,7 @@ test('a record that the source gets after the promotion of a compacted topic is 
   assert.deepEqual(await differences(clusters), ['records:orders different'])
 })
 
-test('a topic that is requested by name but missing in the source is a difference', async () => {
+test('reports a difference if a topic that is requested by name does not exist in the source', async () => {
   await using clusters = await withOrders(['a'])
   await clusters.link('orders')
   await clusters.reach(isCaughtUp(1))
@@ -239,7 +239,7 @@ test('a topic that is requested by name but missing in the source is a differenc
   )
 })
 
-test('a share group is a difference only if it has offsets in the topics of the link', async () => {
+test('reports a share group as a difference only if it has offsets for the link’s topics', async () => {
   await using clusters = await withOrders(['a'])
   const { there } = clusters
   await clusters.until(createTopics(there, [{ name: 'jobs' }]))
@@ -252,7 +252,7 @@ test('a share group is a difference only if it has offsets in the topics of the 
   assert.deepEqual(await differences(clusters), ['group:of-orders different'])
 })
 
-test('locally deleted records do not hide that the mirror is lagging', async () => {
+test('reports that a mirror is lagging even if records were deleted from it locally', async () => {
   await using clusters = await withOrders(['a', 'b'])
   await clusters.link('orders')
   await clusters.reach(isCaughtUp(2))

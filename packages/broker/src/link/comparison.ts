@@ -60,7 +60,7 @@ export class Comparison {
     this.#clusters = { source, own, bounds: { timeoutMs, signal }, differences: this.#differences }
   }
 
-  /** Never rejects. */
+  /** Runs the comparison. Never rejects: an item that cannot be read is reported as unknown. */
   async run(): Promise<Verification> {
     const none = { topics: [], groupCount: 0, unverified: [] }
     const comparing = this.#request.resumeFrom.length > 0 ? this.#resume() : this.#compare()
@@ -128,7 +128,11 @@ export class Comparison {
     }
     if (idle.length === 0) return
     const reason = `No topic of the source matches ${idle.join(',')}`
-    this.#differences.add('topics', { status: 'note', reason, remedy: 'Check the pattern: * is its only wildcard' })
+    this.#differences.add('topics', {
+      status: 'note',
+      reason,
+      remedy: 'Check the topic pattern. The only supported wildcard is *',
+    })
   }
 
   async #compareTopics(topics: readonly TopicDescription[], denied: ReadonlySet<string>): Promise<void> {
@@ -179,7 +183,7 @@ export class Comparison {
     return true
   }
 
-  /** Finds out why a topic is missing by validating the request that the link would send. */
+  /** Determines why a topic is missing, by validating the topic creation request that the link would send. */
   async #explainMissing(topic: TopicDescription): Promise<void> {
     const { own, bounds } = this.#clusters
     const { values } = await this.#sourceSettings(topic.name)
@@ -190,7 +194,11 @@ export class Comparison {
       return this.#differences.add(name, { status: 'pending', reason: 'The topic is not copied yet', remedy: WAIT })
     }
     const reason = `The topic is not copied. ${error.message}`
-    this.#differences.add(name, { status: 'different', reason, remedy: 'Fix the cause. The link retries' })
+    this.#differences.add(name, {
+      status: 'different',
+      reason,
+      remedy: 'Fix the cause. The link retries automatically',
+    })
   }
 
   async #compareSettings(mirror: TopicImage): Promise<void> {
@@ -270,12 +278,12 @@ interface Offsets {
 }
 
 function findingOf({ isMirror, ownGroups }: ComparedGroups, { groupId, log, there, here }: Offsets): Finding | null {
-  // An offset beyond the end of the log is copied as its end.
+  // The link clamps a copied offset to the end of the log.
   const wanted = Math.min(there, log.theirs.end)
   if (here === wanted || here === there) return null
   const reason = `The offset of ${log.topic}-${log.partition} is ${there} in the source and ${here ?? 'missing'} here`
   if (!isMirror(log.topic)) {
-    // The group continues here after a promotion.
+    // A higher offset is expected after a promotion, because the group continues consuming in this cluster.
     if (here !== undefined && here > wanted) return null
     return { status: 'different', reason, remedy: `Stop its consumers in the source, and ${SET_OFFSETS}` }
   }

@@ -1,6 +1,7 @@
 /**
- * Batches the partitions that are added to or removed from a link's fetcher at about the same time. On each change the fetcher scans all
- * its partitions and requests metadata for unknown topics one by one, and a starting broker may lead thousands of mirrors.
+ * Batches the partitions that are added to or removed from a link's fetcher at about the same time. Batching is needed because, on each
+ * change, the fetcher scans all its partitions and requests metadata for unknown topics one by one, and a starting broker may lead
+ * thousands of mirrors.
  */
 import type { Client } from '@ottla/client'
 import type { Fetcher, PartitionPosition } from '@ottla/client/consumer'
@@ -32,7 +33,7 @@ export class GatheredPositions {
     this.#change()
   }
 
-  /** The fetcher may still deliver a batch of the partition. */
+  /** Removes a partition. The fetcher may still deliver a batch of that partition afterwards. */
   remove(position: PartitionPosition): void {
     if (this.#joining.delete(position)) return
     this.#leaving.add(position)
@@ -58,7 +59,7 @@ export class GatheredPositions {
     this.#isChanging = false
   }
 
-  /** Returns whether the source was reachable. */
+  /** Requests the metadata of the added topics, and returns whether the source was reachable. */
   async #findTopics(): Promise<boolean> {
     const { client, signal } = this.#options
     const { timers } = client.ports

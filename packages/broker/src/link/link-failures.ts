@@ -32,7 +32,7 @@ export class LinkFailures implements Disposable {
     for (const subject of this.#failing.keys()) if (!isPresent(subject)) this.recovered(subject)
   }
 
-  /** The broker that takes over the work reports any failures that persist. */
+  /** Clears all failures. The broker that takes over the work reports any failures that persist. */
   [Symbol.dispose](): void {
     for (const subject of this.#failing.keys())
       this.#logger.debug('Cluster link stopped on this broker', {

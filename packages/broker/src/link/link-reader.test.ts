@@ -41,7 +41,7 @@ function ledMirror(fields: object): { partition: Partition; steps: string[] } {
   return { partition: { ...EMPTY, ...led, ...fields } as unknown as Partition, steps }
 }
 
-test('a thousand mirrors start together, without a request per topic', async () => {
+test('starts a thousand mirrors without sending a separate request for each topic', async () => {
   const { broker, open, time } = await fakeCluster()
   broker.on(Metadata, ({ topics }) => {
     const answer = metadataAnswer({ names: ['t'], partitions: 1 })
@@ -66,7 +66,7 @@ test('a thousand mirrors start together, without a request per topic', async () 
   )
 })
 
-test('a mirror that ends during a retry backoff stays ended', async () => {
+test('a mirror that is stopped during a retry backoff does not resume', async () => {
   const { open, time } = await fakeCluster()
   const client = await open()
   const deleteRecords = async () => undefined
@@ -81,7 +81,7 @@ test('a mirror that ends during a retry backoff stays ended', async () => {
   assert.deepEqual([mirror!.state, steps], ['ended', ['end']])
 })
 
-test('a mirror that ends while it looks up the source’s start offset does not resume', async () => {
+test('a mirror that is stopped while it looks up the source’s start offset does not resume', async () => {
   const { broker, open, time } = await fakeCluster()
   const outOfRange = {
     partitionIndex: 0,
@@ -109,7 +109,7 @@ test('a mirror that ends while it looks up the source’s start offset does not 
   assert.deepEqual([[...reader.mirrors][0]!.state, steps], ['ended', ['end']])
 })
 
-test('a new leader distinguishes its own end record from one copied from the source', async () => {
+test('a new leader distinguishes this mirror’s end record from an end record that was copied from the source', async () => {
   for (const [topicId, ends] of [
     ['this topic', 0],
     ['the topic in the source', 1],
@@ -127,7 +127,7 @@ test('a new leader distinguishes its own end record from one copied from the sou
   }
 })
 
-test('a position that was taken while the log restarted is stale afterwards', () => {
+test('a fetch position that was taken while the log was being reset is reported as stale afterwards', () => {
   const log = { truncations: 1, isUsable: false }
   const { partition } = ledMirror({ log })
   const mirror = new Mirror(partition, { sourceId: 'id', clock: new FakeTime() })

@@ -176,13 +176,16 @@ export class LinkReader implements AsyncDisposable {
     this.hasFailed = true
   }
 
-  /** Returns null if the partition was removed from the reader. It may have been added again at another offset. */
+  /**
+   * Returns the mirror that the batch belongs to, or null if the batch's position was removed from the reader. The partition may have been
+   * added again at another offset since.
+   */
   #mirrorOf(batch: FetchedBatch): Mirror | null {
     const mirror = this.#copied.get(placeOf(batch))
     return mirror?.position === batch.position && !this.#stop.signal.aborted ? mirror : null
   }
 
-  /** Returns a promise to await before the next batch, or null. */
+  /** Processes a fetched batch. Returns a promise that must be awaited before the next batch, or null. */
   #take(batch: FetchedBatch): Promise<void> | null {
     const mirror = this.#mirrorOf(batch)
     if (mirror !== null && batchLastOffset(batch.bytes, 0) >= mirror.verifiedOffset) {
@@ -196,8 +199,8 @@ export class LinkReader implements AsyncDisposable {
   }
 
   /**
-   * A fetch by topic name cannot detect that the topic was recreated. So the batches of a response are appended only if a later request
-   * confirms that the source still has the mirror's last batch.
+   * Verifies that the batch continues the mirror's log. A fetch by topic name cannot detect that the topic was recreated, so the batches of
+   * a response are appended only if a later request confirms that the source still has the mirror's last batch.
    */
   async #verify(mirror: Mirror, batch: FetchedBatch): Promise<void> {
     const fetchedOffset = batch.position!.offset
@@ -223,7 +226,7 @@ export class LinkReader implements AsyncDisposable {
     const ours = await mirror.lastBatch()
     if (ours === null) return 'continues'
     const theirs = (await fetchBatches(client, { ...place, offset: batchLastOffset(ours, 0) }, bounds))?.[0]
-    // If the source has deleted that batch, the mirror deletes it too.
+    // If the source has already deleted the mirror's last batch, assume that the log continues. The mirror will delete that batch too.
     return theirs !== undefined && contradict(theirs, withoutMirrorEnds(ours)) ? 'diverged' : 'continues'
   }
 
@@ -249,7 +252,7 @@ export class LinkReader implements AsyncDisposable {
   #refused(mirror: Mirror, refusal: BatchRefusal): void {
     if (refusal.error === 'CORRUPT_MESSAGE' && !mirror.isPositionStale)
       mirror.fail(`The source sent a batch that overlaps the mirror's log: ${COPY_AGAIN}`, null)
-    // A new metadata image or a new log will follow.
+    // Wait for the new metadata image or the reopened log that follows such a rejection.
     else if (refusal.error !== 'KAFKA_STORAGE_ERROR') mirror.state = 'waiting'
     else mirror.fail('The log of this mirror has failed', RETRY_MS)
   }
@@ -258,7 +261,7 @@ export class LinkReader implements AsyncDisposable {
     this.#unsyncedBytes += bytes
     if (this.#unsyncedBytes < UNSYNCED_BYTES_MAX) return null
     this.#unsyncedBytes = 0
-    // If the fsync fails, the log goes offline and the next batch is rejected.
+    // An fsync failure can be ignored here, because it takes the log offline and the next batch is then rejected.
     return log.whenSynced().catch(() => undefined)
   }
 
@@ -315,7 +318,7 @@ export class LinkReader implements AsyncDisposable {
     })
   }
 
-  /** One report for all partitions: an unavailable source stops thousands. */
+  /** Reports a single failure for all partitions, because an unavailable source makes thousands of them fail at once. */
   #report(): void {
     const failed = this.mirrors.find(({ reportedState }) => reportedState === 'failed')
     if (failed === undefined) return this.#failures.recovered('records')
@@ -341,7 +344,7 @@ export class LinkReader implements AsyncDisposable {
 
   #followStart({ position, partition }: Mirror): void {
     const start = Math.min(position?.logStartOffset ?? 0, partition.highWatermark)
-    // A rejection means that this broker is no longer the leader, or that the log is offline.
+    // Ignore a failure. It means that this broker is no longer the leader, or that the log is offline.
     if (start > partition.logStartOffset) this.#options.deleteRecords(partition, start).catch(() => undefined)
   }
 
@@ -356,7 +359,7 @@ export class LinkReader implements AsyncDisposable {
     this.#isAskingEnds = true
     const { client } = this.#options
     const { signal } = this.#stop
-    // A leaderless partition blocks only its own topic.
+    // Send one request per topic, so that a leaderless partition blocks only its own topic.
     const topics = Map.groupBy(asked, ({ partition }) => partition.topicName).values()
     const ask = async (mirrors: readonly Mirror[]): Promise<void> => {
       const places = mirrors.map(({ partition: { topicName: topic, index } }) => ({ topic, partition: index }))
@@ -414,7 +417,10 @@ function endMirror(partition: Partition, timestampMs: number): BatchRefusal | nu
   return null
 }
 
-/** Has the leader fsync and commit a batch that was just appended. The link watches the high watermark itself. */
+/**
+ * Makes the leader fsync and replicate a batch that was just appended. It does not wait for the commit, because the link watches the high
+ * watermark itself.
+ */
 function replicate({ log, leaderRole }: Partition, baseOffset: number): BatchRefusal | null {
   if (log.isOffline) return refuse('KAFKA_STORAGE_ERROR')
   leaderRole!.appended({ acks: 'internal', timeoutMs: 0 }, baseOffset)

@@ -1,4 +1,4 @@
-/** The behaviour of a link's reconciler under partial failures and controller changes. */
+/** Tests a link's reconciler under partial failures and controller changes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
@@ -35,7 +35,7 @@ const ALL_GROUPS = {
   signal: new AbortController().signal,
 }
 
-test('a rejected topic or group does not block others, and is logged once', async () => {
+test('a topic or group that cannot be copied is logged once, and does not block other topics and groups', async () => {
   await using clusters = await LinkedClusters.start({}, { 'offset.metadata.max.bytes': '3' })
   const { there, here, own } = clusters
   await clusters.until(createTopics(there, [{ name: 'orders' }, { name: 'a.b' }]))
@@ -57,7 +57,7 @@ test('a rejected topic or group does not block others, and is logged once', asyn
   await clusters.reach((mirrors) => mirrors.length === 0)
 })
 
-test('a former controller does not mistake its successor’s commits for those of a local group', async () => {
+test('a former controller does not mistake the new controller’s offset commits for commits of a local consumer', async () => {
   await using clusters = await LinkedClusters.start()
   const { there, here } = clusters
   await clusters.until(createTopics(there, [{ name: 'orders' }]))
@@ -83,7 +83,7 @@ test('a former controller does not mistake its successor’s commits for those o
   assert.equal(described!.entries.find(({ name }) => name === 'own.groups')?.value, undefined)
 })
 
-test('a link that is deleted while it discovers a topic creates no mirror', async () => {
+test('no mirror is created if the link is deleted while it is discovering the topic', async () => {
   await using clusters = await LinkedClusters.start()
   const { there, here } = clusters
   await clusters.link('orders')
@@ -97,7 +97,7 @@ test('a link that is deleted while it discovers a topic creates no mirror', asyn
   assert.deepEqual(await clusters.until(listTopics(here)), [])
 })
 
-test('looks up a group’s coordinator once, and the local groups once per round', async () => {
+test('looks up each group’s coordinator only once, and lists the local groups once per sync round', async () => {
   const { broker, open, time } = await fakeCluster()
   broker.on(ListGroups, () => ({
     errorCode: 0,

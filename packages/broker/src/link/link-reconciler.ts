@@ -64,11 +64,11 @@ export class LinkReconciler implements AsyncDisposable {
       ownGroups: () => new OwnGroups(dynamicConfig(image(), 'link', link).values),
       signal: this.#stop.signal,
     })
-    // The source may be unavailable, which must not block a promotion.
+    // Run promotions in a separate loop, because an unavailable source must not block them.
     this.#running = Promise.all([this.#keepFollowing(), this.#keepPromoting()])
   }
 
-  /** Starts a round now, which also compares the settings of these topics. */
+  /** Starts a sync round immediately. The round also compares the settings of the given topics. */
   wake(topics: readonly string[]): void {
     for (const name of topics) this.#comparedMs.delete(name)
     this.#isWoken = true
@@ -166,7 +166,10 @@ export class LinkReconciler implements AsyncDisposable {
     }
   }
 
-  /** A promotion ends each log with a batch, so an empty topic was created here. */
+  /**
+   * Throws if the topic was created in this cluster instead of being promoted. A promotion appends a batch to each log, so an empty topic
+   * cannot have been promoted.
+   */
   async #checkPromoted(topic: string): Promise<void> {
     const query = { topic, partition: 0, at: 'end' } as const
     const [end] = await listOffsets(this.#options.own, [query], { signal: this.#stop.signal })
@@ -206,7 +209,7 @@ export class LinkReconciler implements AsyncDisposable {
     const byTopic = Map.groupBy(mirrors, ({ topic }) => topic)
     const ended = this.#asked.filter(({ name, partitions }) => {
       const copies = (byTopic.get(name) ?? []).filter(({ state }) => state === 'ended')
-      // During a leader change, two brokers may report the same partition.
+      // Count distinct partitions, because two brokers may report the same partition during a leader change.
       return new Set(copies.map(({ partition }) => partition)).size === partitions.length
     })
     const [forced, caughtUp] = [true, false].map((isNow) =>
@@ -214,7 +217,7 @@ export class LinkReconciler implements AsyncDisposable {
     )
     // The source may be unavailable, so a forced promotion does not contact it.
     await this.#release(forced!)
-    // Groups may have committed offsets since the last round.
+    // Copy the offsets once more, because groups may have committed since the last sync round.
     await this.#offsets.bring(caughtUp!.flatMap(({ name }) => byTopic.get(name)!))
     await this.#release(caughtUp!)
   }

@@ -22,7 +22,7 @@ test('a link copies the offsets of all groups by default', () => {
   })
 })
 
-test('the certificates of a link are PEM by default', () => {
+test('the TLS certificates of a link are in PEM format by default', () => {
   const { chain, key } = selfSigned('source')
   const values = new Map([
     ['security.protocol', 'SSL'],
@@ -34,7 +34,7 @@ test('the certificates of a link are PEM by default', () => {
   assert.ok(tls?.trusted && tls.identity)
 })
 
-test('link credentials use Kafka’s client settings, and errors never show the password', () => {
+test('link credentials use Kafka’s client settings, and error messages never contain the password', () => {
   const values = new Map([
     ['security.protocol', 'SASL_PLAINTEXT'],
     ['sasl.mechanism', 'SCRAM-SHA-512'],
@@ -50,7 +50,7 @@ test('link credentials use Kafka’s client settings, and errors never show the 
   )
 })
 
-test('local groups of any name are recorded without reopening the link', () => {
+test('recording a local group in the link’s settings supports any group name and does not reopen the link', () => {
   const values = new Map([['topics', 'orders']])
   const ids = ['bills', 'a,b c', '50 %']
   const more = new Map([...values, ['own.groups', ids.map(encodeURIComponent).join(',')]])

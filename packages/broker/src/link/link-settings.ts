@@ -26,10 +26,13 @@ export interface LinkLogin {
   readonly sasl: SaslOptions | null
 }
 
-/** The setting in which the link records the groups that consume a mirror here. */
+/** The name of the setting in which the link records the groups that consume a mirror in this cluster. */
 export const OWN_GROUPS = 'own.groups'
 
-/** Each item is `GROUP/TOPIC`, with the group encoded as in a URL. Earlier releases wrote only the group, which stands for all topics. */
+/**
+ * The groups that consume a mirror in this cluster. Each item is `GROUP/TOPIC`, with the group URL-encoded. Earlier releases wrote only the
+ * group, which means all topics.
+ */
 export class OwnGroups {
   readonly #items: ReadonlySet<string>
 
@@ -68,7 +71,10 @@ export function linkSettings(values: Values): LinkSettings {
   }
 }
 
-/** Throws TlsSettingsError, or an Error that names the missing setting. Error messages never contain any part of a password. */
+/**
+ * Builds the link's TLS and SASL options. Throws TlsSettingsError, or an Error that names the missing setting. Error messages never contain
+ * any part of a password.
+ */
 export function linkLogin(values: Values, readFile: (path: string) => Buffer): LinkLogin {
   const protocol = values.get('security.protocol') ?? 'PLAINTEXT'
   // A link stores its certificates as PEM text, whereas Kafka's clients default to JKS.

@@ -1,4 +1,4 @@
-/** Two clusters of one broker each, in memory: the second one has a link to the first. */
+/** Tests two in-memory clusters with one broker each. The second cluster has a link to the first. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred, seededRandom } from '@ottla/base'
@@ -24,7 +24,7 @@ import { aclKey, encodeAcl } from '@ottla/metadata'
 import { BrokerFixture, batchOf, NOW_MS, produceError } from '../testing/broker-fixture.ts'
 import { isCaughtUp, LINK, LinkedClusters, produce } from '../testing/linked-clusters.ts'
 
-test('a mirror has the settings of its source, and each batch at its own offset, byte by byte', async () => {
+test('a mirror has the settings of its source, and byte-identical batches at the same offsets', async () => {
   await using clusters = await LinkedClusters.start()
   const { there, here, source, own } = clusters
   const configs = { 'retention.ms': '-1' }
@@ -50,7 +50,7 @@ test('a mirror has the settings of its source, and each batch at its own offset,
   await clusters.until(producer[Symbol.asyncDispose]())
 })
 
-test('a mirror rejects writes until it is promoted, and then accepts producers with IDs from the source', async () => {
+test('a mirror rejects writes until it is promoted, and then accepts producers that use producer ids from the source', async () => {
   await using clusters = await LinkedClusters.start()
   const { there, own, source } = clusters
   await clusters.until(createTopics(there, [{ name: 'orders' }]))
@@ -77,7 +77,7 @@ test('a mirror rejects writes until it is promoted, and then accepts producers w
   const partition = own.broker.partitions().find(({ topicName }) => topicName === 'orders')!
   assert.equal(partition.logEndOffset, 5, 'the batch is not a duplicate of the one in the source')
   assert.equal(await produceError(ours, idempotent, { topic: 'orders' }), 'NONE')
-  assert.equal(partition.logEndOffset, 5, 'now it is a duplicate')
+  assert.equal(partition.logEndOffset, 5, 'a retry of the batch is detected as a duplicate')
   ending.resolve()
   await clusters.until(transacting)
   await clusters.until(producer[Symbol.asyncDispose]())
@@ -105,7 +105,7 @@ test('altering topic settings cannot create, end or redirect a mirror', async ()
   }
 })
 
-test('group offsets follow the source, even backwards, but never beyond the mirrored records', async () => {
+test('copies group offsets from the source, including rewinds, but never beyond the end of the mirror', async () => {
   await using clusters = await LinkedClusters.start()
   const { there, here } = clusters
   await clusters.until(createTopics(there, [{ name: 'orders' }]))
@@ -166,7 +166,7 @@ test('recreating a topic in the source stops its mirror with an error', async ()
   assert.equal(await clusters.bytesOf(own, 'orders'), before)
 })
 
-test('after a restart a mirror resumes, and knows whether mirroring has ended', async () => {
+test('after a restart, an active mirror resumes and a mirror that has ended stays ended', async () => {
   await using clusters = await LinkedClusters.start()
   const { there } = clusters
   await clusters.until(createTopics(there, [{ name: 'orders' }]))
@@ -179,7 +179,7 @@ test('after a restart a mirror resumes, and knows whether mirroring has ended', 
   assert.equal(await clusters.bytesOf(clusters.own, 'orders'), await clusters.bytesOf(clusters.source, 'orders'))
 })
 
-test('if the source is lost, mirrors are promoted with the records that they have, even after a restart', async () => {
+test('if the source is lost, mirrors can be promoted with the records copied so far, even after a restart', async () => {
   await using clusters = await LinkedClusters.start()
   const { there, source, network } = clusters
   await clusters.time.until(createTopics(there, [{ name: 'orders', partitions: 2 }]))
@@ -214,7 +214,7 @@ test('reports an unreachable source, and resumes when it recovers', async () => 
   await clusters.reach(isCaughtUp(2))
 })
 
-test('a mirror stops if its source loses mirrored records, regardless of later writes there', async () => {
+test('a mirror stops if its source loses records that were already mirrored, even if new records are written to the source', async () => {
   await using clusters = await LinkedClusters.start()
   const { there, own, source } = clusters
   await clusters.time.until(createTopics(there, [{ name: 'orders' }]))
@@ -236,7 +236,7 @@ test('a mirror stops if its source loses mirrored records, regardless of later w
   assert.equal(await clusters.bytesOf(own, 'orders'), wanted)
 })
 
-test('copies application ACLs and quotas if enabled, but not the ACLs of operators', async () => {
+test('copies application ACLs and quotas if enabled, but not the cluster administration ACLs', async () => {
   await using clusters = await LinkedClusters.start({
     'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
     'super.users': 'User:ANONYMOUS',

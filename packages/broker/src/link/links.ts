@@ -71,7 +71,7 @@ export class Links implements AsyncDisposable {
   readonly #stop = new AbortController()
   #image: MetadataImage
   #timer: Timer | null = null
-  /** Serializes changes. */
+  /** The last queued change. Changes to the open links are serialized through this promise. */
   #changing: Promise<void> = Promise.resolve()
   #isOver = false
 
@@ -91,12 +91,12 @@ export class Links implements AsyncDisposable {
     for (const [link, { reader }] of this.#open) for (const mirror of reader.mirrors) yield { link, mirror }
   }
 
-  /** Rejects with ProtocolError. The caller has checked that the link exists. */
+  /** Compares this cluster with the link's source. Rejects with ProtocolError. The caller must have checked that the link exists. */
   async verify(request: VerifyRequest): Promise<Verification> {
     if (this.#comparisons.size >= COMPARISONS_MAX) {
       throw new ProtocolError(
         'THROTTLING_QUOTA_EXCEEDED',
-        `${COMPARISONS_MAX} comparisons are in progress: retry later`,
+        `${COMPARISONS_MAX} cluster link comparisons are already in progress: retry later`,
       )
     }
     const comparing = this.#compare(request)
@@ -114,7 +114,7 @@ export class Links implements AsyncDisposable {
     }
   }
 
-  /** New clients have no cached metadata. */
+  /** Runs a comparison with new clients, so that it uses no cached metadata. */
   async #compare(request: VerifyRequest): Promise<Verification> {
     await using source = this.#sourceClient(request.link, dynamicConfig(this.#image, 'link', request.link).values)
     await using own = await this.#ownClient(request.link)
@@ -174,7 +174,10 @@ export class Links implements AsyncDisposable {
     return open
   }
 
-  /** Does not connect yet, because an unavailable source must not prevent the promotion of its mirrors. */
+  /**
+   * Creates the client of the source cluster. It does not connect yet, because an unavailable source must not prevent the promotion of its
+   * mirrors.
+   */
   #sourceClient(name: string, values: Values): Client {
     const { network, clock, timers, random, disk } = this.#options
     const { tls, sasl } = linkLogin(values, (path) => disk.readFile(path))

@@ -7,7 +7,7 @@ function entry(name: string, value: string | null, source: ConfigEntry['source']
   return { name, value, source, isReadOnly: false, isSensitive: false, defaultValue: null, documentation: null }
 }
 
-test('a mirror inherits the retention of its source, even from the source’s broker defaults', () => {
+test('a mirror inherits the retention settings of its source topic, even if they are broker defaults in the source', () => {
   const entries = [
     entry('retention.ms', '-1', 'static-broker'),
     entry('cleanup.policy', 'delete', 'default'),
@@ -23,7 +23,7 @@ test('a mirror inherits the retention of its source, even from the source’s br
   })
 })
 
-test('a setting that this cluster rejects is clamped or omitted, and reported', () => {
+test('a source setting that this cluster would reject is clamped or omitted, and the adjustment is reported', () => {
   const entries = [
     entry('segment.bytes', '100000'),
     entry('message.format.version', '2.1'),
@@ -39,7 +39,7 @@ test('a setting that this cluster rejects is clamped or omitted, and reported', 
   })
 })
 
-test('a mirror keeps the min.insync.replicas that this cluster gives to new topics, unless the source topic has its own', () => {
+test('a mirror uses this cluster’s min.insync.replicas for new topics, unless the source topic sets its own value', () => {
   const own = new Map([['min.insync.replicas', '2']])
   assert.deepEqual(settingChanges(own, {}), [])
   assert.deepEqual(settingChanges(own, { 'min.insync.replicas': '1' }), [
@@ -47,7 +47,7 @@ test('a mirror keeps the min.insync.replicas that this cluster gives to new topi
   ])
 })
 
-test('changes follow the source, but leave the link’s own settings unchanged', () => {
+test('setting changes in the source are applied to the mirror, without changing the settings that the link manages', () => {
   const own = new Map([
     ['mirror.link', 'old'],
     ['retention.ms', '1000'],

@@ -1,4 +1,4 @@
-/** Determines which settings a mirror topic inherits from its source. Pure. */
+/** Pure functions that determine which settings a mirror topic inherits from its source. */
 import type { ConfigChange, ConfigEntry, NewTopic, TopicDescription } from '@ottla/client/admin'
 import { type ConfigKey, canonical, TOPIC_KEYS, violation } from '@ottla/config'
 import type { TopicImage } from '@ottla/metadata'
@@ -19,7 +19,10 @@ const EFFECTIVE: ReadonlySet<string> = new Set([
   'retention.ms',
 ])
 
-/** Settings that depend on the cluster's brokers and not on the topic. Deletion protection would block the link's own changes. */
+/**
+ * The settings that are never copied, because they depend on the cluster's brokers and not on the topic. Deletion protection is also
+ * excluded, because it would block the link's own changes.
+ */
 const OF_BROKERS = /^(diskless|mirror|remote|local)\.|throttled\.replicas$|^(preallocate|deletion\.protection)$/
 
 export interface MirrorSettings {
@@ -42,7 +45,7 @@ export function mirrorSettings(entries: readonly ConfigEntry[]): MirrorSettings 
   return { values, adjustments }
 }
 
-/** Earlier Kafka versions allow wider ranges. Returns null if there is no nearby valid value. */
+/** Returns the nearest valid value, or null if there is none. This is needed because earlier Kafka versions allow wider ranges. */
 function nearestValid(key: ConfigKey, value: string): string | null {
   if (violation(key, value) === null) return canonical(key, value)
   const { min = Number.NEGATIVE_INFINITY, max = Number.POSITIVE_INFINITY } = key.valid
@@ -60,18 +63,19 @@ export function newMirror(
   return { name, partitions: partitions.length, configs }
 }
 
-/** Kafka before 2.8 has no topic ids. */
+/** Whether the source topic is still the topic that the mirror was created from. Kafka before 2.8 has no topic ids to compare. */
 export function isSameTopic({ configs }: TopicImage, { topicId }: TopicDescription): boolean {
   const known = configs.get('mirror.source.id') ?? ZERO_UUID
   return known === ZERO_UUID || topicId === ZERO_UUID || known === topicId
 }
 
 /**
- * A new topic gets this setting along with the default replication factor. Without it, losing one machine could lose acknowledged records.
+ * This cluster sets this on a new topic, along with the default replication factor. Without it, losing one machine could lose acknowledged
+ * records.
  */
 const MIN_IN_SYNC = 'min.insync.replicas'
 
-/** The changes that give the mirror the wanted settings. */
+/** Returns the changes that are needed to give the mirror the desired settings. */
 export function settingChanges(
   own: ReadonlyMap<string, string>,
   wanted: Readonly<Record<string, string>>,

@@ -42,7 +42,7 @@ export class Mirror {
   isSkipping = false
   /** Batches fetched below this offset are known to continue this log, and not to belong to a recreated topic. */
   verifiedOffset = 0
-  /** `Log.truncations` at the last `begin`; −1 if one was in progress. */
+  /** The value of `Log.truncations` at the last `begin`, or −1 if a truncation was in progress. */
   #truncations = 0
   /** The time since which the mirror has been lagging. Null if it is caught up. */
   #behindSinceMs: number | null = null
@@ -61,11 +61,11 @@ export class Mirror {
     const { topicName: topic, index: partition, log, logEndOffset, lastRecordEpoch } = this.partition
     this.isSkipping = offset > logEndOffset
     this.verifiedOffset = 0
-    // A truncation is counted before the log end offset changes.
+    // Use −1 during a truncation, because the counter is incremented before the log end offset changes.
     this.#truncations = log.isUsable ? log.truncations : -1
     const position = new PartitionPosition({ topic, partition, offset, untilOffset: Number.POSITIVE_INFINITY })
     position.topicId = this.sourceId
-    // The epoch lets the source report that it lacks records that the mirror has.
+    // Send the last leader epoch, so that the source can report if it lacks records that the mirror has.
     if (offset > 0 && !this.isSkipping) position.lastEpoch = lastRecordEpoch
     this.position = position
     this.#answerCount = 0
@@ -76,9 +76,9 @@ export class Mirror {
   }
 
   /**
-   * Returns the batches that replace the records below `offset`, which the source has deleted (possibly all of its records): abort markers
-   * for open transactions, whose own markers may be deleted too, or an empty batch. The next record thus gets the same offset as in the
-   * source.
+   * Returns the batches that fill the gap below `offset`, where the source has deleted records (possibly all of its records). These are
+   * abort markers for open transactions, whose own markers may have been deleted too, or else an empty batch. The next record thus receives
+   * the same offset as in the source.
    */
   gapBefore(offset: number): Buffer[] {
     const { log, logEndOffset, lastRecordEpoch } = this.partition
@@ -94,7 +94,7 @@ export class Mirror {
     })
   }
 
-  /** Whether the log was reset since mirroring began. A tiered log continues after the records in the object store. */
+  /** Whether the log was reset since mirroring began. That happens when a tiered log restarts after the records in the object store. */
   get isPositionStale(): boolean {
     return this.partition.log.truncations !== this.#truncations
   }
@@ -117,7 +117,8 @@ export class Mirror {
     }
     this.#sourceOffset = Math.max(this.position.highWatermark, this.#sourceOffset)
     const isBehind = this.#sourceOffset > this.partition.highWatermark
-    // A lagging mirror may be blocked on the local disk, in which case it sends no fetches.
+    // Only a mirror that is caught up can detect an unresponsive source. A lagging mirror may be blocked on the local disk, and then sends
+    // no fetches.
     if (!isBehind && nowMs - this.#answeredMs > UNRESPONSIVE_MS) this.error ??= 'The source is not responding'
     if (!isBehind) this.#behindSinceMs = null
     else this.#behindSinceMs ??= nowMs
@@ -139,19 +140,20 @@ export class Mirror {
   }
 
   /**
-   * Whether mirroring has ended, possibly under another leader. The last batch may instead be a copied end record, if the source was once a
-   * mirror itself.
+   * Whether mirroring has ended, possibly under another leader. An end record in the last batch does not always mean that: if the source
+   * was once a mirror itself, the record may have been copied from it.
    */
   async hasEnded(promotion: Promotion): Promise<boolean> {
-    // Otherwise a starting broker would read the last batches of thousands of mirrors at once.
+    // Read the last batch only if a promotion was requested. Otherwise a starting broker would read the last batches of thousands of
+    // mirrors at once.
     const last = promotion === null ? null : await this.lastBatch()
     if (last === null || !isControl(batchAttributes(last, 0))) return false
     const ended = endedMirrorOf(last)
-    // Earlier versions do not write the topic ID.
+    // Earlier versions do not write the topic ID into the end record.
     return ended === null || ended === this.partition.topicId
   }
 
-  /** Null if the log is empty. */
+  /** Returns the last batch of the log, or null if the log is empty. */
   async lastBatch(): Promise<Buffer | null> {
     const { logStartOffset, logEndOffset } = this.partition
     if (logEndOffset === logStartOffset) return null

@@ -20,7 +20,7 @@ export interface MirroredOffsetsOptions {
   readonly own: Client
   readonly isWanted: (groupId: string) => boolean
   readonly ownGroups: () => OwnGroups
-  /** As soon as this broker is no longer the controller, the new controller commits offsets for the link. */
+  /** Whether this broker is still the controller. As soon as it is not, the new controller commits offsets for the link. */
   readonly isController: () => boolean
   readonly signal: AbortSignal
 }
@@ -29,7 +29,7 @@ type Offsets = ReadonlyMap<string, number>
 
 interface FollowedGroup {
   readonly groupId: string
-  /** Cached, because thousands of groups may be queried every few seconds. */
+  /** The group's coordinator in the source cluster. It is cached, because thousands of groups may be queried every few seconds. */
   readonly there: Coordinator
   readonly here: Coordinator
   /** The offsets in this cluster that the link is known to have committed, by partition. */
@@ -38,7 +38,7 @@ interface FollowedGroup {
 
 interface FollowedTopic {
   readonly topic: string
-  /** The offsets of the source, limited to the copied records. */
+  /** The group's offsets in the source, clamped to the end of the mirrored records. */
   readonly wanted: readonly CommittedOffset[]
   readonly ours: Offsets
 }
@@ -57,8 +57,8 @@ export class MirroredOffsets {
   }
 
   /**
-   * Resolves with the errors of the groups that a cluster rejects permanently. Rejects if a cluster is unavailable, or if a group is
-   * temporarily unreadable; in that case the offsets of all other groups have been copied.
+   * Copies the offsets of all groups. Resolves with the errors of the groups that a cluster rejects permanently. Rejects if a cluster is
+   * unavailable, or if a group is temporarily unreadable; in the second case, the offsets of all other groups have been copied.
    */
   async bring(mirrors: readonly MirrorDescription[]): Promise<ReadonlyMap<string, Error>> {
     const round = this.#round.then(async () => await this.#bring(mirrors))
@@ -79,7 +79,7 @@ export class MirroredOffsets {
     const marks = ownGroups()
     let passing: Error | null = null
     const follow = async (groupId: string): Promise<void> => {
-      // Otherwise each of thousands of groups would wait for the same unavailable cluster.
+      // Skip the remaining groups once a cluster is unavailable. Otherwise each of thousands of groups would wait for it.
       if (passing !== null && !(passing instanceof ProtocolError)) return
       try {
         await this.#follow(this.#groupOf(groupId), { ends, marks })
@@ -109,7 +109,7 @@ export class MirroredOffsets {
     const rows = await committedIn(here, bounds)
     const ours = new Map(rows.map((row) => [placeOf(row), row.offset]))
     if (marks.has(groupId, null)) {
-      // The group was deleted here, so it follows the source again.
+      // The group was deleted in this cluster, so the link resumes copying its offsets from the source.
       if (rows.length === 0) await this.#mark('subtract', OwnGroups.item(groupId, null))
       return
     }
@@ -148,7 +148,7 @@ export class MirroredOffsets {
 
   /** Returns false if a member in this cluster subscribes to the topic. */
   async #commit({ groupId, here, committed }: FollowedGroup, rows: readonly CommittedOffset[]): Promise<boolean> {
-    // If the response is lost, the outcome of the commit is unknown.
+    // Forget the previous offsets first, because the outcome of the commit is unknown if the response is lost.
     for (const row of rows) committed.delete(placeOf(row))
     const offsets = rows.map(({ topic, partition, offset, metadata }) => ({ topic, partition, offset, metadata }))
     const bounds = { timeoutMs: TIMEOUT_MS, signal: this.#options.signal }
@@ -170,7 +170,7 @@ export class MirroredOffsets {
 
   async #mark(operation: 'append' | 'subtract', value: string): Promise<void> {
     const { own, link: name, isController, signal } = this.#options
-    // The next controller may have committed the offset.
+    // If this broker is no longer the controller, the offset may have been committed by the new controller instead of a local consumer.
     if (!isController()) return
     const changes = [{ name: OWN_GROUPS, operation, value }]
     const [outcome] = await incrementalAlterConfigs(own, [{ resource: { type: 'link', name }, changes }], { signal })
@@ -183,7 +183,7 @@ export async function committedIn(coordinator: Coordinator, bounds: Bounds): Pro
   return await retryRequest(coordinator.client, async () => await fetchOnce(coordinator, call), { canRetry, ...bounds })
 }
 
-/** The coordinator may have moved, or may be loading. */
+/** Whether the error is retriable, for example because the coordinator has moved or is loading. */
 function canRetry(error: unknown): boolean {
   return error instanceof ProtocolError && error.retriable
 }

@@ -14,7 +14,7 @@ import { isCaughtUp, LinkedClusters, produce } from '../testing/linked-clusters.
 
 const TOPIC = { type: 'topic', name: 'orders' } as const
 
-test('a topic whose records have all expired is promoted with its offsets', async () => {
+test('promoting a mirror whose records have all expired preserves its offsets', async () => {
   await using clusters = await LinkedClusters.start()
   const { there, here, own } = clusters
   await clusters.until(createTopics(there, [{ name: 'orders' }]))
@@ -32,7 +32,7 @@ test('a topic whose records have all expired is promoted with its offsets', asyn
   assert.equal((await clusters.until(listGroupOffsets(here, 'bills')))[0]?.offset, 4)
 })
 
-test('a source that was a mirror itself is copied to its end', async () => {
+test('copies all records of a source topic that was itself a mirror once', async () => {
   await using clusters = await LinkedClusters.start()
   const { there, here } = clusters
   await clusters.until(createTopics(here, [{ name: 'orders' }]))

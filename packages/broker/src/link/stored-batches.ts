@@ -21,8 +21,8 @@ export interface Bounds {
 }
 
 /**
- * Returns the batches from the offset on, which are empty only at the end of the log. Returns null if the offset is out of range. Rejects
- * with ProtocolError or a connection error.
+ * Returns the batches starting at the offset. The list is empty only at the end of the log. Returns null if the offset is out of range.
+ * Rejects with ProtocolError or a connection error.
  */
 export async function fetchBatches(client: Client, read: BatchRead, bounds: Bounds): Promise<Buffer[] | null> {
   const canRetry = (error: unknown) => error instanceof ProtocolError && error.error === 'REQUEST_TIMED_OUT'
@@ -42,7 +42,7 @@ async function fetchOnce(client: Client, { topic, partition, offset, bytesMax = 
   const error = errorName(row.errorCode)
   if (error === 'OFFSET_OUT_OF_RANGE') return null
   if (error !== 'NONE') throw failure(error)
-  // A source of an earlier release sends its control record, and this cluster does not.
+  // Remove the mirror end records, because a source of an earlier release returns them in fetches and this cluster does not.
   const batches = [...batchesIn(withoutMirrorEnds(row.records ?? Buffer.alloc(0)))]
   // A broker responds without records if its read from tiered storage takes too long.
   if (batches.length === 0 && offset < row.highWatermark) throw failure('REQUEST_TIMED_OUT')
@@ -76,8 +76,8 @@ async function leaderConnection(client: Client, { topic, partition }: Omit<Batch
 }
 
 /**
- * Whether two logs have different histories, given the batch that each returns for one offset. Compaction removes batches and records on
- * either side at its own pace, so batches that do not overlap prove nothing, and a compacted batch is recognized by its header.
+ * Whether two logs have diverged, given the batch that each returns for the same offset. Each cluster compacts independently, so batches
+ * that do not overlap are no evidence of divergence, and a compacted batch is matched by its header.
  */
 export function contradict(one: Buffer, other: Buffer): boolean {
   const [a, b] = [readBatchHeader(one, 0), readBatchHeader(other, 0)]

@@ -1,4 +1,4 @@
-/** An incomplete response from the source is not treated as complete just because it has no error. */
+/** Tests that an incomplete response from the source is not treated as complete just because it has no error code. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { surveySource } from '@ottla/client/admin'
@@ -17,7 +17,7 @@ function responseWith(records: Buffer) {
   return [{ topic: 't', partitions: [{ partitionIndex: 0, errorCode: 0, highWatermark: 1, records }] }]
 }
 
-test('a fetch is retried while the source throttles it, or sends no records below the high watermark', async () => {
+test('retries a fetch if the source throttles it or returns no records below the high watermark', async () => {
   const { broker, open, time } = await fakeCluster()
   const responses = [[], responseWith(Buffer.alloc(0)), responseWith(batchOf())]
   broker.on(Fetch, () => ({ responses: responses.shift() ?? responseWith(Buffer.alloc(0)) }))
@@ -28,7 +28,7 @@ test('a fetch is retried while the source throttles it, or sends no records belo
   await assert.rejects(read(0), /Cannot read "t-0" at 0/)
 })
 
-test('the groups are unknown while a partition of __consumer_offsets has no leader', async () => {
+test('reports groups as unknown while a partition of __consumer_offsets has no leader', async () => {
   const { broker, open, time } = await fakeCluster()
   const cluster = metadataAnswer({ names: ['t'], partitions: 1 })
   const [topic] = cluster.topics

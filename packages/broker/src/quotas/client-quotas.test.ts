@@ -11,7 +11,7 @@ function quotasOf(...limits: readonly (readonly [entity: QuotaEntity, limit: num
   return quotas
 }
 
-test('the most specific entity takes precedence, in Kafka’s order', () => {
+test('the quota of the most specific entity takes precedence, in the same order as in Kafka', () => {
   const inOrder: QuotaEntity[] = [
     { user: 'a', 'client-id': 'c' },
     { user: 'a', 'client-id': null },
@@ -29,7 +29,7 @@ test('the most specific entity takes precedence, in Kafka’s order', () => {
   }
 })
 
-test('client ids of one user share its quota; a default quota gives each user its own', () => {
+test('all client ids of a user share the user’s quota, and a default user quota applies to each user separately', () => {
   const quotas = quotasOf([{ user: null }, 100])
   const charge = (user: string, clientId: string) => quotas.charge(NAME, { user, clientId }, { amount: 100, nowMs: 0 })
   assert.deepEqual([charge('a', '1'), charge('b', '1')], [0, 0])
@@ -66,7 +66,7 @@ test('memory is bounded even if all client ids arrive at once', () => {
   }
 })
 
-test('long client ids remain distinct', () => {
+test('long client ids that are stored as hashes still have separate usage', () => {
   const long = 'x'.repeat(2000)
   const quotas = quotasOf([{ 'client-id': null }, 100], [{ 'client-id': `${long}1` }, 1])
   const charge = (clientId: string) => quotas.charge(NAME, { user: 'a', clientId }, { amount: 100, nowMs: 0 })

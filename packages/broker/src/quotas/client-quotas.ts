@@ -10,7 +10,7 @@ import { LayeredMap } from '@ottla/base'
 import type { QuotaEntity, QuotaName } from '@ottla/protocol'
 import { type RateWindows, SampledRate } from './sampled-rate.ts'
 
-/** What the metadata image holds for an entity. */
+/** The quotas that the metadata image holds for an entity. */
 export interface EntityQuotas {
   readonly entity: QuotaEntity
   readonly values: ReadonlyMap<string, number>
@@ -22,14 +22,14 @@ export interface QuotaClient {
   readonly clientId: string
 }
 
-/** `User:alice` → `alice` */
+/** Returns the user name of a principal, such as `alice` for `User:alice`. */
 export function userOf(principal: string): string {
   return principal.slice(principal.indexOf(':') + 1)
 }
 
 export interface Limit {
   readonly perSecond: number
-  /** Clients with the same key share their usage. */
+  /** The key under which usage is tracked. Clients with the same key share the quota. */
   readonly sharedBy: string
 }
 
@@ -52,9 +52,9 @@ const PRECEDENCE: readonly (readonly [user: true | null | undefined, clientId: t
 ]
 /** The number of cached rates and resolved limits above which unused ones are evicted. Clients choose their ids, so there may be many. */
 const CACHED_MAX = 10_000
-/** If more clients than this are active within a few seconds, the usage of the earliest ones is dropped. */
+/** The maximum number of tracked rates. If more clients are active within a few seconds, the usage of the earliest clients is dropped. */
 const RATES_MAX = 50_000
-/** Longer names are stored as their hash. */
+/** The maximum length of a stored name. Longer names are stored as their hash. */
 const NAME_LENGTH_MAX = 100
 
 export class ClientQuotas {
@@ -164,7 +164,8 @@ export class ClientQuotas {
     for (const [key, rate] of this.#rates) if (rate.isOver(windows, nowMs)) this.#rates.delete(key)
     const tooMany = this.#rates.size - RATES_MAX / 2
     if (tooMany > 0) for (const key of this.#rates.keys().take(tooMany)) this.#rates.delete(key)
-    // If most rates are in use, the next eviction waits until their number has doubled, so that its amortized cost stays small.
+    // If most rates are in use, postpone the next eviction until their number has doubled, so that the amortized cost of eviction stays
+    // small.
     this.#ratesMax = Math.max(CACHED_MAX, 2 * this.#rates.size)
   }
 }
@@ -177,7 +178,7 @@ function shortened(name: string): string {
   return name.length <= NAME_LENGTH_MAX ? name : `#${createHash('sha256').update(name).digest('base64url')}`
 }
 
-/** An IP entity has neither a user nor a client id, and matches no client here. */
+/** Returns the lookup key of an entity. An IP entity has neither a user nor a client id, so its key matches no client. */
 function entityText(user: string | null | undefined, clientId: string | null | undefined): string {
   return JSON.stringify([user === undefined ? [] : [user], clientId === undefined ? [] : [clientId]])
 }

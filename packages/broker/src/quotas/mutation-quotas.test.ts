@@ -19,7 +19,7 @@ function fixture(perSecond: number, entity: QuotaEntity = { user: null }) {
   return { time, limit, mutations: new MutationQuotas({ quotas, windows: () => WINDOWS, clock: time }) }
 }
 
-test('the partition that exceeds the quota is still created, and the next one is rejected until the throttle time has passed', async () => {
+test('the mutation that exceeds the quota succeeds, and later mutations are rejected until the throttle time has passed', async () => {
   const { time, mutations } = fixture(2)
   const bill = mutations.billOf(STRICT)
   assert.deepEqual([bill.take(22), bill.take(5), bill.pauseMs], [true, true, 0], '11 windows may be used at once')
@@ -30,7 +30,7 @@ test('the partition that exceeds the quota is still created, and the next one is
   assert.equal(mutations.billOf(STRICT).take(100), true)
 })
 
-test('a client that does not support the quota error always has its partitions created, and is throttled', async () => {
+test('a client that does not support THROTTLING_QUOTA_EXCEEDED is throttled, but its partitions are always created', async () => {
   const { time, mutations } = fixture(2)
   const bill = mutations.billOf(PATIENT)
   assert.deepEqual([bill.take(22), bill.pauseMs], [true, 0])
@@ -57,7 +57,7 @@ test('a changed quota takes effect immediately, and preserves earlier usage', ()
   assert.deepEqual([bill.take(1), bill.pauseMs], [false, 500])
 })
 
-test('a client’s debt expires after an hour without mutations', async () => {
+test('a client’s excess usage is forgotten after an hour without mutations', async () => {
   const { time, mutations } = fixture(1)
   assert.equal(mutations.billOf(STRICT).take(100_000), true)
   await time.run(3_600_000)

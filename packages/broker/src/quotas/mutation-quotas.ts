@@ -29,7 +29,7 @@ export interface MutationQuotasOptions {
 
 export class MutationQuotas {
   readonly #options: MutationQuotasOptions
-  /** Least recently used first. */
+  /** The usage of each client, ordered from least to most recently used. */
   readonly #uses = new Map<string, Use>()
 
   constructor(options: MutationQuotasOptions) {
@@ -106,7 +106,7 @@ class TokenBucket {
     return this.#left
   }
 
-  /** Call `left` first, which refills the bucket. */
+  /** Removes tokens from the bucket. The caller must call `left` first, which refills the bucket. */
   take(amount: number): void {
     this.#left -= amount
   }

@@ -10,7 +10,7 @@ test('a first burst of 20,000 bytes with a quota of 1,000 per second is throttle
   assert.equal(rate.waitMs(1000, WINDOWS, 5000), 10_000)
 })
 
-test('usage within the quota for the measured time is not throttled', () => {
+test('does not throttle usage that stays within the quota over the measurement window', () => {
   const rate = new SampledRate()
   rate.record(10_000, WINDOWS, 0)
   assert.equal(rate.waitMs(1000, WINDOWS, 0), 0)
@@ -29,7 +29,7 @@ test('a client that honours its throttle times stays within the quota on average
   assert.ok(sent / (nowMs / 1000) > 95_000 && sent / (nowMs / 1000) < 110_000, `${sent} bytes in ${nowMs} ms`)
 })
 
-test('usage older than all windows is ignored', () => {
+test('ignores usage that is older than the oldest sample window', () => {
   const rate = new SampledRate()
   rate.record(1_000_000, WINDOWS, 0)
   assert.ok(!rate.isOver(WINDOWS, 10_999))

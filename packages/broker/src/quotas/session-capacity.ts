@@ -3,7 +3,10 @@
  * takes about 600 bytes and some time in every fetch.
  */
 
-/** The limits for one session and for all sessions together in any cluster, and the additional allowance per partition of the cluster. */
+/**
+ * The base partition limits for one session and for all sessions together, and the amount by which the total limit grows per partition of
+ * the cluster.
+ */
 const PARTITIONS_MAX = 4_000
 const ALL_PARTITIONS_MAX = 100_000
 const ALL_PER_PARTITION = 50

@@ -1,13 +1,13 @@
-/** Consumer acknowledgements, in their wire format and as ranges. Pure. */
+/** Pure functions for consumer acknowledgements, in their wire format and as offset ranges. */
 
 /** Acknowledgement types. `unprocessed` is an Ottla extension: a release that does not increase the delivery count. */
 export const ACK_TYPES = { gap: 0, accept: 1, release: 2, reject: 3, renew: 4, unprocessed: 100 } as const
 
 export interface AcknowledgedBatch {
   readonly firstOffset: number
-  /** Inclusive. */
+  /** The last offset of the range, inclusive. */
   readonly lastOffset: number
-  /** One type for all records, or one type per record. */
+  /** The acknowledgement types: either a single type for all records, or one type per record. */
   readonly acknowledgeTypes: readonly number[]
 }
 

@@ -1,4 +1,4 @@
-/** Counts and logs when a share partition reaches one of its bounds. */
+/** Updates the metrics and logs a message when a share partition reaches one of its limits. */
 import type { Logger } from '@ottla/base/logging'
 import type { Clock } from '@ottla/base/time'
 import type { DeliveryRules } from './delivery-types.ts'
@@ -12,7 +12,7 @@ export interface BoundReportsOptions {
   readonly logger: Logger
 }
 
-/** Busy consumers can reach the lock limit with every fetch. */
+/** The minimum interval between log messages about the lock limit, because busy consumers can reach that limit with every fetch. */
 const LOCK_LIMIT_LOG_INTERVAL_MS = 300_000
 
 export class BoundReports {
@@ -26,7 +26,7 @@ export class BoundReports {
     this.#options = options
   }
 
-  /** Call it after each change of the records. */
+  /** Checks the limits. Must be called after each change to the in-flight records. */
   check(records: InFlightRecords, rules: DeliveryRules): void {
     this.#checkFull(records)
     this.#checkLockLimit(records, rules)

@@ -1,4 +1,4 @@
-/** Maps share coordinator errors to their effect on a share partition and its consumers. Pure. */
+/** Pure functions that map share coordinator errors to their effect on a share partition and its consumers. */
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 
 /** Write errors that invalidate the in-memory state. */
@@ -6,7 +6,7 @@ export const FINAL_ERRORS: ReadonlySet<ErrorName> = new Set([
   'FENCED_LEADER_EPOCH',
   'FENCED_STATE_EPOCH',
   'GROUP_ID_NOT_FOUND',
-  // An operator has deleted the state.
+  // The coordinator returns this error if an operator has deleted the state.
   'INVALID_REQUEST',
   'UNKNOWN_TOPIC_OR_PARTITION',
 ])

@@ -16,13 +16,13 @@ async function openWithLetters(): Promise<ShareFixture> {
   return fixture
 }
 
-/** The offset that each letter names, and the length of its value. */
+/** Returns the source offset and the value length of each dead letter. */
 async function lettersOf(fixture: ShareFixture): Promise<string[]> {
   const letters = (await readBatches(fixture.letters!.partition.log)).flatMap((batch) => readRecords(batch))
   return letters.map(({ value, headers }) => `${headers[2]!.value}: ${value?.length ?? 'no value'}`)
 }
 
-test('records that were deleted before a group first read from the earliest offset get dead letters', async () => {
+test('writes dead letters for records that were deleted before the group’s first read from the earliest offset', async () => {
   const fixture = await openWithLetters()
   await fixture.produce({ count: 2 }, { count: 2 })
   fixture.source.partition.logStart.advance(2)
@@ -32,7 +32,7 @@ test('records that were deleted before a group first read from the earliest offs
   assert.deepEqual([fixture.shares.counters.deletedUnfinished, fixture.states.of(ID)!.startOffset], [2, 2])
 })
 
-test('a group without dead letters logs the records that were deleted before its first read, and does not count them', async () => {
+test('without a dead-letter topic, records deleted before the group’s first read are logged but not counted in the metrics', async () => {
   const fixture = await ShareFixture.open({ group: EARLIEST })
   await fixture.produce({ count: 2 }, { count: 2 })
   fixture.source.partition.logStart.advance(2)
@@ -41,7 +41,7 @@ test('a group without dead letters logs the records that were deleted before its
   assert.equal(fixture.shares.counters.deletedUnfinished, 0)
 })
 
-test('a dead letter waits until its record can be read', async () => {
+test('a dead letter is not written until its source record can be read', async () => {
   const fixture = await openWithLetters()
   await fixture.produce({ count: 1 })
   const a = fixture.consumer('a')
@@ -60,7 +60,7 @@ for (const [place, error] of [
   ['on disk', CORRUPT],
   ['in the object store', new RemoteLogError('Cannot read the object', { cause: CORRUPT })],
 ] as const) {
-  test(`a batch that is corrupt ${place} gets letters without values, and the records around it keep theirs`, async () => {
+  test(`a batch that is corrupt ${place} produces dead letters without values, but adjacent batches keep their values`, async () => {
     const fixture = await openWithLetters()
     await fixture.produce({ count: 1 }, { count: 2 }, { count: 1 })
     const a = fixture.consumer('a')
@@ -75,7 +75,7 @@ for (const [place, error] of [
   })
 }
 
-test('a dead letter waits until the high watermark of a new leader has passed its record', async () => {
+test('a new leader writes a dead letter only once its high watermark has passed the source record', async () => {
   const fixture = await openWithLetters()
   fixture.source.partition.update({ ...LEADER, replicas: [1, 2], isr: [1, 2], partitionEpoch: 1 })
   await fixture.produce({ count: 1 })

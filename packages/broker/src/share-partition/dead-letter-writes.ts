@@ -31,7 +31,7 @@ export class DeadLetterWrites {
     this.#options = options
   }
 
-  /** Starts a write if one is needed, unless one is in progress or waits for its retry. */
+  /** Starts a write if one is needed, unless a write is already in progress or waiting to be retried. */
   check(): void {
     if (this.isWriting || this.#retry !== null || this.#isStopped) return
     const ranges = this.#options.pending()
@@ -50,7 +50,7 @@ export class DeadLetterWrites {
     let error: Error | null = null
     try {
       for await (const part of deadLetters.write(source, ranges)) {
-        // The next leader writes the rest.
+        // After a stop, the next leader writes the remaining dead letters.
         if (this.#isStopped) break
         stored.push(...part)
       }

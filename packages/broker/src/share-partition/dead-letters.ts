@@ -61,11 +61,11 @@ const MESSAGES: Readonly<Record<DeadRange['cause'], string>> = {
   deleted: 'Offset was deleted from the log before it was finished.',
 }
 /**
- * A longer range of deleted records gets a single dead letter. A group that was offline for a long time may have missed billions of
- * records.
+ * The maximum size of a range of deleted records that gets one dead letter per record. A longer range gets a single dead letter, because a
+ * group that was offline for a long time may have missed billions of records.
  */
 const DELETED_LETTERS_MAX = 1000
-/** A batch of dead letters is written when its keys and values reach this size, or at the count below. */
+/** A batch of dead letters is written when its keys and values reach this size, or when it reaches the record count defined below. */
 const BATCH_BYTES = 256 * 1024
 const BATCH_LETTERS = 1000
 const PRODUCE_MS_MAX = 5_000
@@ -103,7 +103,7 @@ export class DeadLetters {
     probes?.reach('share.dead-letter-written')
   }
 
-  /** `ranges` are ascending. Only the first corrupt record is logged. */
+  /** Yields the dead letters for `ranges`, which must be in ascending order. Only the first corrupt record is logged. */
   async *#lettersOf(
     source: DeadLetterSource,
     ranges: readonly DeadRange[],
@@ -171,13 +171,14 @@ export class DeadLetters {
   async #topicOf(name: string): Promise<TopicImage> {
     const { config, image } = this.#parts
     const prefix = config().text('errors.deadletterqueue.topic.name.prefix') ?? ''
-    if (!name.startsWith(prefix)) throw new Error(`The name does not begin with "${prefix}"`)
+    if (!name.startsWith(prefix)) throw new Error(`The name of the dead-letter topic must begin with "${prefix}"`)
     const isMade =
       !image().topicsByName.has(name) && config().boolean('errors.deadletterqueue.auto.create.topics.enable')
     if (isMade) await this.#make(name)
     const topic = image().topicsByName.get(name)
-    if (topic === undefined) throw new Error('The topic does not exist')
-    if (topic.configs.get(ALLOWING) !== 'true') throw new Error(`The topic does not have ${ALLOWING}=true`)
+    if (topic === undefined) throw new Error('The dead-letter topic does not exist')
+    if (topic.configs.get(ALLOWING) !== 'true')
+      throw new Error(`The dead-letter topic is not configured with ${ALLOWING}=true`)
     return topic
   }
 

@@ -2,12 +2,14 @@
 import type { OffsetRange, OffsetSet } from '@ottla/base'
 import type { DelayedRange } from './due-index.ts'
 
-/** Kafka's state codes, used in requests and records. `archiving`: the dead letter is not stored yet (KIP-1191). */
+/**
+ * Kafka's delivery state codes, used in requests and records. `archiving` means that the record's dead letter is not stored yet (KIP-1191).
+ */
 export const STORED_STATES = { available: 0, acknowledged: 2, archiving: 3, archived: 4 } as const
 
 export interface StateBatch {
   readonly firstOffset: number
-  /** Inclusive. */
+  /** The last offset of the range, inclusive. */
   readonly lastOffset: number
   readonly deliveryState: number
   readonly deliveryCount: number
@@ -15,13 +17,13 @@ export interface StateBatch {
 
 export interface StoredRecords {
   readonly startOffset: number
-  /** Ascending. */
+  /** Sorted by offset in ascending order. */
   readonly batches: readonly StateBatch[]
   /** Additional finished records, if there are too many to store as batches. */
   readonly finished?: OffsetSet | undefined
 }
 
-/** The share-partition state in one write. */
+/** The share-partition state that is sent to the share coordinator in one write. */
 export interface RecordChanges extends Omit<StoredRecords, 'finished'> {
   /** How many records from `startOffset` on are finished. */
   readonly deliveryCompleteCount: number
@@ -31,20 +33,26 @@ export interface RecordChanges extends Omit<StoredRecords, 'finished'> {
 export interface DeliveryRules {
   /** `share.delivery.count.limit` */
   readonly deliveriesMax: number
-  /** `share.partition.max.record.locks`: records that were delivered and are not finished. One batch of the log may exceed it. */
+  /**
+   * `share.partition.max.record.locks`: the maximum number of records that are delivered but not finished. A single log batch may exceed
+   * this limit.
+   */
   readonly recordsInFlightMax: number
-  /** Whether an archived record needs a dead letter first. Default: no. */
+  /** Whether a dead letter must be written before a record is archived. Defaults to false. */
   readonly hasDeadLetters?: boolean
 }
 
 /** Consecutive records that will not be delivered again, although no consumer has accepted them. */
 export interface DeadRange extends OffsetRange {
   readonly deliveryCount: number
-  /** `exhausted`: the delivery limit is reached. `deleted`: by retention or DeleteRecords. */
+  /**
+   * Why the records are archived: a consumer `rejected` them, they `exhausted` the delivery limit, or they were `deleted` by retention or
+   * DeleteRecords.
+   */
   readonly cause: 'rejected' | 'exhausted' | 'deleted'
 }
 
-/** The unfinished records that the leader has read. */
+/** The counts of the unfinished records that the leader has read. */
 export interface RecordCounts {
   /** Records that a consumer has acquired. */
   readonly locked: number
@@ -57,11 +65,11 @@ export interface RecordCounts {
 /** A batch of the log. `hasRecords` is false for control batches, aborted batches, and batches that compaction has emptied. */
 export interface LogBatch extends OffsetRange {
   readonly hasRecords: boolean
-  /** Ascending. */
+  /** Sorted by offset in ascending order. */
   readonly delayed: readonly DelayedRange[]
 }
 
-/** Batches of the log that were read from `from`, a former `nextOffset`, on. */
+/** The log batches that were read starting at `from`, which is an offset that `nextOffset` returned earlier. */
 export interface BatchesRead {
   readonly from: number
   readonly batches: readonly LogBatch[]

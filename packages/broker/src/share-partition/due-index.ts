@@ -1,7 +1,7 @@
 /**
  * The index of delayed records: offset ranges, each with the earliest time at which one of its waiting records can be due. At that time the
- * range is read again, which finds the due records and the next due time. Memory does not grow with the number of records: if there are too
- * many ranges, adjacent ones are merged, and each read takes longer. Pure.
+ * range is read from the log again, to find the due records and the next due time. Memory does not grow with the number of records: if
+ * there are too many ranges, adjacent ranges are merged, at the cost of longer reads. This module performs no I/O.
  *
  * The index is stored periodically. Finished records stay finished, so a stale copy is still correct and only causes more reads. It is
  * encoded as packed numbers (packed-numbers.ts):
@@ -12,26 +12,29 @@
 import { firstIndex, NumberReader, type OffsetRange, packNumbers } from '@ottla/base'
 
 export interface DelayedRange extends OffsetRange {
-  /** None of the records is due earlier, in wall ms. */
+  /** The earliest time at which a record of the range can be due, in wall-clock ms. */
   readonly dueMs: number
 }
 
 /** The due time of records that have not been read yet. */
 export const UNREAD_MS = 0
-/** Ranges are merged up to this many offsets, unless there are too many. */
+/** The initial size up to which adjacent ranges are merged, in offsets. The size grows if there are too many ranges. */
 export const RANGE_OFFSETS_MIN = 64
-/** This many ranges take about 160 KB in the stored state. Ten million consecutive records then have ranges of 1,024 offsets. */
+/**
+ * The maximum number of ranges. They take about 160 KB in the stored state. At this limit, ten million consecutive records are indexed in
+ * ranges of 1,024 offsets.
+ */
 const RANGES_MAX = 16_384
 const VERSION = 0
 
-/** All records below `endOffset` that are in no range are finished. */
+/** A snapshot of the index. Every record below `endOffset` that is not in one of the ranges is finished. */
 export interface DueSnapshot {
   readonly endOffset: number
   readonly rangeSize: number
   readonly ranges: readonly DelayedRange[]
 }
 
-/** The snapshot is valid only for the log that its leader had, and for the same delay. */
+/** A stored snapshot of the index. It is valid only for the log of the leader that wrote it, and for the same delivery delay. */
 export interface StoredDueIndex extends DueSnapshot {
   readonly leaderEpoch: number
   readonly delayMs: number
@@ -40,9 +43,9 @@ export interface StoredDueIndex extends DueSnapshot {
 export class DueIndex {
   /** Incremented on each change. */
   version = 0
-  /** How often the range size was doubled because there were too many ranges. */
+  /** The number of times that the range size was doubled because there were too many ranges. */
   coarsenings = 0
-  /** Ascending, without overlaps. */
+  /** The ranges, in ascending order and without overlaps. */
   #ranges: DelayedRange[] = []
   #rangeSize = RANGE_OFFSETS_MIN
   #earliest: { readonly version: number; readonly index: number } = { version: -1, index: -1 }
@@ -51,7 +54,7 @@ export class DueIndex {
     return this.#ranges
   }
 
-  /** Ranges are merged up to this many offsets. */
+  /** The size up to which adjacent ranges are merged, in offsets. */
   get rangeSize(): number {
     return this.#rangeSize
   }
@@ -67,7 +70,10 @@ export class DueIndex {
     return this.#ranges[this.#earliest.index]
   }
 
-  /** Returns the last offset of the contiguous due ranges from `offset` on, or less than `offset` if `offset` is not in a due range. */
+  /**
+   * Returns the last offset of the contiguous due ranges that start at `offset`. If `offset` is not in a due range, the result is less than
+   * `offset`.
+   */
   dueUntil(offset: number, nowMs: number): number {
     let last = offset - 1
     for (let i = this.#indexOf(offset); i < this.#ranges.length; i++) {
@@ -79,8 +85,8 @@ export class DueIndex {
   }
 
   /**
-   * Replaces the entries for these offsets. `found` is ascending and lies within them. A range that is due at `nowMs` is not merged,
-   * because the next read would start at records that were just read, and might make no progress.
+   * Replaces the entries for the given offsets with `found`, which must be ascending and lie within those offsets. A range that is due at
+   * `nowMs` is not merged, because the next read would then start at records that were just read, and might make no progress.
    */
   replace({ first, last }: OffsetRange, { found, nowMs }: { found: readonly DelayedRange[]; nowMs: number }): void {
     const ranges = this.#ranges
@@ -114,7 +120,10 @@ export class DueIndex {
     this.replace({ first, last }, { found: [{ first, last, dueMs: UNREAD_MS }], nowMs: Infinity })
   }
 
-  /** `inFlight` is ascending. The next leader has to read those records, so a range that overlaps them is due. */
+  /**
+   * Returns a snapshot to store. `inFlight` must be ascending. The next leader has to re-read the in-flight records, so every range that
+   * overlaps them is marked as due.
+   */
   snapshot(endOffset: number, inFlight: readonly OffsetRange[]): DueSnapshot {
     const all = [...this.#ranges, ...inFlight.map(({ first, last }) => ({ first, last, dueMs: UNREAD_MS }))]
     const ranges: DelayedRange[] = []

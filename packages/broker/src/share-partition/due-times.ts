@@ -19,9 +19,9 @@ import {
 import { type DelayedRange, RANGE_OFFSETS_MIN } from './due-index.ts'
 
 export const DELIVER_AT_HEADER = 'ottla-deliver-at'
-/** The end of the year 9999. A later time is a mistake, or in microseconds or nanoseconds. */
+/** The latest valid due time: the end of the year 9999. A larger value is a mistake, such as a time in microseconds or nanoseconds. */
 const LATEST_MS = 253_402_300_799_999
-/** A fraction, as jitter produces it, is rounded up. */
+/** The format of the header value. A fractional part, which results from adding random jitter, is accepted and rounded up. */
 const DECIMAL = /^\d{1,15}(\.\d*)?$/
 const NAME = Buffer.from(DELIVER_AT_HEADER)
 
@@ -63,14 +63,14 @@ export class DueTimes {
       if (compressionOf(batchAttributes(batch, 0)) !== 0) this.#work += reader.cursor.buffer.length / UNPACKED_FOR_ONE
       return delayedRanges(reader, rules)
     } catch (error) {
-      // The consumer detects and reports the corruption itself.
+      // Treat the records of an undecodable batch as due. The consumer detects and reports the corruption itself.
       if (isUndecodable(error)) return []
       throw error
     }
   }
 }
 
-/** Whether the error says that this broker cannot decode the records of a batch. */
+/** Whether the error indicates that this broker cannot decode the records of a batch. */
 export function isUndecodable(error: unknown): boolean {
   return (
     error instanceof DecompressionError || error instanceof RecordFormatError || error instanceof MissingModuleError
@@ -100,7 +100,8 @@ function delayedRanges(reader: RecordReader, { nowMs, delayMs }: DueTimeRules): 
 /** Returns null if the header is missing or invalid. */
 function deliverAt(reader: RecordReader): number | null {
   const { buffer, headerCount, headersAt, position } = reader.cursor
-  // Most headers are unrelated, such as tracing headers. Searching the bytes is faster than decoding them into objects.
+  // Search the raw bytes for the header name first. Most headers are unrelated, such as tracing headers, and searching is faster than
+  // decoding them into objects.
   if (headerCount === 0 || buffer.subarray(headersAt, position).indexOf(NAME) < 0) return null
   const text =
     reader.headers

@@ -1,13 +1,16 @@
 /**
- * Tracks the finished records of a share partition: all below the start offset, plus a set of later ones. Also tracks which of them are not
- * stored yet. Pure.
+ * Tracks the finished records of a share partition: all records below the start offset, plus a set of later offsets. Also tracks which of
+ * these records are not yet stored as finished. This module performs no I/O.
  */
 import { type OffsetRange, OffsetSet } from '@ottla/base'
 import { STORED_STATES, type StateBatch, type StoredRecords } from './delivery-types.ts'
 
-/** Each run of finished records separates two unfinished records, and takes 2 to 4 bytes here and in the share coordinator. */
+/**
+ * The maximum number of runs of finished records. A run lies between two unfinished records, and takes 2 to 4 bytes both here and in the
+ * share coordinator.
+ */
 const RUNS_MAX = 10_000_000
-/** All unsaved batches go into one write, at 19 bytes each. */
+/** The maximum number of unsaved batches. They are all sent in one write, and take 19 bytes each. */
 const UNSAVED_BATCHES_MAX = 10_000
 
 export function isFinal({ deliveryState }: StateBatch): boolean {
@@ -39,7 +42,7 @@ export class FinishedRecords {
     return Math.max(this.#startOffset, this.#set.end)
   }
 
-  /** How many records after the start are finished. */
+  /** The number of finished records after the start offset. */
   get count(): number {
     return this.#set.size
   }
@@ -85,7 +88,7 @@ export class FinishedRecords {
     for (const batch of batches) if (batch.lastOffset >= this.#startOffset) this.#unsaved.push(batch)
   }
 
-  /** If the write fails, the caller adds them again. */
+  /** Removes and returns the unsaved batches. If their write fails, the caller must add them again. */
   takeUnsaved(): readonly StateBatch[] {
     return this.#unsaved.splice(0)
   }

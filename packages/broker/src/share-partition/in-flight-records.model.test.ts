@@ -1,4 +1,6 @@
-/** Random consumers, delayed records, failing writes and expiring locks, checked against a model that tracks each record individually. */
+/**
+ * A randomized model test with consumers, delayed records, failing writes and expiring locks. The model tracks each record individually.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Random, seededRandom } from '@ottla/base'
@@ -31,7 +33,7 @@ interface ModelRecord {
   lockEndMs: number
   /** The consumer's acknowledgement, until it is stored. */
   said: 'free' | 'done' | null
-  /** Whether a consumer has ever finished it, or its deliveries are used up. */
+  /** Whether a consumer has ever finished the record, or the record has reached the delivery limit. */
   mayBeFinished: boolean
   readonly dueMs: number
 }
@@ -98,7 +100,7 @@ class Fixture {
     return read.map((batch) => ({ ...batch, delayed: this.#delayedIn(batch) }))
   }
 
-  /** Either individually, or as ranges of consecutive offsets. */
+  /** Acknowledge the records either individually or as ranges of consecutive offsets. */
   #delayedIn({ first, last }: LogBatch): readonly DelayedRange[] {
     const ranges: DelayedRange[] = []
     for (const offset of offsetsOf(first, last)) {
@@ -238,7 +240,7 @@ function randomLog(random: Random): LogBatch[] {
   for (let first = 0; first < LOG_SIZE; ) {
     const last = Math.min(LOG_SIZE - 1, first + random.below(8))
     log.push({ first, last, hasRecords: random.below(6) > 0, delayed: [] })
-    // Compaction has removed an offset here and there, but never the last one.
+    // Compaction has removed some offsets, but never the last offset.
     first = last + 1 + (random.below(8) === 0 && last + 2 < LOG_SIZE ? 1 : 0)
   }
   return log

@@ -94,7 +94,7 @@ test('an expired lock releases its records immediately, and a renewed lock does 
   assert.equal(acknowledge(records, 'a', ack(3, 5, ACCEPT)), 'to be stored')
 })
 
-test('if an acknowledgement fails to be stored, the consumer keeps the record unless the lock has expired', () => {
+test('if storing an acknowledgement fails, the consumer still holds the record unless its lock has expired', () => {
   const records = empty()
   acquire(records, [batch(0, 9)])
   assert.equal(acknowledge(records, 'a', ack(0, 4, ACCEPT)), 'to be stored')
@@ -112,7 +112,7 @@ test('if an acknowledgement fails to be stored, the consumer keeps the record un
   assert.equal(records.nextOffset(0), 0)
 })
 
-test('an acknowledgement with one invalid record changes nothing', () => {
+test('an acknowledgement that contains an invalid record is rejected as a whole', () => {
   const records = empty(10)
   assert.equal(acknowledge(records, 'a', ack(10, 11, ACCEPT)), 'INVALID_RECORD_STATE')
   acquire(records, [batch(10, 14)])
@@ -148,7 +148,7 @@ test('offsets without records are finished without delivery', () => {
   assert.equal(records.startOffset, 6)
 })
 
-test('the log start offset advances past records in flight', () => {
+test('the log start offset can advance past in-flight records', () => {
   const records = empty()
   acquire(records, [batch(0, 9)])
   records.logStartsAt(5, RULES)
@@ -166,7 +166,7 @@ test('a batch is delivered whole, or split if the consumer sets an exact record 
   assert.deepEqual(acquire(empty(), log, { rangeRecordsMax: 15 }), [range(0, 19), range(20, 29)])
 })
 
-test('in-flight records are bounded, and released records within the bound are redelivered', () => {
+test('the number of in-flight records is limited, and released records are still redelivered at the limit', () => {
   const rules = { ...RULES, recordsInFlightMax: 100 }
   const records = empty()
   assert.deepEqual(acquire(records, [batch(0, 89), batch(90, 179), batch(180, 269)], { rules }), [range(0, 179)])
@@ -175,7 +175,11 @@ test('in-flight records are bounded, and released records within the bound are r
   store(records)
   assert.equal(records.mayAcquire(rules, 0), true)
   assert.deepEqual(acquire(records, [batch(0, 89), batch(90, 179), batch(180, 269)], { rules }), [range(50, 59, 2)])
-  assert.deepEqual(acquire(empty(), [batch(0, 999_999)], { rules }), [range(0, 99)], 'A huge batch comes in parts')
+  assert.deepEqual(
+    acquire(empty(), [batch(0, 999_999)], { rules }),
+    [range(0, 99)],
+    'A very large batch is delivered in parts',
+  )
 })
 
 test('records that fail together are redelivered in progressively smaller groups', () => {
@@ -220,7 +224,7 @@ test('stored states are reloaded, and records without a stored state are availab
   assert.deepEqual(acquired, [range(12, 14), range(20, 20, 3), range(21, 22)])
 })
 
-test('returning an unprocessed record does not use up a delivery attempt, even the last one', () => {
+test('releasing a record as unprocessed does not use up a delivery attempt, even on the last attempt', () => {
   const batches = [{ firstOffset: 0, lastOffset: 0, deliveryState: 0, deliveryCount: 4 }]
   const records = new InFlightRecords({ startOffset: 0, batches })
   for (let stop = 0; stop < 3; stop++) {
@@ -230,7 +234,7 @@ test('returning an unprocessed record does not use up a delivery attempt, even t
   }
 })
 
-test('finished records after a delayed one need no span, however they were finished', () => {
+test('finished records after a delayed record use no in-memory span, whether they were accepted, rejected or gaps', () => {
   const records = empty()
   acquire(records, [{ ...batch(0, 0), delayed: [{ first: 0, last: 0, dueMs: 1e9 }] }])
   for (let at = 1; at < 3_000; at += 3) {
@@ -259,7 +263,7 @@ test('records with random due times are all delivered when due', () => {
   }
 })
 
-test('the index of ten million delayed records is small, and the next leader reads only what is due', () => {
+test('the index of ten million delayed records stays small, and the next leader reads only the due records', () => {
   const records = empty()
   const [size, step] = [10_000_000, 50_000]
   for (let at = 0; at < size; at += step) {
@@ -276,7 +280,7 @@ test('the index of ten million delayed records is small, and the next leader rea
   assert.ok(from <= 7_000_000 && 7_000_000 < end && end - from <= 2_048, `${from} to ${end}`)
 })
 
-test('due delayed records alternate with new ones', () => {
+test('reads alternate between due delayed records and new records', () => {
   const records = empty()
   acquire(records, [{ ...batch(0, 999), delayed: [{ first: 0, last: 999, dueMs: 10 }] }])
   const turns = (logEnd: number) => [1, 2, 3, 4].map(() => records.takeTurn(10, { rules: RULES, logEnd }))
@@ -284,7 +288,7 @@ test('due delayed records alternate with new ones', () => {
   assert.deepEqual(turns(1_000), [0, 0, 0, 0])
 })
 
-test('a full index that merges its ranges is counted and logged', () => {
+test('updates a metric and logs a message when a full delayed-record index merges its ranges', () => {
   const [counters, logger, records] = [new ShareCounters(), new MemoryLogger(), empty()]
   const reports = new BoundReports({ counters, logger, clock: new FakeTime() })
   const delayed = Array.from({ length: 16_385 }, (_, i) => ({ first: i * 64, last: i * 64 + 63, dueMs: 1_000 }))
@@ -294,7 +298,7 @@ test('a full index that merges its ranges is counted and logged', () => {
   assert.deepEqual([counters.indexCoarsenings, logger.lines.length], [1, 1])
 })
 
-test('the finished ranges of a stale index are removed a few at a time, and hide no due record', () => {
+test('removes the finished ranges of a stale index a few at a time, without missing a due record', () => {
   const ranges = Array.from({ length: 1_000 }, (_, i) => ({ first: i * 100, last: i * 100, dueMs: i % 2 ? 5 : 1_000 }))
   const finished = ranges.slice(0, -1).map(({ first, dueMs }) => {
     return { firstOffset: first + (dueMs === 5 ? 0 : 1), lastOffset: first + 99, deliveryState: 2, deliveryCount: 1 }
@@ -307,13 +311,13 @@ test('the finished ranges of a stale index are removed a few at a time, and hide
   assert.equal(Array.from({ length: 100 }, () => records.nextOffset(10)).at(-1), 99_900)
 })
 
-test('a new leader stores the number of finished records again, which may miss those of an unconfirmed write', () => {
+test('a new leader rewrites the count of finished records, because the stored count may omit an unconfirmed write', () => {
   const batches = [{ firstOffset: 1, lastOffset: 3, deliveryState: 2, deliveryCount: 1 }]
   const records = new InFlightRecords({ startOffset: 0, batches })
   assert.deepEqual([records.isUnsaved, store(records).deliveryCompleteCount, records.isUnsaved], [true, 3, false])
 })
 
-test('a record is finished only when its dead letter is stored, also by the next leader', () => {
+test('a record is finished only after its dead letter is stored, even across a leader change', () => {
   const rules = { ...RULES, hasDeadLetters: true }
   const records = empty()
   acquire(records, [batch(0, 0)])
@@ -326,7 +330,7 @@ test('a record is finished only when its dead letter is stored, also by the next
   assert.equal(store(next).startOffset, 1)
 })
 
-test('unfinished records that were deleted from the log are counted, and get dead letters', () => {
+test('unfinished records that were deleted from the log are counted and produce dead letters', () => {
   const rules = { ...RULES, hasDeadLetters: true }
   const records = empty()
   acquire(records, [batch(0, 3)])

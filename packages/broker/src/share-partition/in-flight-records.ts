@@ -30,13 +30,13 @@ import { type Delivery, IDLE, type RecordSpan, RecordSpans } from './record-span
 import { type SpanTotals, totalsOf } from './span-totals.ts'
 
 export interface InFlightOptions {
-  /** False if this state differs from the stored one. */
+  /** Whether this state equals the state stored at the share coordinator. */
   readonly isStored?: boolean
-  /** Without it, all unfinished records are read again. */
+  /** The stored index of delayed records. Without an index, all unfinished records are read again. */
   readonly index?: DueSnapshot | null
 }
 
-/** `deliveryCompleteCount` has 32 bits. */
+/** The maximum value of `deliveryCompleteCount`, which is a signed 32-bit field. */
 const COUNT_MAX = 0x7fff_ffff
 /** Maximum number of ranges per write of dead letters. */
 const DEAD_RANGES_MAX = 1_000
@@ -47,13 +47,15 @@ const DEAD_RANGES_MAX = 1_000
 const STALE_RANGES_MAX = 8
 
 export class InFlightRecords {
-  /** How many records were rejected, reached the delivery limit, or were deleted unfinished. */
+  /** The number of records that were rejected, reached the delivery limit, or were deleted before they were finished. */
   archivedCount = 0
-  /** The unfinished records below the start of the spans were deleted from the log, and wait for their dead letters. */
+  /**
+   * The delivery states of the records. Unfinished records below the first span were deleted from the log, and wait for their dead letters.
+   */
   readonly #spans: RecordSpans
   readonly #finished: FinishedRecords
   readonly #index = new DueIndex()
-  /** NaN if the stored start offset is unknown, after a write with an unknown outcome. */
+  /** The start offset stored at the share coordinator, or NaN after a write whose outcome is unknown. */
   #storedStart: number
   #write: { readonly startOffset: number; readonly finished: readonly StateBatch[] } | null = null
   /** The log has no records below this offset. */
@@ -66,8 +68,8 @@ export class InFlightRecords {
 
   constructor(stored: StoredRecords, { isStored = true, index = null }: InFlightOptions = {}) {
     this.#finished = new FinishedRecords(stored)
-    // The stored count of finished records is rewritten, because it omits the records of a write whose response the previous leader did not
-    // receive.
+    // Force a rewrite of the stored count of finished records. That count may omit the records of a write whose response the previous
+    // leader did not receive.
     this.#storedStart = isStored && this.#finished.count === 0 ? stored.startOffset : Number.NaN
     if (!isStored) this.#finished.addUnsaved(stored.batches.filter(isFinal))
     const spans = new RecordSpans(this.startOffset)
@@ -101,19 +103,23 @@ export class InFlightRecords {
     return this.#spans.end
   }
 
-  /** Returns the first offset that may be due and can then be acquired. The record may not have been produced yet. `nowMs` is wall time. */
+  /**
+   * Returns the first offset that may be due and available for acquisition. The record may not have been produced yet. `nowMs` is
+   * wall-clock time.
+   */
   nextOffset(nowMs: number, rules?: DeliveryRules): number {
     const undelayed = this.#firstUndelayed(nowMs)
     return rules === undefined || this.#hasCapacity(rules) ? Math.min(undelayed, this.#firstDue(nowMs)) : undelayed
   }
 
   /**
-   * Returns the offset of the next read: `nextOffset`, except that delayed records alternate with released and new ones. In a large index
-   * some range is always due, which would starve the others. `logEnd` is the offset after the last record that consumers may read.
+   * Returns the offset of the next read. This is `nextOffset`, except that reads of delayed records alternate with reads of released and
+   * new records. In a large index some range is always due, which would otherwise starve the released and new records. `logEnd` is the
+   * offset after the last record that consumers may read.
    */
   takeTurn(nowMs: number, { rules, logEnd }: { readonly rules: DeliveryRules; readonly logEnd: number }): number {
     const [next, undelayed] = [this.nextOffset(nowMs, rules), this.#firstUndelayed(nowMs)]
-    // Records that the previous leader had in flight keep their place in the order of offsets.
+    // Records that were in flight at the previous leader are not treated as delayed, so that they are redelivered in offset order.
     const isDelayed = next < undelayed && this.#index.earliest!.dueMs !== UNREAD_MS
     const yields = isDelayed && this.#wasDelayedTurn && undelayed < (this.isFull ? this.endOffset : logEnd)
     this.#wasDelayedTurn = isDelayed && !yields
@@ -124,7 +130,10 @@ export class InFlightRecords {
     return this.#totals.available.find(({ dueMs }) => dueMs <= nowMs)?.first ?? this.endOffset
   }
 
-  /** Returns where a read from `offset`, a `nextOffset`, can end because the following records are not known to be due. May be Infinity. */
+  /**
+   * Returns the offset at which a read from `offset` (a result of `nextOffset`) can stop, because the following records are not known to be
+   * due. May be Infinity.
+   */
   readEnd(offset: number, nowMs: number): number {
     if (offset >= this.endOffset || this.#index.ranges.length === 0) return Infinity
     const span = this.#spans.at(offset)
@@ -132,7 +141,7 @@ export class InFlightRecords {
     return end >= this.endOffset ? Infinity : end
   }
 
-  /** Whether a consumer may acquire records, if the log has them. */
+  /** Whether a consumer may acquire records now, provided that the log contains any. */
   mayAcquire(rules: DeliveryRules, nowMs: number): boolean {
     return this.nextOffset(nowMs, rules) < this.endOffset || (this.#hasCapacity(rules) && !this.isFull)
   }
@@ -142,8 +151,8 @@ export class InFlightRecords {
   }
 
   /**
-   * Returns the first waiting record of the most overdue range. Returns Infinity if there is none, or if the search continues at
-   * `nextDueMs`.
+   * Returns the offset of the first waiting record in the most overdue range. Returns Infinity if there is no such record, or if the search
+   * was cut short and resumes at `nextDueMs`.
    */
   #firstDue(nowMs: number): number {
     let removed = 0
@@ -159,7 +168,10 @@ export class InFlightRecords {
     return Infinity
   }
 
-  /** Returns when more records may be due, in wall ms. Returns Infinity if there are none, or if the index already has due records. */
+  /**
+   * Returns the wall-clock time in ms at which more records may become due. Returns Infinity if no record is delayed, or if the index
+   * already has due records.
+   */
   nextDueMs(nowMs: number): number {
     const later = (dueMs: number): number => (dueMs > nowMs ? dueMs : Infinity)
     const isDue = this.#firstDue(nowMs) !== Infinity
@@ -184,7 +196,7 @@ export class InFlightRecords {
     return { locked, waiting: inFlight - locked, delayed: unfinished - inFlight }
   }
 
-  /** Consecutive records in the same state are one span. */
+  /** The number of in-flight spans. A span is a run of consecutive records in the same state. */
   get spansInFlight(): number {
     return this.#totals.spansInFlight
   }
@@ -195,8 +207,8 @@ export class InFlightRecords {
   }
 
   /**
-   * Advances the log start offset. Acknowledgements below `offset` are ignored. Returns how many deleted records were neither finished nor
-   * being finished.
+   * Applies a new log start offset. From now on, acknowledgements below `offset` are ignored. Returns the number of deleted records that
+   * were neither finished nor being finished.
    */
   logStartsAt(offset: number, { hasDeadLetters }: DeliveryRules): number {
     const first = this.#spans.start
@@ -215,7 +227,7 @@ export class InFlightRecords {
     return count
   }
 
-  /** Acquires records from these batches. Offsets that have no deliverable record, or are missing from the log, are finished. */
+  /** Acquires records from these batches. Offsets that have no deliverable record, or are missing from the log, are marked as finished. */
   acquire(read: BatchesRead, wanted: Acquisition, rules: DeliveryRules): readonly AcquiredRange[] {
     const acquirer = new RecordAcquirer(wanted, rules.deliveriesMax)
     const capacity = rules.recordsInFlightMax - this.#totals.inFlight
@@ -241,7 +253,7 @@ export class InFlightRecords {
     for (const { firstOffset, lastOffset } of batches) {
       if (lastOffset < this.#deletedBelow) continue
       const first = Math.max(firstOffset, this.#deletedBelow)
-      // Records below the start offset are already finished. An offset that occurs twice would already be acknowledged.
+      // Reject offsets below the start offset, which are already finished, and duplicate offsets, which would be acknowledged twice.
       if (start === end || first < after) return 'INVALID_RECORD_STATE'
       if (lastOffset >= end) return 'INVALID_REQUEST'
       after = lastOffset + 1
@@ -251,7 +263,7 @@ export class InFlightRecords {
     for (const { first, last, type } of batches.flatMap((batch) => [...typedRanges(batch, start)])) {
       this.#spans.change(first, last, (span) => {
         if (type === ACK_TYPES.renew) return { ...span, lockEndMs }
-        // Deliveries are not stored, so there is no stored state to undo.
+        // An acquisition is never stored, so releasing an unprocessed record has no stored state to undo.
         if (type === ACK_TYPES.unprocessed)
           return { ...IDLE, state: 'available', deliveryCount: span.deliveryCount - 1 }
         isDone = false
@@ -302,12 +314,14 @@ export class InFlightRecords {
     return released
   }
 
-  /** When to call `expire`. Infinity if no record is locked. */
+  /** The time at which `expire` must be called next, or Infinity if no record is locked. */
   get expiryMs(): number {
     return this.#firstLockEndMs
   }
 
-  /** Records with a write in progress are skipped, because the outcome of the write determines their state. */
+  /**
+   * Releases the matching records. Records with a write in progress are skipped, because the outcome of that write determines their state.
+   */
   #release(isMeant: (span: RecordSpan) => boolean, rules: DeliveryRules): number {
     const archived: StateBatch[] = []
     let count = 0
@@ -325,7 +339,10 @@ export class InFlightRecords {
     return count
   }
 
-  /** Records that are finished as soon as their dead letters are stored. The caller writes those, and calls `archive`. */
+  /**
+   * Returns the records that will be finished once their dead letters are stored. The caller writes the dead letters and then calls
+   * `archive`.
+   */
   deadRanges({ deliveriesMax }: DeliveryRules): readonly DeadRange[] {
     const gone = this.#finished.unfinishedIn({ first: this.startOffset, last: this.#spans.start - 1 })
     const deleted = Array.from(
@@ -334,7 +351,7 @@ export class InFlightRecords {
     )
     if (deleted.length > 0 || this.#totals.archiving === 0) return deleted
     const archiving = this.#spans.all.filter(({ state }) => state === 'archiving').slice(0, DEAD_RANGES_MAX)
-    // The cause is not stored. As in Kafka, the next leader infers it from the count.
+    // The cause of archiving is not stored. As in Kafka, the next leader infers it from the delivery count.
     return archiving.map(({ first, last, deliveryCount, isRejected }) => {
       return {
         first,
@@ -367,7 +384,10 @@ export class InFlightRecords {
     return this.#index
   }
 
-  /** The snapshot is valid only together with the result of a `beginWrite` in the same turn. */
+  /**
+   * Returns a snapshot of the delayed-record index. It is valid only together with the result of a `beginWrite` call in the same event loop
+   * turn.
+   */
   indexSnapshot(): DueSnapshot {
     const deleted =
       this.startOffset < this.#spans.start ? [{ first: this.startOffset, last: this.#spans.start - 1 }] : []
@@ -395,9 +415,9 @@ export class InFlightRecords {
     return { startOffset, batches, deliveryCompleteCount: Math.min(count, COUNT_MAX) }
   }
 
-  /** `isStored` is false if the write has failed, or if its outcome is not known. */
+  /** Completes a write. `isStored` is false if the write has failed, or if its outcome is unknown. */
   endWrite(isStored: boolean, nowMs: number, rules: DeliveryRules): void {
-    assert(this.#write !== null, 'endWrite follows beginWrite')
+    assert(this.#write !== null, 'endWrite must be preceded by beginWrite')
     this.#storedStart = isStored ? this.#write.startOffset : Number.NaN
     if (isStored)
       this.#finished.add(this.#spans.all.filter((span) => span.storing === 'in flight' && isFinishing(span)))
@@ -414,7 +434,8 @@ export class InFlightRecords {
     this.#spans.dropBelow(this.startOffset)
     const { start, end } = this.#spans
     if ((this.#index.ranges[0]?.first ?? Infinity) < start) this.#index.remove({ first: 0, last: start - 1 })
-    // A stored index omits finished records. If a coordinator of an earlier release has dropped some of those, they are read again.
+    // A stored index omits finished records. If a share coordinator of an earlier release has lost the state of some finished records, they
+    // are neither finished nor in the index, so mark them to be read again.
     const isWaiting = start === this.startOffset && start < end && this.#spans.at(start).state === 'idle'
     if (isWaiting) this.#index.markUnread({ first: start, last: (this.#index.ranges[0]?.first ?? end) - 1 })
   }
@@ -425,7 +446,7 @@ export class InFlightRecords {
     for (const span of this.#spans.all) {
       assert(span.next !== null || span.lockEndMs >= this.#firstLockEndMs, 'No lock expires before `expiryMs`')
       const isUnfinished = this.#finished.unfinishedCount(span) === sizeOf([span])
-      assert(span.state === 'idle' || isUnfinished, 'A record in flight is not finished')
+      assert(span.state === 'idle' || isUnfinished, 'An in-flight record must not be finished')
     }
   }
 

@@ -14,7 +14,7 @@ import type { LogBatch } from './delivery-types.ts'
 import type { Look } from './due-times.ts'
 import type { AcquiredRange } from './record-acquirer.ts'
 
-/** `parts` are whole batches in offset order. Stops when `look` returns null. */
+/** Describes the batches in `parts`, which must be whole batches in offset order. Stops when `look` returns null. */
 export function logBatches(
   parts: readonly Buffer[],
   aborted: readonly AbortedTransaction[],
@@ -43,7 +43,7 @@ export function logBatches(
   return batches
 }
 
-/** The offset after the last of these whole batches; `from` if there is none. */
+/** Returns the offset after the last batch in `parts`, or `from` if there are no batches. */
 export function endOf(parts: readonly Buffer[], from: number): number {
   const last = logBatches(parts.slice(-1), []).at(-1)
   return last === undefined ? from : last.last + 1

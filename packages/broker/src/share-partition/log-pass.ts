@@ -1,6 +1,7 @@
 /**
- * One pass of a fetch over batches of the log. Acquires the records that are due, enters the others into the index of delayed records, and
- * finishes offsets without a record. record-acquirer.ts decides how many records the fetch gets. Pure.
+ * One pass of a fetch over batches of the log. It acquires the records that are due, adds the other records to the delayed-record index,
+ * and marks offsets without a record as finished. record-acquirer.ts decides how many records the fetch receives. This module performs no
+ * I/O.
  */
 import {
   type BatchesRead,
@@ -24,7 +25,7 @@ export interface LogPassOptions {
   readonly capacity: number
 }
 
-/** A pass ends after this many offset gaps, which all go into the next write. */
+/** The maximum number of offset gaps per pass, because all of them must be stored in the next write. */
 const GAPS_MAX = 5_000
 
 export class LogPass {
@@ -32,7 +33,7 @@ export class LogPass {
   readonly #delayed: DelayedRange[] = []
   readonly #gaps: StateBatch[] = []
   #capacity: number
-  /** All lower offsets have been processed. */
+  /** The current offset of the pass. All lower offsets have been processed. */
   #at = 0
 
   constructor(options: LogPassOptions) {
@@ -43,7 +44,7 @@ export class LogPass {
   run({ from, batches, nowMs }: BatchesRead): void {
     const { spans, index, finished } = this.#options
     const first = Math.max(from, spans.start)
-    // The offsets between the end and this one have not been read.
+    // Ignore a read that starts beyond the end of the spans, because the offsets in between have not been read.
     if (first > spans.end) return
     this.#at = first
     for (const batch of batches) if (!this.#pass(batch)) break
@@ -51,7 +52,7 @@ export class LogPass {
     finished.addUnsaved(this.#gaps)
   }
 
-  /** Like the other methods, returns whether the pass continues. */
+  /** Processes one batch. Like the other methods, returns whether the pass continues. */
   #pass({ first, last, hasRecords, delayed }: LogBatch): boolean {
     if (!this.#skip(hasRecords ? first - 1 : last)) return false
     for (const range of delayed) {
@@ -75,7 +76,7 @@ export class LogPass {
     return this.#eachUnfinished(last, (part) => {
       const isIdle = part.state === 'idle'
       if (isIdle) this.#delayed.push({ first: part.first, last: part.last, dueMs })
-      // A released record is not due if the delay was raised, or if this leader's clock is slower. It keeps its delivery count.
+      // A released record may no longer be due, if the delay was raised or this leader's clock is behind. It keeps its delivery count.
       this.#set(part.last, isIdle ? IDLE : { ...part, dueMs })
       return true
     })

@@ -1,16 +1,17 @@
 /**
- * The records that one request acquires from a share partition. Determines their number, and the ranges in the response.
+ * Determines how many records one request acquires from a share partition, and builds the acquired ranges for the response.
  *
- * A poison record that crashes its consumer would use up the delivery attempts of all records delivered with it. So once records have used
- * half of their attempts, they are delivered apart from other records, and only half of a run at a time. On its last attempt, each record
- * is delivered alone. Of 500 records that always fail, 250, 125, 62 and 31 are delivered together, and then one by one.
+ * A poison record that crashes its consumer would use up the delivery attempts of all records delivered with it. Therefore, once records
+ * have used half of their attempts, they are delivered separately from other records, and only half of a run of such records at a time. On
+ * its last attempt, each record is delivered alone. For example, 500 records that always fail are delivered in groups of 250, 125, 62 and
+ * 31, and then one by one.
  */
 
 export interface Acquisition {
   readonly memberId: string
   readonly lockEndMs: number
   readonly recordsMax: number
-  /** A longer range is split at a batch boundary. */
+  /** The maximum number of records in an acquired range. A longer range is split at a batch boundary. */
   readonly rangeRecordsMax: number
   /** Whether `recordsMax` may split a batch. Otherwise the last batch is acquired whole. */
   readonly isExact: boolean
@@ -18,7 +19,7 @@ export interface Acquisition {
 
 export interface AcquiredRange {
   readonly first: number
-  /** Inclusive. */
+  /** The last offset of the range, inclusive. */
   readonly last: number
   readonly deliveryCount: number
 }
@@ -45,20 +46,20 @@ export class RecordAcquirer {
     return this.#isExact
   }
 
-  /** Returns whether records of one more batch may be taken. */
+  /** Returns whether records from another batch may be acquired. */
   beginBatch(): boolean {
     this.#isBatchStart = true
     return this.#left > 0
   }
 
   /**
-   * Returns how many of the next `size` records may be acquired. They were delivered `deliveryCount` times, and start a run of `run`
-   * consecutive records in the same state.
+   * Returns how many of the next `size` records may be acquired. These records have been delivered `deliveryCount` times, and are the start
+   * of `run` consecutive records in the same state.
    */
   allow(deliveryCount: number, { run, size }: { readonly run: number; readonly size: number }): number {
     if (this.#suspectCount === null && deliveryCount >= Math.max(2, Math.ceil(this.#deliveriesMax / 2))) {
       if (this.ranges.length > 0) return 0
-      // The limit may have been lowered since the record was delivered.
+      // Compare with `>=`, because the delivery limit may have been lowered since the record was delivered.
       const isLast = deliveryCount >= this.#deliveriesMax - 1
       this.#suspectCount = deliveryCount
       this.#left = isLast ? 1 : Math.min(this.#left, Math.max(1, run >> 1))

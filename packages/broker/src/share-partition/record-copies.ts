@@ -1,6 +1,6 @@
 /**
- * Reads the keys, values and headers that dead letters copy. It moves forward through the log, so it reads each batch once however many
- * letters come from it, and holds one batch at a time.
+ * Reads the keys, values and headers that are copied into dead letters. It reads the log sequentially and holds one batch at a time, so
+ * each batch is read only once, even if it produces many dead letters.
  */
 import { nextTurn, type Timers } from '@ottla/base/time'
 import { batchesIn, batchLastOffset, type RecordHeader, RecordReader } from '@ottla/protocol/records'
@@ -13,7 +13,9 @@ export interface RecordCopy {
   readonly headers: readonly RecordHeader[]
 }
 
-/** Each read waits up to `remote.fetch.max.wait.ms`, half a second by default. */
+/**
+ * The maximum number of attempts for a read from the object store. Each waits up to `remote.fetch.max.wait.ms`, half a second by default.
+ */
 const LATE_READS_MAX = 20
 
 export class RecordCopies {
@@ -36,14 +38,14 @@ export class RecordCopies {
     try {
       return copyAt(this.#batch.reader, offset)
     } catch (error) {
-      // The reader may have stopped in the middle of a record.
+      // Discard the batch, because the reader may have stopped in the middle of a record.
       this.#batch = null
       throw error
     }
   }
 
   async #read(offset: number): Promise<Buffer | null> {
-    // A read from memory does not yield to the event loop.
+    // Yield to the event loop explicitly, because a read that is served from memory does not.
     await nextTurn(this.#timers)
     for (let late = 0; late <= LATE_READS_MAX; late++) {
       if (offset < this.#partition.logStartOffset) return null

@@ -1,7 +1,7 @@
 /**
  * The delivery states of a share partition's records, as contiguous spans of offsets. Consecutive records in the same state form one span,
- * so a thousand records that were delivered together take the memory of one. This file splits and merges spans; the delivery rules are in
- * in-flight-records.ts. Pure.
+ * so a thousand records that were delivered together use as much memory as a single record. This file splits and merges spans, and performs
+ * no I/O. The delivery rules are in in-flight-records.ts.
  */
 
 import { assert, firstIndex } from '@ottla/base'
@@ -23,7 +23,7 @@ export interface Delivery {
   readonly isRejected: boolean
   /** Whether the current or next state has to be stored, or is being written. */
   readonly storing: 'nothing' | 'due' | 'in flight'
-  /** For available records: a lower bound on their due times, in wall ms. -Infinity if unknown, and in the other states. */
+  /** A lower bound on the due times of available records, in wall-clock ms. It is -Infinity if unknown, and in all other states. */
   readonly dueMs: number
 }
 
@@ -40,7 +40,7 @@ export const IDLE: Delivery = {
 
 export interface RecordSpan extends Delivery {
   readonly first: number
-  /** Inclusive. */
+  /** The last offset of the span, inclusive. */
   readonly last: number
 }
 
@@ -127,12 +127,15 @@ export class RecordSpans {
   verify(): void {
     for (const [i, span] of this.#spans.entries()) {
       const next = this.#spans[i + 1]
-      assert(span.first <= span.last, 'A span has records')
+      assert(span.first <= span.last, 'A span must not be empty')
       assert((next?.first ?? this.#end) === span.last + 1, 'There is no gap between spans')
       assert(next === undefined || !isSame(span, next), 'Adjacent spans in the same state are merged')
       assert(span.state === 'available' || span.dueMs === -Infinity, 'Only available records have a due time')
-      assert((span.state === 'acquired') === (span.memberId !== null), 'A record is acquired by a member')
-      assert(span.next === null || span.state === 'acquired', 'Only acquired records wait for their next state')
+      assert(
+        (span.state === 'acquired') === (span.memberId !== null),
+        'A record must have a member id if and only if it is acquired',
+      )
+      assert(span.next === null || span.state === 'acquired', 'Only acquired records may have a pending next state')
     }
   }
 

@@ -9,13 +9,13 @@ export class ShareCounters {
   lockTimeouts = 0
   /** Unfinished records that retention or DeleteRecords has removed. */
   deletedUnfinished = 0
-  /** How often a share partition has stopped reading new records, because too many unfinished ones are scattered in it. */
+  /** The number of times that a share partition stopped reading new records because it had too many scattered unfinished records. */
   stalls = 0
-  /** How often a share partition has reached `share.partition.max.record.locks`. */
+  /** The number of times that a share partition reached `share.partition.max.record.locks`. */
   lockLimits = 0
-  /** How often an index of delayed records was full, and has doubled the size of its ranges. */
+  /** The number of times that a delayed-record index was full and doubled the size of its ranges. */
   indexCoarsenings = 0
-  /** Dead letters that were written, and those in writes that failed and are retried. */
+  /** The number of dead letters that were written, and the number whose write failed and is retried. */
   readonly deadLetters = { written: 0, failed: 0 }
   /** Time from a group's first fetch until the share-partition state is loaded. */
   readonly loadMs = new Histogram()

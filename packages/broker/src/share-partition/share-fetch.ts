@@ -1,9 +1,9 @@
 /**
- * One ShareFetch request, from the first read to the acquisition of records. Reads the partitions that have available records, and divides
- * the consumer's byte limit among them. If there is too little data, waits for a change in these partitions.
+ * Handles one ShareFetch request, from the first read to the acquisition of records. It reads the partitions that have available records,
+ * and divides the consumer's byte limit among them. If there is too little data, it waits for a change in these partitions.
  *
- * Records are acquired last, in the turn in which the response is completed, so a consumer that disconnects earlier holds none. The records
- * stay in memory until the response is sent, and are charged to the broker's response budget.
+ * Records are acquired last, in the event loop turn in which the response is completed, so a consumer that disconnects earlier holds no
+ * locks. The records stay in memory until the response is sent, and are charged to the broker's response budget.
  */
 import { type ByteBudget, deferred } from '@ottla/base'
 import type { WithProbes } from '@ottla/base/probes'
@@ -16,14 +16,14 @@ import type { AcquiredRange } from './record-acquirer.ts'
 import type { ShareCounters } from './share-counters.ts'
 import type { SharePartition, ShareRead } from './share-partition.ts'
 
-/** A fetch takes at most a quarter of the free bytes, so that some are left for the next fetch. */
+/** A fetch takes at most a quarter of the free bytes in the response budget, so that some are left for the next fetch. */
 const GRANT_DIVISOR = 4
 /** A read covers this many offsets beyond the consumer's record limit, because some offsets may be delayed or have no record. */
 const READ_AHEAD_OFFSETS = 1_000
 
 export interface ShareFetchRequest {
   readonly memberId: string
-  /** The first partition returns records even if they exceed its part of the byte limit. */
+  /** The partitions to read. The first partition returns records even if they exceed its share of the byte limit. */
   readonly partitions: readonly SharePartition[]
   readonly deadlineMs: number
   readonly minBytes: number
@@ -111,7 +111,7 @@ export class ShareFetchOperation {
 
   readonly #wake = (): void => {
     this.#isWoken = true
-    // Several changes in one turn wake the fetch once.
+    // Defer the wake-up, so that several changes in one event loop turn wake the fetch only once.
     if (this.#wakeUp !== null) this.#parts.timers.soon(this.#wakeUp)
     this.#wakeUp = null
   }
@@ -158,7 +158,10 @@ export class ShareFetchOperation {
     }
   }
 
-  /** A consumer that takes one record must not cause a read of megabytes, unless it waits for that many bytes. */
+  /**
+   * Limits the offsets of a read. A consumer that requests one record must not cause a read of megabytes, unless it waits for that many
+   * bytes.
+   */
   #bounded({ offset, maxOffset }: ShareRead): ShareRead {
     const { minBytes, recordsMax } = this.#request
     return {
@@ -167,7 +170,10 @@ export class ShareFetchOperation {
     }
   }
 
-  /** The read contained no deliverable records (for example, all were aborted or not due). The next read continues after them. */
+  /**
+   * Yields to the event loop after a read that contained no deliverable records (for example, all were aborted or not due). The next read
+   * continues after those records.
+   */
   #nextTurn(): Promise<void> {
     this.#isWoken = true
     return nextTurn(this.#parts.timers)
@@ -197,7 +203,7 @@ export class ShareFetchOperation {
     })
   }
 
-  /** Whether waiting could not add more data to the response. */
+  /** Whether the response is full, so that waiting could not add more data. */
   #isFull(found: readonly Found[]): boolean {
     return found.some(({ lease }) => lease === SKIPPED_LEASE) || this.#limitBytes < this.#request.minBytes
   }
@@ -213,7 +219,7 @@ export class ShareFetchOperation {
     const found = (await Promise.all(reading)).filter((one) => one !== null)
     const [first] = begun
     if (found.length === 0 || !found.every(({ lease }) => lease.bytes === 0)) return found
-    // No memory is free. This fetch holds none now, so it may wait for it.
+    // The memory budget is exhausted. This fetch holds no memory yet, so it can safely wait for some.
     const waited = await this.#read(first!, { maxBytes, minOneBatch: true, whenFull: 'wait' })
     return waited === null ? [] : [waited]
   }
@@ -261,13 +267,14 @@ async function readFrom({ from, offset, maxOffset }: Begun, limits: Omit<ReadReq
   // Retention may have advanced the log start offset during an earlier read.
   const start = (): number => Math.max(offset, partition.logStartOffset)
   const lease = await partition.reads.read({ offset: start(), maxOffset, ...limits }, reader)
-  // If compaction has removed all acquirable records, reading the delayed records after them reveals the gap.
+  // If compaction has removed all acquirable records, the read is empty. Read on into the delayed records after them, which reveals the
+  // gap.
   const mayBeGone = lease === EMPTY_LEASE && maxOffset < Infinity
   return forClients(mayBeGone ? await partition.reads.read({ offset: start(), ...limits }, reader) : lease)
 }
 
 /** Returns the error that prevents acquiring records of the partition on this broker, or null. */
 function refusal({ error, partition }: SharePartition): ErrorName | null {
-  // Another leader may deliver the same records.
+  // Reject the fetch if another broker may have become the leader, because that leader may deliver the same records.
   return error ?? (partition.leaderRole?.mayHaveNewLeader === true ? 'NOT_LEADER_OR_FOLLOWER' : null)
 }

@@ -38,20 +38,23 @@ export interface SharePartitionOptions extends StoredStateOptions {
   readonly timers: Timers
   /** Settles when the previous instance of this share partition has completed its last write. */
   readonly after: Promise<unknown>
-  /** Called once. From now on every request gets the error. */
+  /** Called once, when the share partition ends. From then on, every request fails with its error. */
   readonly onEnded: (ended: SharePartition) => void
 }
 
-/** Where a fetch reads the log. */
+/** The offset range that a fetch reads from the log. */
 export interface ShareRead {
   readonly offset: number
   /** No record from this offset on is due yet. */
   readonly maxOffset: number
 }
 
-/** Due times follow the wall clock. A clock adjustment is detected within this time. */
+/** The maximum interval between checks of due times. Due times use the wall clock, so a clock adjustment is detected within this time. */
 const CLOCK_CHECK_MS = 60_000
-/** A changed index of delayed records is stored after this time, or after 1 ms for each 20 bytes of the last one if that is longer. */
+/**
+ * The minimum interval between writes of a changed delayed-record index. For a large index, the interval is 1 ms per 20 bytes of the
+ * previous write, if that is longer.
+ */
 const INDEX_INTERVAL_MS = 1_000
 const INDEX_BYTES_PER_MS = 20
 const WRITE_RETRY_MS = 1_000
@@ -72,7 +75,7 @@ export class SharePartition implements PartitionListener {
   #isWriting = false
   #isWriteAsked = false
   #isLeaving = false
-  /** When a failed write is retried, in monotonic ms, unless another change causes a write before. */
+  /** The monotonic time in ms at which a failed write is retried, unless another change triggers a write earlier. */
   #retryMs = Infinity
   #isBeingCompared = false
   /** Callbacks of the acknowledgements that wait for the next write. */
@@ -139,7 +142,8 @@ export class SharePartition implements PartitionListener {
     const { clock, counters, probes } = this.#options
     const beganMs = clock.monotonicMs()
     await this.#options.after
-    // Otherwise the state would be reconciled with a log that lacks the records in the object store.
+    // Do not load while the log's start or end is unknown. The state would be reconciled with a log that lacks the records in the object
+    // store.
     if (this.partition.logStart.isUnknown || this.partition.isEndUnknown) return this.#end('NOT_LEADER_OR_FOLLOWER')
     probes?.reach('share.load-begun')
     const read = await readStoredState(this.#options, { leaderEpoch: this.#leaderEpoch, delayMs: this.#delayMs }).catch(
@@ -246,7 +250,7 @@ export class SharePartition implements PartitionListener {
   }
 
   acquire(read: BatchesRead, wanted: Omit<Acquisition, 'lockEndMs'>): readonly AcquiredRange[] {
-    // Deleted records must not be mistaken for a gap left by compaction.
+    // Apply the current log start offset first, so that deleted records are not mistaken for a gap left by compaction.
     this.changed()
     if (this.#error !== null) return []
     const settings = this.#options.settings()
@@ -292,8 +296,9 @@ export class SharePartition implements PartitionListener {
   }
 
   /**
-   * Called when a consumer joins. While the group was empty, an operator may have reset its offsets or deleted it. If a former member's
-   * connection is still open, for example after a power failure, this instance is still alive and would not notice.
+   * Compares this instance with the stored state when a consumer joins. While the group was empty, an operator may have reset its offsets
+   * or deleted it. If a former member's connection is still open, for example after a power failure, this instance is still alive and would
+   * otherwise miss that change.
    */
   async compareWithStored(): Promise<void> {
     if (this.#records === null || this.#isBeingCompared) return
@@ -332,7 +337,7 @@ export class SharePartition implements PartitionListener {
 
   #storeSoon(): void {
     this.#isWriteAsked = true
-    // All acknowledgements of this turn go into one write.
+    // Defer the write, so that all acknowledgements of this event loop turn are stored together.
     this.#options.timers.soon(() => {
       this.#isWriteAsked = false
       if (this.#error === null) void this.#store(this.#records!)
@@ -351,8 +356,8 @@ export class SharePartition implements PartitionListener {
   }
 
   /**
-   * Returns null unless the index is due to be stored. If the write fails, the previous index, which is still correct, stays until the next
-   * change.
+   * Returns the encoded delayed-record index if it is due to be stored, and otherwise null. If the write fails, the previously stored
+   * index, which is still correct, remains until the index changes again.
    */
   #takeIndex(records: InFlightRecords): Buffer | null {
     const nowMs = this.#options.clock.monotonicMs()
@@ -419,7 +424,7 @@ export class SharePartition implements PartitionListener {
     return Math.min(
       records.expiryMs,
       this.#retryMs,
-      // The end of a write sets the timer again.
+      // Ignore the index while a write is pending, because the timer is set again when that write ends.
       this.#isWriting || this.#isWriteAsked ? Infinity : this.#indexWriteMs,
       dueInMs === Infinity ? Infinity : clock.monotonicMs() + Math.min(dueInMs, CLOCK_CHECK_MS),
     )

@@ -42,7 +42,7 @@ export class SharePartitions {
     return this.#groups.get(groupId)?.get(`${topicId}:${partition}`)
   }
 
-  /** This broker must be the leader of the partition. */
+  /** Returns the group's share partition, and creates it if necessary. This broker must be the leader of the partition. */
   open(groupId: string, partition: Partition): SharePartition {
     const { topicId, index } = partition
     const known = this.find(groupId, topicId, index)

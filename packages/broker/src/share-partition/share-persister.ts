@@ -1,6 +1,7 @@
 /**
- * The port to the share coordinator, which stores the state of share partitions: Kafka's ReadShareGroupState and WriteShareGroupState. The
- * port finds the coordinator and retries while it is moving or loading. Methods reject with ProtocolError.
+ * The interface to the share coordinator, which stores the state of share partitions (Kafka's ReadShareGroupState and
+ * WriteShareGroupState). The implementation finds the coordinator, and retries while the coordinator is moving or loading. Methods reject
+ * with ProtocolError.
  */
 import type { RecordChanges, StoredRecords } from './delivery-types.ts'
 
@@ -25,7 +26,7 @@ export interface StoredSharePartition extends StoredRecords {
 export interface ShareStateWrite extends RecordChanges {
   readonly stateEpoch: number
   readonly leaderEpoch: number
-  /** Null keeps the stored index. */
+  /** The new delayed-record index, or null to keep the stored index. */
   readonly dueIndex?: Buffer | null
 }
 
@@ -34,8 +35,8 @@ export interface SharePersister {
   read(id: SharePartitionId, leaderEpoch: number): Promise<StoredSharePartition>
   /** Like `read`, but does not fence any leader. The start offset is −1 if there is no state. */
   summary(id: SharePartitionId): Promise<Pick<StoredSharePartition, 'stateEpoch' | 'startOffset'>>
-  /** Replaces the state, without any records in flight. */
+  /** Replaces the state with a new state that has no in-flight records. */
   initialize(id: SharePartitionId, start: Pick<StoredSharePartition, 'stateEpoch' | 'startOffset'>): Promise<void>
-  /** The write may have been stored even if it fails. */
+  /** Writes state changes. If this fails, the changes may still have been stored. */
   write(id: SharePartitionId, write: ShareStateWrite): Promise<void>
 }

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { SessionCapacity } from '../quotas/session-capacity.ts'
 import { partitionsInTurn, ShareSessions } from './share-sessions.ts'
 
-test('the sessions of share consumers have a bounded number of partitions', () => {
+test('limits the number of partitions in share sessions', () => {
   const ended: string[] = []
   const room = new SessionCapacity(() => 0)
   const onEnded = ({ memberId }: { readonly memberId: string }): unknown => ended.push(memberId)

@@ -21,7 +21,7 @@ export interface TopicPartitionId {
 export interface ShareSession {
   readonly groupId: string
   readonly memberId: string
-  /** In the order in which the consumer added them, keyed by their string form. */
+  /** The session's partitions in the order in which the consumer added them, keyed by their string form. */
   readonly partitions: Map<string, TopicPartitionId>
   /** The expected epoch of the next request. */
   epoch: number
@@ -66,7 +66,10 @@ export class ShareSessions {
     return this.#count
   }
 
-  /** For ShareFetch. After the final epoch the session still exists: the caller ends it after applying the acknowledgements. */
+  /**
+   * Updates or creates the session for a ShareFetch request. After a request with the final epoch the session still exists; the caller ends
+   * it after applying the acknowledgements.
+   */
   fetch(request: ShareSessionRequest): ShareSession | ErrorName {
     if (request.epoch === INITIAL_EPOCH) return this.#begin(request)
     const session = this.acknowledge(request)
@@ -81,7 +84,7 @@ export class ShareSessions {
     return 'SHARE_SESSION_NOT_FOUND'
   }
 
-  /** For ShareAcknowledge, which neither creates a session nor changes its partitions. */
+  /** Validates the session for a ShareAcknowledge request, which neither creates a session nor changes its partitions. */
   acknowledge({
     groupId,
     memberId,
@@ -96,7 +99,7 @@ export class ShareSessions {
     return session
   }
 
-  /** The consumer keeps the records that it acquired in an earlier session. */
+  /** Creates a session. The consumer keeps the records that it acquired in an earlier session. */
   #begin({ groupId, memberId, added, closed }: ShareSessionRequest): ShareSession | ErrorName {
     const earlier = this.#groups.get(groupId)?.get(memberId)
     if (earlier === undefined && this.#count >= this.#options.sessionsMax()) return 'SHARE_SESSION_LIMIT_REACHED'
@@ -117,7 +120,7 @@ export class ShareSessions {
     return session
   }
 
-  /** Does nothing if the session has ended, or the consumer has another one. */
+  /** Ends the session. Does nothing if it has already ended, or if the consumer has a newer session. */
   end(session: ShareSession): void {
     const { groupId, memberId } = session
     const group = this.#groups.get(groupId)
@@ -133,7 +136,10 @@ export class ShareSessions {
     next?.()
   }
 
-  /** For a consumer that received SHARE_SESSION_LIMIT_REACHED. Returns a function that cancels the wait. */
+  /**
+   * Calls `onFree` when a session slot is free, for a consumer that received SHARE_SESSION_LIMIT_REACHED. Returns a function that cancels
+   * the wait.
+   */
   waitForPlace(onFree: () => void): () => void {
     this.#waiting.add(onFree)
     return () => void this.#waiting.delete(onFree)
@@ -141,8 +147,8 @@ export class ShareSessions {
 }
 
 /**
- * Returns the partitions for a fetch, rotated each time because the first one may fill the consumer's limit. The epoch cannot drive the
- * rotation: it also increases with each acknowledgement, so it might always be even.
+ * Returns the partitions for a fetch. The order rotates with each fetch, because the first partition may use up the consumer's limit. The
+ * session epoch cannot be used for the rotation: it also increases with each acknowledgement, so it might be even on every fetch.
  */
 export function partitionsInTurn(session: ShareSession): readonly TopicPartitionId[] {
   const ids = [...session.partitions.values()]

@@ -1,4 +1,4 @@
-/** Sums of the spans of a share partition, which are computed once after each change: there may be thousands of spans. Pure. */
+/** Totals over the spans of a share partition. They are computed only once after each change, because there may be thousands of spans. */
 import type { RecordSpan, RecordSpans } from './record-spans.ts'
 
 export interface SpanTotals {
@@ -11,7 +11,7 @@ export interface SpanTotals {
   /** In-flight records that wait for their dead letter. */
   readonly archiving: number
   readonly spansInFlight: number
-  /** Ascending. */
+  /** The spans of available records, in ascending order. */
   readonly available: readonly RecordSpan[]
   /** Whether a state has to be stored. */
   readonly isUnsaved: boolean

@@ -20,7 +20,7 @@ export interface StoredStateOptions extends WithProbes {
   readonly logger: Logger
 }
 
-/** `delayMs` is `share.delivery.delay.ms` of the topic. Rejects with ProtocolError. */
+/** Reads and validates the stored state. `delayMs` is the topic's `share.delivery.delay.ms`. Rejects with ProtocolError. */
 export async function readStoredState(
   { id, partition, persister, settings, newestImage, clock, logger, probes }: StoredStateOptions,
   { leaderEpoch, delayMs }: { readonly leaderEpoch: number; readonly delayMs: number },
@@ -30,7 +30,8 @@ export async function readStoredState(
   probes?.reach('share.state-read')
   if (startOffset < 0) {
     const latest = partition.highWatermark
-    // The start offset is chosen once, and the group's settings may have been written a moment ago through another broker.
+    // Wait for the latest metadata. The start offset is chosen only once, and the group's settings may just have been changed through
+    // another broker.
     await newestImage()
     const rules = settings()
     const found = await initialOffset(partition, rules, { clock, latest })
@@ -56,8 +57,8 @@ export async function readStoredState(
     if (isValid) probes?.reach('share.index-loaded')
     return { stateEpoch, records: new InFlightRecords(stored, { index: isValid ? index : null }) }
   }
-  // An unclean leader election has lost records. Their offsets are or will be reused for records that no consumer has seen. One write
-  // cannot restore a packed set of finished records, so those are delivered again.
+  // An unclean leader election has lost records. Their offsets are or will be reused for records that no consumer has seen. A single write
+  // cannot restore a packed set of finished records, so the records in that set are delivered again.
   const left = batches.filter(({ firstOffset }) => firstOffset < end)
   const cut = left.map((batch) => ({ ...batch, lastOffset: Math.min(batch.lastOffset, end - 1) }))
   const start = Math.min(startOffset, end)
@@ -80,7 +81,8 @@ async function initialOffset(
   { clock, latest }: { readonly clock: Clock; readonly latest: number },
 ): Promise<number> {
   if (reset === 'latest') return latest
-  // Jobs may have expired while they waited for the first worker. Below the log start offset, they get dead letters as deleted records.
+  // Records may have expired before the first consumer arrived. With dead letters enabled, start at offset 0, so that the records below the
+  // log start offset get dead letters as deleted records.
   if (reset === 'earliest') return hasDeadLetters === true ? 0 : partition.logStartOffset
   try {
     const found = await partition.reads.timestamps.offsetForTimestamp(clock.wallMs() - reset)

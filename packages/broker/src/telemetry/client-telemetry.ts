@@ -12,7 +12,7 @@ import { codecOf, crc32c, DecompressionError, decompress, MissingModuleError } f
 import type { OtlpReader } from './otlp-metrics.ts'
 import { PushedMetrics } from './pushed-metrics.ts'
 
-/** Kafka's limit. Beyond it, the least recently active client is evicted. */
+/** The maximum number of tracked clients, as in Kafka. Beyond it, the least recently active client is evicted. */
 const CLIENTS_MAX = 16_384
 /** The maximum number of pushes that are decoded concurrently. Each has up to `telemetry.max.bytes`. */
 const READING_MAX = 64
@@ -70,7 +70,7 @@ export class ClientTelemetry {
   readonly #jobs: SlicedJobs
   /** The number of pushes that are being decoded. */
   #readingCount = 0
-  /** Least recently active first. */
+  /** The client instances, ordered from least to most recently active. */
   readonly #instances = new Map<string, Instance>()
   /** The most recently active client on each connection. */
   readonly #byConnection = new Map<number, string>()
@@ -102,7 +102,7 @@ export class ClientTelemetry {
     return effective
   }
 
-  /** Returns the error, or null. The request's bytes are not used after this function has returned. */
+  /** Handles PushTelemetry. Returns the error, or null on success. The request's bytes are not used after this function has returned. */
   push(client: TelemetryClient, push: Push): Promise<ErrorName | null> | ErrorName | null {
     const nowMs = this.#options.clock.monotonicMs()
     const instance = this.#instanceOf(client, nowMs)
@@ -115,12 +115,12 @@ export class ClientTelemetry {
       return unpacked
     }
     instance.lastError = null
-    // A client without a subscription has nothing to push, but any client can still send data.
+    // Ignore the data of a client that has no subscribed metrics. Such a client has nothing to push, but may still send data.
     const isWanted = unpacked.length > 0 && instance.effective.metrics.length > 0
     return isWanted ? this.#store(client, instance, unpacked) : null
   }
 
-  /** The checks run in Kafka's order. */
+  /** Returns the error with which to reject a push, or null. The checks run in the same order as in Kafka. */
   #refusal(instance: Instance, { subscriptionId, terminating, metrics }: Push, nowMs: number): ErrorName | null {
     if (instance.isTerminating) return 'INVALID_REQUEST'
     const { askedMs, pushedMs, effective } = instance
@@ -133,7 +133,7 @@ export class ClientTelemetry {
     return this.#readingCount >= READING_MAX ? 'THROTTLING_QUOTA_EXCEEDED' : null
   }
 
-  /** Returns a copy. */
+  /** Decompresses the pushed metrics. The result is a copy that shares no memory with the request. */
   #unpack({ compressionType, metrics }: Push): Buffer | ErrorName {
     const codec = codecOf(compressionType)
     if (codec === undefined) return 'UNSUPPORTED_COMPRESSION_TYPE'
@@ -188,7 +188,9 @@ export class ClientTelemetry {
     return { ...times, effective, version: this.#version, isTerminating: false, lastError: null }
   }
 
-  /** Adds one listener per connection, however many client instances use it. */
+  /**
+   * Registers a listener for the closing of the connection. Each connection has only one listener, even if several client instances use it.
+   */
   #watch({ facts, connectionId, closed }: TelemetryClient): void {
     const isKnown = this.#byConnection.has(connectionId)
     this.#byConnection.set(connectionId, facts.client_instance_id)
@@ -202,7 +204,7 @@ export class ClientTelemetry {
     this.pushed.end(id, this.#options.clock.monotonicMs())
   }
 
-  /** Scans all clients, so it runs periodically instead of on each request. */
+  /** Removes expired clients. This scans all clients, so it runs periodically instead of on each request. */
   #forgetOld(nowMs: number): void {
     if (nowMs < this.#nextExpiryCheckMs) return
     this.#nextExpiryCheckMs = nowMs + EXPIRY_CHECK_MS
@@ -244,20 +246,23 @@ interface Subscription {
   /** Metric name prefixes, or `*` for all metrics, as in the setting. */
   readonly metrics: readonly string[]
   readonly intervalMs: number
-  /** All patterns must match. If null, no client matches, because an invalid pattern was stored before patterns were validated. */
+  /**
+   * The patterns that a client must all match. If null, no client matches, because an invalid pattern was stored before patterns were
+   * validated.
+   */
   readonly match: readonly (readonly [fact: keyof ClientFacts, pattern: ClientPattern])[] | null
 }
 
 /** The effective subscription of one client. */
 interface EffectiveSubscription {
-  /** The same on every broker. A client that sends a different id has to request its subscription again. */
+  /** The subscription id, which is the same on every broker. A client that sends a different id must request its subscription again. */
   readonly id: number
   /** Metric name prefixes: `*` alone for all metrics, and an empty list for none. */
   readonly metrics: readonly string[]
   readonly intervalMs: number
 }
 
-/** The values are valid: see clientMetricsConfigProblem. */
+/** Parses a subscription from its settings, which `clientMetricsConfigProblem` has already validated. */
 function subscriptionFrom(values: ReadonlyMap<string, string>): Subscription {
   const text = (name: string): string => values.get(name) ?? CLIENT_METRICS_RESOURCE_KEYS.get(name)!.defaultValue!
   return {

@@ -40,10 +40,10 @@ test('values and attributes of all types are decoded, and unused fields are skip
   assert.deepEqual(rest, { name: 'm', kind: 'counter', isDelta: true, attributes: [...shared, ['own', '']] })
 })
 
-test('a message is decoded incrementally, whichever field it repeats', () => {
+test('decodes a large message incrementally, regardless of which field is repeated', () => {
   const reader = new OtlpReader()
   const gauge = { dataPoints: many(1_000, {}) }
-  // If each point had all attributes, there would be a million.
+  // If every point retained all attributes, there would be a million attributes in total.
   const points = pointsIn(messageOf({ name: 'm', gauge }, many(1_000, { key: 'a' })))
   assert.equal(points.length, 1_000)
   assert.equal(Math.max(...points.map(({ attributes }) => attributes.length)), 16)

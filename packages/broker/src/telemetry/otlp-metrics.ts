@@ -31,7 +31,7 @@ const FIELD = {
   resource: { attributes: tag(1, LENGTH) },
   scopeMetrics: { metrics: tag(2, LENGTH) },
   metric: { name: tag(1, LENGTH), gauge: tag(5, LENGTH), sum: tag(7, LENGTH) },
-  /** A gauge has only the first of these fields. */
+  /** A gauge has only the `dataPoints` field. */
   sum: { dataPoints: tag(1, LENGTH), aggregationTemporality: tag(2, VARINT), isMonotonic: tag(3, VARINT) },
   dataPoint: { asDouble: tag(4, FIXED64), asInt: tag(6, FIXED64), attributes: tag(7, LENGTH) },
   keyValue: { key: tag(1, LENGTH), value: tag(2, LENGTH) },
@@ -42,7 +42,8 @@ type Attribute = Point['attributes'][number]
 
 export class OtlpReader {
   /**
-   * Yields each point, and null while it has not found the next one. Throws an Error, possibly mid-iteration, if the bytes are malformed.
+   * Yields each data point. Also yields null while it searches for the next point, so that the caller can pause. Throws an Error, possibly
+   * mid-iteration, if the bytes are malformed.
    */
   *read(bytes: Buffer): Generator<Point | null> {
     for (const resourceMetrics of messagesIn(bytes, FIELD.data.resourceMetrics)) {
@@ -132,7 +133,7 @@ function* messagesIn(message: Uint8Array, wanted: number): Generator<Uint8Array>
   for (const [field, reader] of fieldsOf(message)) if (field === wanted) yield reader.bytes()
 }
 
-/** The caller may read the value of each field; otherwise the value is skipped. */
+/** Yields each field of the message. If the caller does not read a field's value, the value is skipped. */
 function* fieldsOf(message: Uint8Array): Generator<readonly [field: number, reader: protobuf.Reader]> {
   const reader = protobuf.Reader.create(message)
   while (reader.pos < reader.len) {

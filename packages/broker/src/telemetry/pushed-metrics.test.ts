@@ -35,7 +35,7 @@ test('a metric name appears once in the output, even if clients disagree on its 
   assert.equal(text.match(/client_instance_id="a"/g)!.length, 1)
 })
 
-test('clients beyond the limit, and overlong strings, use no memory', () => {
+test('does not store clients beyond the client limit, or strings that are too long', () => {
   const pushed = new PushedMetrics({ clientsMax: 2 })
   for (const id of ['a', 'b', 'a', 'c']) keep(pushed, id, points(1))
   assert.deepEqual([...pushed.texts()].join('').match(/(?<=instance_id=")\w/g), ['a', 'c'])
@@ -45,7 +45,7 @@ test('clients beyond the limit, and overlong strings, use no memory', () => {
   assert.deepEqual([pushed.count, pushed.leftOut], [1, 1])
 })
 
-test('the output has one chunk for each metric name and each client that pushed it', () => {
+test('renders the output in chunks: one for each metric name, and one for each client that pushed that metric', () => {
   const pushed = new PushedMetrics()
   for (let client = 0; client < 50; client++) {
     const own = points(3).map((point) => ({ ...point, name: `${point.name}_${client}` }))

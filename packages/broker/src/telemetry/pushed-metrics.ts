@@ -10,7 +10,7 @@ import { getOrInsert, truncatedText } from '@ottla/base'
 import { escaped } from '@ottla/base/metrics'
 import type { Point } from './otlp-metrics.ts'
 
-/** Kafka's limit. Beyond it, the client with the least recent push is evicted. */
+/** The maximum number of tracked clients, as in Kafka. Beyond it, the client with the least recent push is evicted. */
 const CLIENTS_MAX = 16_384
 /** The maximum number of series of all clients together. Each takes a few hundred bytes. */
 const SERIES_MAX = 50_000
@@ -77,7 +77,7 @@ export class PushedMetrics {
     this.#perClientMax = options.seriesPerClientMax ?? SERIES_PER_CLIENT_MAX
   }
 
-  /** Yields after each point. The stored metrics do not change until the last point has been read. */
+  /** Stores the points of a push, and yields after each point. The stored metrics do not change until the last point has been read. */
   *push({ instanceId, clientId, endMs }: Pusher, points: Iterable<Point | null>): Generator<void, void> {
     const values: PushedValue[] = []
     const labels = new Labels([
@@ -194,10 +194,10 @@ function plainName(name: string): string | null {
 /** The labels of all points of one push. */
 class Labels {
   readonly #own: Point['attributes']
-  /** A cache, because most attributes are the same for all points. */
+  /** The label for each attribute. It is cached, because most attributes are the same for all points. */
   readonly #known = new Map<Attribute, Label>()
 
-  /** The labels in `own` come last. */
+  /** The labels in `own` are placed after the attributes of each point. */
   constructor(own: Point['attributes']) {
     this.#own = own
   }

@@ -50,15 +50,15 @@ export function brokerConfig(settings: Settings = {}): BrokerConfig {
 
 export interface BrokerFixtureOptions {
   readonly settings?: Settings
-  /** The test may call `holdSyncs` and inject faults on this disk. */
+  /** The broker's disk, on which the test may call `holdSyncs` and inject faults. */
   readonly disk?: MemoryDisk
   readonly time?: FakeTime
   readonly content?: MemoryContent
   /** The memory limit that the broker sees. */
   readonly memoryBytes?: number
-  /** The store behind `object.store`. */
+  /** The object store that the `object.store` setting refers to. */
   readonly objects?: ObjectStore
-  /** For fixtures that connect to each other. They must also share `time`. */
+  /** A shared network, for fixtures that connect to each other. Such fixtures must also share `time`. */
   readonly network?: MemoryNetwork
   /** The name of the broker in the network. */
   readonly host?: string

@@ -100,7 +100,7 @@ export class ChangingMetadata {
 
   readonly below = (count: number): number => this.#random.below(count)
 
-  /** Deletes the topic, or creates it, or both. */
+  /** Deletes the topic, creates it, or deletes and recreates it. */
   #replaceTopic(name: string, put: (key: string, value: string | null) => void): void {
     const id = this.#topicIds.get(name)
     if (id !== undefined) {
@@ -133,7 +133,7 @@ export class ChangingMetadata {
     put(partitionsKey(topic.id, 0), encodePartitions(partitions))
   }
 
-  /** The topic according to its documents, including the changes of this revision. */
+  /** Returns the topic as its metadata documents describe it, including the changes of this revision. */
   #topic(name: string) {
     return this.rebuilt.topicsByName.get(name)
   }

@@ -61,7 +61,7 @@ export async function controllerFixture(
     store?: MemoryStore
     settings?: { [key: string]: string }
     others?: readonly RegisterBroker[]
-    /** Default: all live replicas have the same records. */
+    /** Describes the replicas' logs. By default, all live replicas have the same records. */
     replicaLogs?: ControllerOptions['replicaLogs']
   } = {},
 ): Promise<ControllerFixture> {

@@ -1,6 +1,6 @@
 /**
- * For tests: a coordinator with a small machine, over real partitions on a disk in memory, with a fake clock.
- * `restart` starts a new broker on the same disk, after a crash or a stop.
+ * For tests: a coordinator with a small state machine, over real partitions on an in-memory disk, with a fake clock. `restart` starts a new
+ * broker on the same disk, after a crash or a shutdown.
  */
 import assert from 'node:assert/strict'
 import { type Random, seededRandom } from '@ottla/base'
@@ -36,7 +36,10 @@ export const TOPIC = '__toy_state'
 export const COMMIT_TIMEOUT_MS = 5000
 const NOW_MS = 1_700_000_000_000
 
-/** A map of strings. The records of a transaction take effect when it commits. Tickets in `waiting` wait until the machine is unloaded. */
+/**
+ * A state machine that stores a map of strings. The records of a transaction take effect when it commits. Tickets in `waiting` stay pending
+ * until the state machine is unloaded.
+ */
 export class ToyMachine implements Machine {
   readonly values = new Map<string, string>()
   readonly pending = new Map<number, Map<string, string>>()
@@ -145,7 +148,7 @@ export class CoordinatorFixture {
   readonly disk: MemoryDisk
   readonly logger = new MemoryLogger()
   readonly #options: FixtureOptions
-  /** The state machines of the current broker, the newest of each partition last. */
+  /** The state machines that the current broker has created, in order of creation. */
   machines: { readonly index: number; readonly machine: ToyMachine }[] = []
   makeMachine: (index: number) => ToyMachine = () => new ToyMachine()
   readonly session = { epoch: 1, isLive: true, isExpired: false }
@@ -165,7 +168,7 @@ export class CoordinatorFixture {
     })
   }
 
-  /** A fixture with one partition, which is loaded. */
+  /** Creates a fixture with one partition, and waits until the partition is loaded. */
   static async open(options: FixtureOptions & { makeMachine?: (index: number) => ToyMachine } = {}) {
     const fixture = new CoordinatorFixture(options)
     if (options.makeMachine) fixture.makeMachine = options.makeMachine

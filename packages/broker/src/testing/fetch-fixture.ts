@@ -72,7 +72,7 @@ export interface Asked {
   readonly sessionEpoch?: number
   /** How many times the request lists the partition, to simulate that many partitions. */
   readonly partitions?: number
-  /** Sends an incremental fetch that lists no partitions, so those of the session apply. */
+  /** If true, sends an incremental fetch that lists no partitions, so that the partitions of the fetch session are used. */
   readonly namesNone?: boolean
 }
 
@@ -82,9 +82,9 @@ export class FetchFixture {
   readonly share: ByteBudget
   partition!: Partition
   isHere = true
-  /** Without a session, the broker is treated as expired immediately. */
+  /** Whether the broker has a session in the metadata store. Without a session, it is treated as expired immediately. */
   hasSession = true
-  /** How often a fetch has checked the partition. */
+  /** The number of times that a fetch has checked the partition. */
   looks = 0
   /** The ISRs that the partition has proposed. */
   readonly proposed: (readonly number[])[] = []
@@ -222,7 +222,7 @@ export class FetchFixture {
     return running
   }
 
-  /** Simulates that the broker has lost its session and the followers have not fetched for a second. */
+  /** Simulates a broker that has lost its session and whose followers have not fetched for a second. */
   async abandon(): Promise<void> {
     this.hasSession = false
     await this.log.time.run(1001)

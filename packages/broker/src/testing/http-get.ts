@@ -13,7 +13,7 @@ export async function httpGet(port: number, path: string, header?: string): Prom
   return await httpGetOn(new NodeNetwork(), { port, path, ...(header === undefined ? {} : { header }) })
 }
 
-/** The network may use TLS. */
+/** Like `httpGet`, but over the given network, which may use TLS. */
 export async function httpGetOn(
   network: Network,
   request: { readonly port: number; readonly path: string; readonly header?: string },

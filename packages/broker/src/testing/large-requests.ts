@@ -25,7 +25,7 @@ function pathsOf(value: unknown): string[][] {
 function inflated(value: unknown, [name, ...rest]: readonly string[], count: number): unknown {
   const struct = value as Readonly<Record<string, readonly unknown[]>>
   const [first] = struct[name!]!
-  // Acknowledge types have no identity, and only a few valid values.
+  // Acknowledge types are not made distinct, because they identify nothing and have only a few valid values.
   const areTypes = name === 'acknowledgeTypes'
   const elements =
     rest.length > 0
@@ -49,7 +49,7 @@ function uuidOf(index: number): string {
   return bytes.toString('base64url')
 }
 
-/** Whether the field identifies an array element. The other fields must stay valid. */
+/** Whether the field identifies an array element, and so must be distinct. All other fields must keep their valid values. */
 function isIdentity(name: string): boolean {
   return /^(index|partition|partitionIndex)$|^(name|topic|key|resourceName|groupId|memberId|transactionalId|entityName)$/.test(
     name,

@@ -1,4 +1,4 @@
-/** Two clusters of one broker each, in memory: the second one can have a link to the first. */
+/** Two in-memory clusters with one broker each. The second cluster can have a link to the first. */
 import assert from 'node:assert/strict'
 import { seededRandom } from '@ottla/base'
 import { MemoryNetwork } from '@ottla/base/network'
@@ -10,7 +10,7 @@ import { BrokerFixture, NOW_MS, type Settings } from './broker-fixture.ts'
 
 export const LINK = { type: 'link', name: 'old' } as const
 
-/** The settings of a link to the source of `startSecured`. */
+/** The settings with which a link authenticates to the source cluster of `startSecured`. */
 export const SECURED_LOGIN = {
   'security.protocol': 'SASL_PLAINTEXT',
   'sasl.mechanism': 'PLAIN',
@@ -29,7 +29,10 @@ export class LinkedClusters implements AsyncDisposable {
     return await LinkedClusters.#start({ source: settings, own: { ...settings, ...ownSettings } })
   }
 
-  /** Both have an authorizer, and `there` and `here` are superusers. The source also has the user `link`, without ACLs. */
+  /**
+   * Starts both clusters with an authorizer. The clients `there` and `here` are superusers. The source also has the user `link`, which has
+   * no ACLs.
+   */
   static async startSecured(): Promise<LinkedClusters> {
     const own = {
       'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',

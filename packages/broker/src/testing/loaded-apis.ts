@@ -8,7 +8,7 @@ import type { ServedApi } from '../handlers/request/served-api.ts'
 import '@ottla/storage/testing/log-fixture.ts'
 
 export function loadedApis(): Promise<ServedApi[]> {
-  // Handlers use their parts only when they are called.
+  // A stub is enough here, because handlers use their dependencies only when they are called.
   const parts = { config: () => ({ unstableApiVersions: false }) } as unknown as Parameters<typeof lazyParts>[0]
   const served = servedApis({ ...parts, late: lazyParts(parts) } as unknown as Parameters<typeof servedApis>[0])
   const loaded = served.map(async (one) => ('load' in one ? { ...(await one.load()), versions: one.versions } : one))

@@ -7,7 +7,10 @@ const TOPIC = { name: 't', topicId: ZERO_UUID }
 const COMMITTED = { partitionIndex: 0, committedOffset: 0, committedMetadata: null }
 const FETCHED = { partition: 0, fetchOffset: 0, partitionMaxBytes: 1 }
 
-/** With `topics`, includes topics even where they are optional, so that every response has a field for an error. */
+/**
+ * Returns the minimal request of an API version. With `topics`, it includes topics even where they are optional, so that every response has
+ * a field for an error.
+ */
 export function minimalRequest(key: number, version: number, { topics = false } = {}): RequestInputOf<AnyApi> {
   const topic = { name: 't', topic: 't', topicId: ZERO_UUID }
   switch (key) {

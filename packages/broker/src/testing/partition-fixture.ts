@@ -24,14 +24,14 @@ export const LEADER: PartitionImage = {
 
 export interface Produced {
   readonly baseOffset: number
-  /** `waiting`, `done`, or the name of the error. */
+  /** The outcome of the request: `waiting`, `done`, or the name of the error. */
   outcome: string
 }
 
 interface PartitionFixtureOptions {
   readonly settings?: Partial<LogSettings>
   readonly parts?: LogFixture
-  /** The log's directory. Fixtures that share their parts need different ones. */
+  /** The log's directory. Fixtures that share their dependencies must use different directories. */
   readonly directory?: string
   readonly topicId?: string
   readonly image?: PartitionImage
@@ -73,7 +73,7 @@ export class PartitionFixture {
   append(acks: Acks, batch: TestBatch = {}, request: Partial<AckRequest> = {}): AppendResult {
     const buffer = testBatch(batch)
     const result = this.partition.append({ buffer, at: 0, end: buffer.length, acks, timeoutMs: 1000, ...request })
-    assert(result.kind !== 'storing', 'The records are in the log itself')
+    assert(result.kind !== 'storing', 'The log must store the records itself, because the topic is not diskless')
     return result
   }
 

@@ -24,7 +24,7 @@ export interface TestTopic {
   readonly partitions?: number
   /** The replicas of each partition, the first being the leader. Default: only this broker, which has ID 1. */
   readonly replicas?: readonly number[]
-  /** Default: all replicas. */
+  /** The in-sync replicas. Defaults to all replicas. */
   readonly isr?: readonly number[]
   readonly leaderEpoch?: number
   readonly configs?: { readonly [name: string]: string }
@@ -110,7 +110,7 @@ export class PartitionsFixture {
     )
   }
 
-  /** As with `log.journal=true`. Called between `start` and `publish`. */
+  /** Opens the journals, as with `log.journal=true`. Must be called between `start` and `publish`. */
   async openJournals(): Promise<void> {
     const { time: timers, logger } = this
     const { directories } = this
@@ -125,7 +125,7 @@ export class PartitionsFixture {
     for (const directory of directories) await this.until(directory.openJournal(options))
   }
 
-  /** Starts, and opens the partitions of these topics. */
+  /** Starts the broker's partition layer, and opens the partitions of these topics. */
   async open(topics: readonly TestTopic[]): Promise<void> {
     this.start()
     this.publish(topics)
@@ -157,7 +157,7 @@ export class PartitionsFixture {
       await assert.rejects(this.until(waiter.whenSafe!), { error: 'KAFKA_STORAGE_ERROR' })
   }
 
-  /** Makes the directory operation with this number, counted from now, fail. */
+  /** Makes the nth directory operation from now fail, where n is `step`. */
   failAtStep(step: number, onFailure: () => void): void {
     let steps = 0
     const { disk } = this

@@ -12,7 +12,10 @@ import { plaintext } from './controller-fixture.ts'
 
 export const TOPIC_ID: Uuid = 'AAAAAAAAAAAAAAAAAAAAAQ'
 
-/** Topic `t`: by default its partitions are on brokers 1, 2 and 3, and 1 leads. The epoch of broker n is 10 + n. */
+/**
+ * Returns an image with the topic `t`. By default, its partitions are on brokers 1, 2 and 3, and broker 1 is the leader. The epoch of
+ * broker n is 10 + n.
+ */
 export function clusterImage(
   partitions: readonly Partial<PartitionImage>[],
   options: { brokers?: readonly number[]; fenced?: readonly number[]; configs?: { [key: string]: string } } = {},
@@ -46,7 +49,7 @@ export function clusterImage(
   }
 }
 
-/** The image after all sets are committed. */
+/** Returns the image after all change sets have been committed. */
 export function written(image: MetadataImage, sets: readonly ChangeSet[]): MetadataImage {
   let next = image
   for (const { puts, deletes } of sets) {

@@ -106,7 +106,7 @@ export class RawClient implements Disposable {
     return frame
   }
 
-  /** Where the next frame ends, as far as it is known without joining what has arrived. */
+  /** Returns the end position of the next frame, as far as it is known without concatenating the received chunks. */
   #frameEnd(): number {
     return LENGTH_BYTES + (this.#bytes.length < LENGTH_BYTES ? 0 : this.#bytes.readInt32BE(0))
   }

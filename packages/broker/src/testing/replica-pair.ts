@@ -1,6 +1,6 @@
 /**
- * Two replicas of a tiered partition with one object store. The test plays the controller and the fetcher, one event at a time. No time
- * passes, so no comparison times out, and a replica reaches the object store only in the events that say so.
+ * Two replicas of a tiered partition that share one object store. The test acts as the controller and the replica fetcher, one event at a
+ * time. No time passes, so no comparison times out, and a replica accesses the object store only in events that do so explicitly.
  */
 import assert from 'node:assert/strict'
 import { seededRandom } from '@ottla/base'
@@ -28,18 +28,21 @@ const FIRST: PartitionImage = { index: 0, replicas: [1, 2], isr: [1, 2], leader:
 
 export class ReplicaPair {
   image = FIRST
-  /** Replica 1 receives no images. */
+  /** Whether replica 1 has stopped receiving metadata images. */
   isStale = false
   isTiered: boolean
-  /** Each record has a segment of its own. */
+  /** The segment size is so small that each record has its own segment. */
   readonly #parts = new LogFixture({ settings: { segmentBytes: 100, segmentMs: Number.MAX_SAFE_INTEGER } })
   readonly #objects = new MemoryObjectStore()
   readonly #replicas = new Map<number, Partition>()
   readonly #writers = new WeakMap<RemoteLog, RemoteWriter>()
-  /** By offset. */
+  /** The uploaded records, keyed by offset. */
   readonly #uploaded = new Map<number, string>()
   readonly #committed = new Map<number, Set<string>>()
-  /** From here on, two leaders have committed different records before the upload. Either may win. */
+  /**
+   * The first offset at which two leaders committed different records before the upload. From this offset on, either leader's records may
+   * win.
+   */
   #contestedOffset = Number.POSITIVE_INFINITY
   #backup: readonly Buffer[] = []
   #connectedId = 0
@@ -49,7 +52,7 @@ export class ReplicaPair {
     this.isTiered = isTiered
   }
 
-  /** Both replicas have one record, and so has the backup. */
+  /** Creates a pair in which both replicas and the backup contain one record. */
   static async open({ isTiered }: { readonly isTiered: boolean }): Promise<ReplicaPair> {
     const pair = new ReplicaPair(isTiered)
     for (const id of FIRST.replicas) await pair.#open(id, { directory: `/data/${id}`, isReopened: false })
@@ -127,13 +130,13 @@ export class ReplicaPair {
     }
   }
 
-  /** The election is unclean if the replica is not in the ISR. */
+  /** Elects the replica as leader. The election is unclean if the replica is not in the ISR. */
   elect(leader: number): void {
     const { isr, leaderEpoch } = this.image
     this.publish({ leader, leaderEpoch: leaderEpoch + 1, isr: isr.includes(leader) ? isr : [leader] })
   }
 
-  /** As the controller does for a leader that reports a later epoch in the manifest. */
+  /** Bumps the leader epoch, as the controller does for a leader that finds a later epoch in the manifest. */
   raiseEpoch(): void {
     const leader = this.#leader
     if (!leader.isBehindCopy || leader.leaderEpoch !== this.image.leaderEpoch) return
@@ -170,7 +173,7 @@ export class ReplicaPair {
     await this.#open(id, { directory, isReopened: true })
   }
 
-  /** Appends a record with acks=1 if the replica accepts it, whether it still leads or not. */
+  /** Appends a record with acks=1 if the replica accepts it, even if the replica is no longer the leader. */
   async append(id: number): Promise<boolean> {
     const partition = this.#replica(id)
     const buffer = testBatch({ timestampsMs: [NOW_MS + ++this.#serial] })
@@ -179,7 +182,7 @@ export class ReplicaPair {
     return kind === 'appended'
   }
 
-  /** The leader commits a record if it accepts one. A follower that cannot fetch leaves the ISR. */
+  /** Produces and commits a record, if the leader accepts it. A follower that cannot fetch it is removed from the ISR. */
   async produce(): Promise<boolean> {
     const leader = this.#leader
     if (leader.image !== this.image || !(await this.append(this.image.leader))) return false
@@ -194,7 +197,7 @@ export class ReplicaPair {
     if (this.#leader.image === this.image && (await this.#fetch())) this.publish({ isr: [1, 2] })
   }
 
-  /** Whether the follower has caught up. */
+  /** Lets the follower fetch, and returns whether it has caught up. */
   async #fetch(): Promise<boolean> {
     const [leader, replicaId] = [this.#leader, this.#followerId]
     const follower = this.#replica(replicaId)
@@ -228,7 +231,7 @@ export class ReplicaPair {
     this.#connectedId = 0
   }
 
-  /** The periodic read of the manifest, in the role that the replica believes to have. */
+  /** Runs the replica's periodic read of the manifest, in the role that the replica believes it has. */
   async readManifest(id: number): Promise<void> {
     const { remote, isLeader, leaderEpoch } = this.#replica(id)
     if (!(remote instanceof RemoteLog)) return
@@ -238,7 +241,7 @@ export class ReplicaPair {
     })
   }
 
-  /** The leader takes over the manifest, commits two records, and uploads its closed segments. */
+  /** Lets the leader take over the manifest, commit two records, and upload its closed segments. */
   async upload(): Promise<boolean> {
     const id = this.image.leader
     await this.readManifest(id)
@@ -278,7 +281,10 @@ export class ReplicaPair {
     return JSON.stringify(states)
   }
 
-  /** Replica 1 leads, and a producer comes before its first read of the manifest. It must serve, and have every uploaded record. */
+  /**
+   * Runs the final check: replica 1 becomes the leader, and receives a produce request before it first reads the manifest. It must accept
+   * records and must have every uploaded record.
+   */
   async check(): Promise<void> {
     if (this.image.leader !== 1) this.elect(1)
     this.isStale = false
@@ -306,7 +312,7 @@ export class ReplicaPair {
   }
 }
 
-/** The offset and the first timestamp. */
+/** Identifies a batch by its offset and its first timestamp. */
 function nameOf(batch: Buffer): string {
   return `${batchBaseOffset(batch, 0)}:${batch.readBigInt64BE(27)}`
 }

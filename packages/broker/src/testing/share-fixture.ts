@@ -20,7 +20,7 @@ const VERSION = 2
 export const TOPIC = 'A'.repeat(22)
 export const [GAP, ACCEPT, RELEASE, REJECT, RENEW] = [0, 1, 2, 3, 4]
 
-/** First offset, last offset, and the types. */
+/** An acknowledgement: the first offset, the last offset, and the acknowledgement types. */
 export type Ack = readonly [first: number, last: number, ...types: number[]]
 
 export interface ShareFixtureOptions {
@@ -162,10 +162,10 @@ export class ShareFixture {
   }
 }
 
-/** What a consumer has received from the partition. */
+/** The records that a consumer has received from the partition. */
 export interface Delivered {
   readonly error: string
-  /** `first-last xCount` */
+  /** The acquired ranges, each as `first-last xCount`. */
   readonly acquired: readonly string[]
   readonly acknowledged: string
   readonly bytes: number

@@ -10,9 +10,9 @@ import type {
 
 export class ShareStates implements SharePersister {
   readonly #states = new Map<string, StoredSharePartition & { readonly leaderEpoch: number }>()
-  /** The error for subsequent requests. */
+  /** The error with which subsequent requests fail, or null. */
   error: ErrorName | null = null
-  /** Writes complete only after this promise. */
+  /** Writes complete only after this promise has resolved. */
   held: Promise<void> = Promise.resolve()
   readonly writes: ShareStateWrite[] = []
 
@@ -63,7 +63,10 @@ function textOf({ groupId, topicId, partition }: SharePartitionId): string {
   return `${groupId} ${topicId} ${partition}`
 }
 
-/** A higher delivery count wins, then a higher state. For writes that come in order. */
+/**
+ * Merges a write into the stored records, assuming that writes arrive in order. The higher delivery count takes precedence, and then the
+ * higher state.
+ */
 export function mergedRecords(stored: StoredRecords, changes: StoredRecords): StoredRecords {
   const byOffset = new Map<number, StoredRecords['batches'][number]>()
   for (const batch of [...stored.batches, ...changes.batches]) {

@@ -3,7 +3,7 @@ import { IncrementalAlterConfigs } from '@ottla/protocol/apis/44-incremental-alt
 import { BrokerFixture, type Settings } from './broker-fixture.ts'
 import type { RawClient } from './raw-client.ts'
 
-/** Uploads and deletes segments within seconds. */
+/** Broker settings with which segments are uploaded and deleted within seconds. */
 export const TIERED_BROKER: Settings = {
   'remote.log.storage.system.enable': 'true',
   'object.store': 'file:///objects',
@@ -27,7 +27,7 @@ export async function openTieredBroker({
   /** Topic settings in addition to `remote.storage.enable`. */
   readonly configs?: Settings
   readonly settings?: Settings
-  /** As in `BrokerFixture.connect`. */
+  /** Whether responses may take simulated time, as in `BrokerFixture.connect`. */
   readonly isPatient?: boolean
 } = {}): Promise<TieredBroker> {
   const fixture = await BrokerFixture.start({ settings: { ...TIERED_BROKER, ...NO_IDLE_TIMEOUT, ...settings } })
@@ -43,7 +43,7 @@ export function alterTopic(client: RawClient, changes: Changes): Promise<string>
   return alter(client, { resourceType: 2, resourceName: 't' }, changes)
 }
 
-/** As `alterTopic`, for the settings of all brokers. */
+/** Like `alterTopic`, but changes the cluster-wide broker settings. */
 export function alterBrokers(client: RawClient, changes: Changes): Promise<string> {
   return alter(client, { resourceType: 4, resourceName: '' }, changes)
 }

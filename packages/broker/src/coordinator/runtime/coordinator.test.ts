@@ -265,7 +265,11 @@ test('a request fails if its records are not committed in time, although they ma
   fixture.disk.releaseSyncs()
   await fixture.settle()
   assert.equal(read.outcome, 'a=1')
-  assert.equal(fixture.time.pendingTimers, 1, 'only the timer of the parked responses remains, although its response was already sent')
+  assert.equal(
+    fixture.time.pendingTimers,
+    1,
+    'only the timer of the parked responses remains, although its response was already sent',
+  )
   await fixture.time.run(COMMIT_TIMEOUT_MS)
   assert.equal(fixture.machine().events.includes('unloaded'), false)
 })
@@ -525,7 +529,7 @@ test('the number of parked responses is bounded while nothing is committed', asy
   assert.equal(later.outcome, 'a=1')
 })
 
-test('while the limit of parked responses is reached, a request still renews its member’s session, and succeeds if it needs no commit', async () => {
+test('at the limit of parked responses, a request still renews its session, and succeeds if it needs no commit', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.disk.holdSyncs()
   fixture.submit(put(['a', '1']))

@@ -84,7 +84,10 @@ export class Deadlines {
   verify(): void {
     assert(this.#heap.length === this.#byKey.size, 'Every deadline is in the heap once')
     for (const [slot, deadline] of this.#heap.entries()) {
-      assert(deadline.slot === slot && deadline.orderMs <= deadline.dueMs, 'Each deadline must know its heap slot, and must not be sorted later than it is due')
+      assert(
+        deadline.slot === slot && deadline.orderMs <= deadline.dueMs,
+        'Each deadline must know its heap slot, and must not be sorted later than it is due',
+      )
       const parent = this.#heap[(slot - 1) >> 1]
       assert(slot === 0 || parent!.orderMs <= deadline.orderMs, 'The heap property holds')
     }

@@ -159,7 +159,10 @@ export class ShareMachine implements Machine {
   verify(): void {
     for (const [key, { id, state, leaderEpoch, stateEpoch, snapshotOffset }] of this.#entries) {
       assert(coordinatorKey(id) === key, `The state of ${key} is stored under its own key`)
-      assert(leaderEpoch >= state.leaderEpoch && stateEpoch >= state.stateEpoch, `The epochs of ${key} must not decrease`)
+      assert(
+        leaderEpoch >= state.leaderEpoch && stateEpoch >= state.stateEpoch,
+        `The epochs of ${key} must not decrease`,
+      )
       assert(snapshotOffset < this.#endOffset, `The snapshot of ${key} is in the log`)
       const isInOrder = state.batches.every(
         (batch, i) => i === 0 || state.batches[i - 1]!.lastOffset < batch.firstOffset,

@@ -53,7 +53,7 @@ test('a request is retried on the new coordinator after the coordinator moves', 
   assert.deepEqual(asked, ['DeleteShareGroupState 2', 'DeleteShareGroupState 3', 'here'])
 })
 
-test('batches a group’s operations from one event loop turn into one request, and returns a separate result for each partition', async () => {
+test('batches a group’s operations from one event loop turn into one request, and returns a result for each partition', async () => {
   const time = new FakeTime()
   const asked: string[] = []
   const lines = {

@@ -81,7 +81,7 @@ test('with transaction version 2, EndTxn with the previous epoch is treated as a
   assert.equal(end(transaction(), { epoch: 6 }), 'PRODUCER_FENCED')
 })
 
-test('after a version 1 transaction, which does not bump the epoch, the previous epoch is fenced instead of being treated as a retry', () => {
+test('after a version 1 transaction, which does not bump the epoch, the previous epoch is fenced and not treated as a retry', () => {
   for (const [state, asked] of [
     ['CompleteCommit', 'commit'],
     ['CompleteAbort', 'abort'],

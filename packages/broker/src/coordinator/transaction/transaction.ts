@@ -89,7 +89,8 @@ export function assertChange(present: Transaction | undefined, next: Transaction
     state !== 'Empty' || partitions.size === 0,
     `Transaction "${transactionalId}" must have no partitions in state Empty`,
   )
-  if (present === undefined) return assert(state === 'Empty', `Transaction "${transactionalId}" must start in state Empty`)
+  if (present === undefined)
+    return assert(state === 'Empty', `Transaction "${transactionalId}" must start in state Empty`)
   const isAllowed = COMES_FROM[state].includes(present.state)
   assert(isAllowed, `Invalid state transition of transaction "${transactionalId}" from ${present.state} to ${state}`)
   const isSameProducer = producerId === present.producerId

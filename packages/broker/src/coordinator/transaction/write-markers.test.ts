@@ -68,7 +68,7 @@ test('the marker response tells a coordinator of any release that the next trans
   assert.equal(sent.outcome, 'INVALID_PRODUCER_EPOCH, next has begun')
 })
 
-test('with write.caching, a follower fsyncs a transaction marker before acknowledging it, but does not fsync ordinary records', async () => {
+test('with write.caching, a follower fsyncs a transaction marker before acknowledging it, but not ordinary records', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T', replicas: [2, 1], configs: { 'write.caching': 'true' } }])
   const { followerRole } = one.find('T')

@@ -1,6 +1,6 @@
 /**
- * For the log's crash suite: the table of actions that a process may perform. Each action draws its values from the shared random source,
- * updates the model, and returns its outcome in one line.
+ * The actions that a process may perform in the log's crash suite. Each action draws its values from the shared random source, updates the
+ * model, and returns a one-line description of its outcome.
  *
  * A log with an injected fault may reject a request. Without an injected fault, a rejection fails the run.
  */
@@ -30,11 +30,11 @@ const FAULTY_OPERATIONS: readonly DiskOperation[] = [
   'open',
   'read',
 ]
-/** The longest pause gives a failed log time to be opened again. */
+/** The upper bounds of random pauses. The longest pause gives a failed log time to be reopened. */
 const WAITS_MS_MAX = [8, 8, 8, 8, 8, 120, 120, 2500]
-/** A batch with this value fits into the smallest segment. */
+/** The maximum size of a large value. A batch with such a value still fits into the smallest segment. */
 const LARGE_BYTES_MAX = 550
-/** The free space of a full disk. */
+/** The maximum free space that remains when the disk is filled. */
 const FREE_BYTES_MAX = 600
 
 interface HeldLease {
@@ -47,7 +47,7 @@ export interface Scene {
   readonly process: LogProcess
   readonly random: Random
   readonly count: (event: EventName) => void
-  /** Injected faults, after which logs may reject requests. */
+  /** Which faults have been injected. After a fault, logs may reject requests. */
   readonly faults: { sync: boolean; any: boolean }
   readonly mayFail: boolean
   readonly leases: HeldLease[]
@@ -134,12 +134,12 @@ function appendTo(
   model: LogModel,
   { source, acks }: { source: Buffer; acks: -1 | 0 | 1 },
 ): AppendResult & Pick<PromisedWaiter, 'whenSafe'> {
-  // The broker reuses its read buffer at once.
+  // Overwrite the buffer after the append, because the broker reuses its read buffer immediately.
   const buffer = Buffer.from(source)
   const waiter = new PromisedWaiter()
   const result = process.find(model).append({ buffer, at: 0, end: buffer.length, acks, timeoutMs: TIMEOUT_MS, waiter })
   buffer.fill(0xaa)
-  assert(result.kind !== 'storing', 'The records are in the log itself')
+  assert(result.kind !== 'storing', 'The log must store the records itself, because the topic is not diskless')
   return { ...result, whenSafe: waiter.whenSafe }
 }
 
@@ -161,7 +161,7 @@ function follow(
   else result.whenSafe.then(acknowledged).catch((error: Error) => remember(process, error))
 }
 
-/** A failed assertion in a callback fails the run. A rejected batch does not. */
+/** Records an error from a callback. A failed assertion fails the run, but a rejected batch does not. */
 function remember({ failures }: LogProcess, error: Error): void {
   if (error instanceof assert.AssertionError) failures.push(error)
 }
@@ -222,16 +222,26 @@ function checkRead(
   const expected = model.from(offset, highWatermark)
   const found = Array.from(batchesIn(content))
   // Retention may delete segments during the read, but not at or after the requested offset.
-  assert.equal(found.length > 0, expected.length > 0, `${model.name}: a read at ${offset} of ${highWatermark}`)
+  assert.equal(
+    found.length > 0,
+    expected.length > 0,
+    `${model.name}: a read at offset ${offset} with high watermark ${highWatermark} must return data if and only if the model has some`,
+  )
   for (const [index, batch] of found.entries()) {
     assert.ok(
       expected[index]!.bytes.equals(batch),
       `${model.name}: unexpected content at offset ${offset}, batch ${index}`,
     )
   }
-  assert.ok(found.length <= 1 || content.length <= maxBytes, `${model.name}: read more than ${maxBytes}`)
+  assert.ok(
+    found.length <= 1 || content.length <= maxBytes,
+    `${model.name}: a read returned more than ${maxBytes} bytes`,
+  )
   const last = found.at(-1)
-  assert.ok(last === undefined || batchLastOffset(last, 0) < highWatermark, `${model.name}: read above the watermark`)
+  assert.ok(
+    last === undefined || batchLastOffset(last, 0) < highWatermark,
+    `${model.name}: a read returned records above the high watermark`,
+  )
   return content.length
 }
 
@@ -242,7 +252,7 @@ function releaseOne(scene: Scene): string {
   return `${held.content.length} B`
 }
 
-/** The bytes of a lease must not change until it is released. */
+/** Releases a lease, after checking that its bytes have not changed while it was held. */
 export function releaseLease({ lease, content }: HeldLease): void {
   assert.ok(Buffer.concat(lease.parts).equals(content), 'Leased bytes do not change until they are released')
   lease.release()
@@ -264,7 +274,7 @@ async function wait({ process, random }: Scene): Promise<string> {
   return `${ms} ms`
 }
 
-/** After a sync every earlier append is durable. */
+/** Fsyncs the log, which makes every earlier append durable. */
 async function sync(scene: Scene, model: LogModel): Promise<string> {
   scene.process.machine.disk.releaseSyncs()
   const { logEndOffset, log } = partitionOf(scene, model)
@@ -301,7 +311,7 @@ async function deleteRecords(scene: Scene, model: LogModel): Promise<string> {
   const { random, process, count } = scene
   const partition = partitionOf(scene, model)
   const { logStartOffset: from, highWatermark } = partition
-  // Usually few records, so that enough are left for a crash.
+  // Usually delete only a few records, so that enough remain for a crash to affect.
   const share = random.below(6) === 0 ? 1 : 4
   const offset = from + random.below(Math.floor((highWatermark - from) / share) + 1)
   model.startAsked = Math.max(model.startAsked, offset)
@@ -309,14 +319,14 @@ async function deleteRecords(scene: Scene, model: LogModel): Promise<string> {
   process.machine.disk.releaseSyncs()
   const start = await orFailed(scene, model, () => process.partitions.deleteRecords(partition, offset))
   if (start === null) return 'failed'
-  assert.ok(start >= offset, `${model.name}: the start is at ${start}`)
+  assert.ok(start >= offset, `${model.name}: the log start offset ${start} is below the requested offset`)
   model.startSeen(start)
   count('records deleted')
   if (partition.log.segmentCount < segments) count('segments deleted')
   return `below ${start}`
 }
 
-/** Other actions continue while the checkpoints are written. A fault or the end of the process may interrupt the write. */
+/** Starts writing the checkpoints while other actions continue. A fault or the end of the process may interrupt the write. */
 function checkpoint({ process, count }: Scene): string {
   void process.partitions.health.checkpoint().then(
     () => count('checkpoint written'),
@@ -342,12 +352,12 @@ function configure({ process, random }: Scene): string {
 /** Deletes and recreates the topic. The disk may fail to create its first files. */
 async function recreateTopic(scene: Scene, model: LogModel): Promise<string> {
   const { process, random, faults, count } = scene
-  // A pending fault could prevent the new logs from opening for a long time.
+  // Skip this action after a fault, because a pending fault could prevent the new logs from opening for a long time.
   if (faults.any) return 'not after a fault'
   const { machine } = process
   machine.disk.releaseSyncs()
   const topic = machine.topics.find(({ models }) => models.includes(model))!
-  // Until the first fsync of a log, a power failure may leave its (non-durable) records without their topic ID.
+  // Wait for the first fsync of each log. Before it, a power failure may leave the log's non-durable records without their topic ID.
   for (const one of topic.models) await process.until(process.find(one).log.whenSynced())
   machine.renew(topic)
   process.publish(topic)
@@ -431,5 +441,7 @@ function throwIfWrong(scene: Scene, model: LogModel, error: unknown): void {
 
 function mayHaveFailed({ process, faults }: Scene, model: LogModel, error?: unknown): void {
   if (faults.any || process.hasCrashed) return
-  throw new assert.AssertionError({ message: `${model.name} fails without a fault: ${(error as Error)?.stack ?? ''}` })
+  throw new assert.AssertionError({
+    message: `${model.name} failed although no fault was injected: ${(error as Error)?.stack ?? ''}`,
+  })
 }

@@ -1,4 +1,4 @@
-/** For the log's crash suite: counts of the events of each kind, to notice events that never occur. */
+/** Counts the events of each kind in the log's crash suite, in order to detect kinds of events that never occur. */
 
 export const EVENTS = [
   'appended, acks=all',

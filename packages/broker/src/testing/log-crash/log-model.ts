@@ -1,8 +1,8 @@
 /**
- * For the log's crash suite: what the log of one partition must contain, across all processes of its broker. Pure.
+ * The model of one partition in the log's crash suite: what its log must contain, across all processes of its broker. It performs no I/O.
  *
  * The model holds the exact bytes that the log must store for each batch. Three offsets define the guarantees: no machine crash may lose a
- * batch below `durableEnd`, no process kill may lose one below `writtenEnd`, and no batch was ever appended beyond `logEndOffset`.
+ * batch below `durableEnd`, no process kill may lose a batch below `writtenEnd`, and no batch was ever appended beyond `logEndOffset`.
  */
 import assert from 'node:assert/strict'
 import {
@@ -15,7 +15,7 @@ import {
   readRecords,
 } from '@ottla/protocol/records'
 
-/** How many batches a log remembers of each producer: as many as a client may have in flight. */
+/** The number of batches that a log remembers for each producer, which equals the number that a client may have in flight. */
 const RETRIES_MAX = 5
 
 export interface ModelRecord {
@@ -40,7 +40,10 @@ export interface ModelProducer {
   nextSequence: number
   /** The batches of this epoch, the oldest first. */
   recent: ModelBatch[]
-  /** Set if the producer's last batch was deleted before a crash. The log may or may not still know the producer, so it bumps its epoch. */
+  /**
+   * Whether the producer must bump its epoch. Set if its last batch was deleted before a crash, because the log may or may not still know
+   * the producer.
+   */
   mustBeginEpoch: boolean
 }
 
@@ -53,12 +56,12 @@ export class LogModel {
   /** The highest log start offset that the log has reported, and the highest that a client has requested. */
   startReported = 0
   startAsked = 0
-  /** The target of a truncation in progress. After a crash the log may end before or after it. */
+  /** The target offset of a truncation in progress. After a crash, the log may or may not have been truncated. */
   truncatingTo: number | null = null
   leaderEpoch = 0
-  /** Retention is on, so it may have deleted any committed records. */
+  /** Whether retention has been enabled, in which case it may have deleted any committed records. */
   isRetained = false
-  /** The last value seen in this process. */
+  /** The last high watermark seen in this process. */
   highWatermark = 0
   readonly producers = new Map<number, ModelProducer>()
 
@@ -101,14 +104,17 @@ export class LogModel {
     if (acks === -1 && !this.writeCaching) this.durable(lastOffset + 1)
   }
 
-  /** All batches below `end` are durable. */
+  /** Records that all batches below `end` are durable. */
   durable(end: number): void {
     this.durableEnd = Math.max(this.durableEnd, end)
   }
 
   /** Records a log start offset that the log has reported. */
   startSeen(offset: number): void {
-    assert.ok(offset >= this.startReported, `${this.name}: the start went back from ${this.startReported} to ${offset}`)
+    assert.ok(
+      offset >= this.startReported,
+      `${this.name}: the log start offset decreased from ${this.startReported} to ${offset}`,
+    )
     const asked = this.isRetained ? this.logEndOffset : this.startAsked
     assert.ok(offset <= asked, `${this.name}: starts at ${offset}, but the highest requested start offset is ${asked}`)
     this.startReported = offset
@@ -119,7 +125,7 @@ export class LogModel {
     return this.batches.filter(({ baseOffset, lastOffset }) => lastOffset >= offset && baseOffset < limit)
   }
 
-  /** The first record from the log's start on with this timestamp or a larger one. */
+  /** Returns the first record at or after `startOffset` whose timestamp is at least `timestamp`. */
   offsetForTimestamp(timestamp: number, startOffset: number): ModelRecord | null {
     return this.#records(startOffset).find((record) => record.timestamp >= timestamp) ?? null
   }
@@ -137,7 +143,10 @@ export class LogModel {
     return first?.baseOffset ?? Number.POSITIVE_INFINITY
   }
 
-  /** Call after a recovery, a truncation or a clean shutdown: the log contains exactly the batches in this range, and they are durable. */
+  /**
+   * Records that the log contains exactly the batches in this range, and that they are durable. Call this after a recovery, a truncation or
+   * a clean shutdown.
+   */
   settle(logEndOffset: number, logStartOffset: number): void {
     this.batches = this.batches.filter(({ lastOffset }) => lastOffset < logEndOffset)
     this.startReported = logStartOffset

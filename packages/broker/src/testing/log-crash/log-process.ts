@@ -24,20 +24,23 @@ import { LogModel } from './log-model.ts'
 
 const WALL_MS = 1_700_000_000_000
 const SYNC_MS_MAX = 4
-/** Some processes write no checkpoint before they end, because a checkpoint would make the entries of the log directory durable. */
+/**
+ * The possible checkpoint intervals. With the long interval, a process writes no checkpoint before it ends. That case is needed because a
+ * checkpoint makes the entries of the log directory durable.
+ */
 const CHECKPOINT_INTERVALS_MS = [60, 60, 600_000]
 const RETENTION_SETTINGS = { 'log.initial.task.delay.ms': '30', 'log.retention.check.interval.ms': '40' }
 const TAIL_BYTES_MAX = 32 * 1024
 const OPEN_FILES_MAX = 2
-/** Small enough that the journal rolls often. */
+/** The maximum size of a journal file, small enough that the journal rolls often. */
 const JOURNAL_FILE_BYTES_MAX = 3 * 4096
-/** Several recovery checkpoints per segment. */
+/** Limits that produce several recovery checkpoints per segment. */
 const MARKS = { bytesMin: 150, bytesMax: 600, intervalMs: 20, bytesPerProducer: 0 }
 const EPOCH = 1
-/** How often a log may fail to open. */
+/** How many retry intervals to wait for logs that fail to open. */
 const OPENING_TRIES_MAX = 3
 
-/** The machine has crashed during a step of the suite. */
+/** Thrown when the machine has crashed during a step of the suite. */
 export class ProcessEnded extends Error {
   override readonly name = 'ProcessEnded'
 }
@@ -49,7 +52,7 @@ interface MachineTopic {
   models: readonly LogModel[]
 }
 
-/** The state that survives a crash. */
+/** The simulated machine, which holds the state that survives a crash. */
 export class LogMachine {
   readonly random: Random
   readonly disk: MemoryDisk
@@ -58,7 +61,7 @@ export class LogMachine {
   readonly lie: Lie | null
   /** Whether the logs use a journal. */
   readonly hasJournal: boolean
-  /** A separate random source, so that no key or incarnation is drawn twice. */
+  /** A separate random source for the journal, so that no key or incarnation is generated twice. */
   readonly journalRandom = seededRandom('keys')
   readonly checkpointIntervalMs: number
   time = new FakeTime({ wallMs: WALL_MS })
@@ -82,15 +85,15 @@ export class LogMachine {
   }
 
   /**
-   * Moves the directory of a partition to the other log directory, as an operator may do between two processes. Returns false if there is
-   * only one, or if the partition has no directory, or two.
+   * Moves the directory of a partition to the other log directory, as an operator may do while the broker is stopped. Returns false if
+   * there is only one log directory, or if the partition has either no directory or two.
    */
   move({ name }: LogModel): boolean {
     const { disk, paths } = this
     const [from, ...others] = paths.filter((path) => disk.exists(`${path}/${name}`))
     const to = paths.find((path) => path !== from)
     if (from === undefined || to === undefined || others.length > 0 || !disk.exists(to)) return false
-    // Injected faults apply only to the processes.
+    // Clear the injected faults, because they apply only to broker processes and not to the operator.
     disk.forgetFaults()
     disk.rename(`${from}/${name}`, `${to}/${name}`)
     disk.syncAll()
@@ -225,14 +228,17 @@ export class LogProcess {
     return this.machine.models.every((model) => this.isOpen(model))
   }
 
-  /** Also waits for logs that a fault prevents from opening. Resolves with false if they stay closed. Throws ProcessEnded. */
+  /**
+   * Waits until all logs are open, including logs that a fault prevented from opening at first. Resolves with false if they stay closed.
+   * Throws ProcessEnded if the machine crashes.
+   */
   async allOpened(): Promise<boolean> {
     await this.until(this.partitions.opened())
     for (let tries = 0; tries < OPENING_TRIES_MAX && !this.areAllOpen; tries++) await this.run(RETRY_MS_MAX)
     return this.areAllOpen
   }
 
-  /** Publishes the current topics of the machine to the partitions, except one that is deleted now. */
+  /** Publishes the machine's current topics to the partitions, omitting the `deleted` topic if one is given. */
   publish(deleted: MachineTopic | null = null): void {
     for (const { models, configs } of this.machine.topics) {
       // Retention with the old settings may still delete segments.
@@ -252,7 +258,7 @@ export class LogProcess {
     return partition
   }
 
-  /** Whether a log needs the journal: its own files may lack batches that are durable. */
+  /** Whether any log depends on the journal, because its own files may lack batches that are durable. */
   get isJournalNeeded(): boolean {
     const models = this.#partitions === null ? [] : this.machine.models.filter((model) => this.isOpen(model))
     return models.some((model) => this.find(model).log.flushedOffset < this.find(model).log.syncedOffset)
@@ -264,7 +270,7 @@ export class LogProcess {
     return Math.max(0, ...names.map((name) => Number(/^\.ottla_journal_(\d+)_/.exec(name)?.[1] ?? 0)))
   }
 
-  /** Lets time pass. Throws ProcessEnded. */
+  /** Advances simulated time. Throws ProcessEnded if the machine crashes. */
   async run(forMs: number): Promise<void> {
     await this.time.run(forMs)
     this.#checkRuns()
@@ -274,7 +280,7 @@ export class LogProcess {
     if (this.hasCrashed) throw new ProcessEnded()
   }
 
-  /** Lets time pass until the promise settles. Throws ProcessEnded. */
+  /** Advances simulated time until the promise settles. Throws ProcessEnded if the machine crashes. */
   until<T>(promise: Promise<T>): Promise<T> {
     return this.time.until(promise, { check: () => this.#checkRuns() })
   }
@@ -303,7 +309,7 @@ export class LogProcess {
     }
   }
 
-  /** As kill -9. The kernel still has the written bytes that were not synced. */
+  /** Simulates kill -9. Bytes that were written but not synced survive in the kernel's page cache. */
   kill(): void {
     this.#over()
   }
@@ -320,7 +326,7 @@ export class LogProcess {
     return this.partitions.find(topic.id, topic.models.indexOf(model))
   }
 
-  /** The process can no longer modify the disk. Fsyncs that the kernel has started still complete. */
+  /** Ends the process, so that it can no longer modify the disk. Fsyncs that the kernel has already started still complete. */
   #over(): void {
     this.#disk.end()
     if (!this.hasCrashed) this.machine.disk.releaseSyncs()

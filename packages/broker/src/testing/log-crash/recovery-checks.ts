@@ -23,7 +23,7 @@ import type { LogProcess } from './log-process.ts'
 const PLAIN_FILES = ['leader-epoch-checkpoint', 'partition.metadata', RECOVERY_CHECKPOINT_NAME]
 const TIMESTAMPS_ASKED = 4
 
-/** How the process before this one has ended. `reopened`: the same process has opened the log again after a failure. */
+/** How the previous process ended. `reopened` means that the same process has reopened the log after a failure. */
 export type Ending = 'nothing' | 'stopped' | 'killed' | 'crashed' | 'reopened'
 
 /** Compares the log with its model, and then updates the model. Returns how many batches a crash has removed. */
@@ -38,10 +38,13 @@ export async function checkRecovered(
   const start = log.logStartOffset
   const end = log.logEndOffset
   const where = `${model.name} [${start}, ${end}) after it was ${ending}`
-  assert.equal(partition.highWatermark, end, `${where}: what was recovered is committed`)
-  assert.equal(log.syncedOffset, end, `${where}: what was recovered is durable`)
+  assert.equal(partition.highWatermark, end, `${where}: all recovered records must be committed`)
+  assert.equal(log.syncedOffset, end, `${where}: all recovered records must be durable`)
   model.startSeen(start)
-  assert.ok(end <= Math.max(model.logEndOffset, start), `${where}: only ${model.logEndOffset} were appended`)
+  assert.ok(
+    end <= Math.max(model.logEndOffset, start),
+    `${where}: the log ends after offset ${model.logEndOffset}, beyond which nothing was appended`,
+  )
   const certain = Math.min(certainEnd(model, ending), model.truncatingTo ?? Number.POSITIVE_INFINITY)
   assert.ok(end >= certain, `${where}: lost records below ${certain}`)
   const found = await readAll(process, partition)
@@ -60,18 +63,24 @@ export async function checkRecovered(
 export async function checkTimestamps(process: LogProcess, model: LogModel, random: Random): Promise<void> {
   const { log } = process.find(model)
   const { logStartOffset } = log
-  // Retention may delete records meanwhile, and moves the start after that. Then both the old and the new result are correct.
+  // Retention may delete records during the lookup, and advances the log start offset only afterwards. In that case both the old and the
+  // new result are correct.
   const isSame = () => log.logStartOffset === logStartOffset && log.retainedSegments[0]!.baseOffset <= logStartOffset
   const records = model.from(logStartOffset).flatMap((batch) => batch.records)
   for (let i = 0; i < TIMESTAMPS_ASKED && records.length > 0; i++) {
     const timestamp = records[random.below(records.length)]!.timestamp + random.below(3) - 1
     const found = await process.until(log.offsetForTimestamp(timestamp))
     const expected = model.offsetForTimestamp(timestamp, logStartOffset)
-    if (isSame()) assert.deepEqual(plain(found), expected, `${model.name}: the first record from ${timestamp} on`)
+    if (isSame())
+      assert.deepEqual(plain(found), expected, `${model.name}: wrong result for the lookup of timestamp ${timestamp}`)
   }
   const latest = await process.until(log.maxTimestampOffset())
   if (isSame()) {
-    assert.deepEqual(plain(latest), model.maxTimestampOffset(logStartOffset), `${model.name}: the latest record`)
+    assert.deepEqual(
+      plain(latest),
+      model.maxTimestampOffset(logStartOffset),
+      `${model.name}: wrong result for the lookup of the maximum timestamp`,
+    )
   }
 }
 
@@ -107,20 +116,27 @@ function compareBatches(
 ): void {
   const expected = model.from(start)
   for (const [index, bytes] of found.entries()) {
-    assert.ok(expected[index]?.bytes.equals(bytes), `${where}: batch ${index} is not the one that was appended`)
+    assert.ok(expected[index]?.bytes.equals(bytes), `${where}: batch ${index} differs from the batch that was appended`)
   }
   const foundEnd = found.length > 0 ? batchLastOffset(found.at(-1)!, 0) + 1 : start
   assert.equal(foundEnd, end, `${where}: the log is readable up to its end offset`)
 }
 
-/** The log must recognise the retry of each batch that a producer may send again, and accept the next batch. */
+/**
+ * Checks the producer state. The log must detect a duplicate of each batch that a producer may retry, and must accept the producer's next
+ * batch.
+ */
 function checkProducers(model: LogModel, partition: Partition, nowMs: number): void {
   const { log } = partition
   for (const [id, { recent }] of model.producers) {
     for (const batch of recent) {
       if (batch.lastOffset < log.logStartOffset) continue
       const verdict = log.producers.check(batch.bytes, 0, nowMs)
-      assert.equal(verdict.kind, 'duplicate', `${model.name}: ${id}'s batch at ${batch.baseOffset} is known`)
+      assert.equal(
+        verdict.kind,
+        'duplicate',
+        `${model.name}: a retry of producer ${id}'s batch at offset ${batch.baseOffset} must be detected as a duplicate`,
+      )
       assert.equal(verdict.kind === 'duplicate' && verdict.baseOffset, batch.baseOffset)
     }
   }
@@ -129,11 +145,11 @@ function checkProducers(model: LogModel, partition: Partition, nowMs: number): v
 function checkEpochs(model: LogModel, { log }: Partition): void {
   for (const { baseOffset, leaderEpoch } of model.from(log.logStartOffset)) {
     const offset = Math.max(baseOffset, log.logStartOffset)
-    assert.equal(log.leaderEpochs.epochAt(offset), leaderEpoch, `${model.name}: the epoch at ${offset}`)
+    assert.equal(log.leaderEpochs.epochAt(offset), leaderEpoch, `${model.name}: wrong leader epoch at offset ${offset}`)
   }
 }
 
-/** No files of interrupted operations are left. Retention may have deleted new segments since. */
+/** Checks that no files of interrupted operations remain. Retention may have deleted further segments since the log was opened. */
 function checkNames(disk: Disk, directory: string, { mayDelete }: { mayDelete: boolean }): void {
   const names = disk.list(directory).map(({ name }) => name)
   const segments = new Set(names.map((name) => offsetInName(name, LOG_SUFFIX)))
@@ -153,7 +169,7 @@ function checkNames(disk: Disk, directory: string, { mayDelete }: { mayDelete: b
   }
 }
 
-/** After a clean shutdown, every non-empty segment has its indexes, and their entries are correct. */
+/** Checks that, after a clean shutdown, every non-empty segment has its index files and that their entries are correct. */
 export function checkIndexFiles(disk: Disk, directory: string): void {
   for (const { name } of disk.list(directory)) {
     const base = offsetInName(name, LOG_SUFFIX)
@@ -190,7 +206,10 @@ function checkOffsetIndex(
     const lastOffset = base + bytes.readInt32BE(at)
     const position = bytes.readInt32BE(at + 4)
     const isRight = batches.some((batch) => batch.position === position && batch.lastOffset === lastOffset)
-    assert.ok(isRight, `The index of ${name} says that ${lastOffset} ends the batch at ${position}`)
+    assert.ok(
+      isRight,
+      `The offset index of ${name} maps offset ${lastOffset} to position ${position}, where no batch with that last offset starts`,
+    )
   }
 }
 
@@ -204,7 +223,11 @@ function checkTimeIndex(
     last = readInt64(bytes, at)
     const offset = base + bytes.readInt32BE(at + 8)
     const until = batches.filter(({ lastOffset }) => lastOffset <= offset)
-    assert.equal(Math.max(...until.map((batch) => batch.maxTimestamp)), last, `The time index of ${name} at ${offset}`)
+    assert.equal(
+      Math.max(...until.map((batch) => batch.maxTimestamp)),
+      last,
+      `The time index of ${name} has a wrong timestamp at offset ${offset}`,
+    )
   }
   const largest = Math.max(-1, ...batches.map(({ maxTimestamp }) => maxTimestamp))
   assert.equal(last, largest, `The time index of ${name} ends with the segment's largest timestamp`)

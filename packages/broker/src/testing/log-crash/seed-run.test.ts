@@ -5,12 +5,14 @@ import { Events } from './events.ts'
 import { runSeed } from './seed-run.ts'
 
 const SEEDS = 120
-/** These occur in one of 20 seeds. The others occur ten times or more in 100 seeds, so that chance does not leave them out. */
+/**
+ * These events occur in about one of 20 seeds. All other events occur at least ten times in 100 seeds, so they are not missed by chance.
+ */
 const RARE: readonly string[] = ['start failed', 'log came back']
-/** A disk that lies about fsync is detected within a few seeds, but not with every seed. */
+/** A disk that acknowledges fsyncs without performing them is detected within a few seeds, but not with every seed. */
 const LIE_SEEDS_MAX = 20
 
-test('logs keep their guarantees through crashes, kills, disk failures and clean shutdowns, and each frequent event occurs', async () => {
+test('logs keep their guarantees through crashes, kills, disk failures and clean shutdowns, and all frequent events occur', async () => {
   const events = new Events()
   const isWhole = await eachSeed({ file: import.meta.url, count: SEEDS }, async (seed) => {
     events.addAll((await runSeed(String(seed))).events)
@@ -22,14 +24,14 @@ test('logs keep their guarantees through crashes, kills, disk failures and clean
     )
 })
 
-test('a seed replays exactly', async () => {
+test('running the same seed twice produces an identical run', async () => {
   const [first, second] = [await runSeed('twice'), await runSeed('twice')]
   assert.ok(first.transcript.length > 20)
   assert.deepEqual(first.transcript, second.transcript)
 })
 
 for (const lie of ['files', 'names'] as const) {
-  test(`detects a disk that lies about syncing ${lie}, and reports the seed and a transcript`, async () => {
+  test(`detects a disk that skips the fsync of ${lie}, and reports the seed and a transcript`, async () => {
     let found: Error | null = null
     for (let seed = 0; seed < LIE_SEEDS_MAX && found === null; seed++) {
       found = await runSeed(`lie ${seed}`, { lie }).then(

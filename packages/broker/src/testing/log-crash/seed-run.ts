@@ -22,7 +22,7 @@ const STEPS_MAX = 70
 /** Upper bounds on the number of disk operations before a crash. A small number crashes the process during startup. */
 const CRASH_AFTER_OPERATIONS_MAX = [40, 150, 400]
 const WEIGHTS = ACTIONS.reduce((sum, { weight }) => sum + weight, 0)
-/** A partition is moved after one in this many crashes. */
+/** On average, a partition is moved to another log directory after one in this many crashes. */
 const MOVES_PER_MODEL = 2
 /** The number of transcript lines in the error of a failed seed. */
 const TRANSCRIPT_LINES = 40
@@ -47,7 +47,7 @@ export async function runSeed(
   }
 }
 
-/** A fault has stopped the broker, because none of its log directories works. */
+/** Thrown when a fault has stopped the broker, because none of its log directories is usable. */
 class GaveUp extends Error {
   override readonly name = 'GaveUp'
 }
@@ -77,7 +77,7 @@ class Run {
   #ending: Ending = 'nothing'
   /** The logs of this process when they were last compared with the models. */
   readonly #partitions = new Map<LogModel, Partition>()
-  /** Faults that may not have occurred yet. They survive the end of the process, but not a crash of the machine. */
+  /** Injected faults that may not have been triggered yet. They survive the end of the process, but not a crash of the machine. */
   #faults = { sync: false, any: false }
   #processes = 0
 
@@ -90,7 +90,7 @@ class Run {
 
   async run(): Promise<SeedRun> {
     for (let i = 0; i < PROCESSES; i++) await this.#runProcess(this.#plan())
-    // One process without faults, and one that checks the result.
+    // Finish with one process without faults, followed by one that checks the result.
     await this.#runProcess({ mayCrash: false, mayFail: false, steps: this.#random.below(STEPS_MAX) })
     await this.#runProcess({ mayCrash: false, mayFail: false, steps: 0 })
     return { transcript: this.transcript, events: this.#events }
@@ -135,13 +135,13 @@ class Run {
   #move(): void {
     const { models } = this.#machine
     const model = models[this.#moves.below(MOVES_PER_MODEL * models.length)]
-    // The checkpoint with the log start offset is not moved, so deleted records would reappear.
+    // Do not move a partition with deleted records. The checkpoint with its log start offset is not moved, so those records would reappear.
     if (model === undefined || model.startAsked > 0 || !this.#machine.move(model)) return
     this.#count('moved to another log directory after a crash')
     this.#note('move', model.name)
   }
 
-  /** Makes the next fsync of a segment fail, which is often the one during startup. */
+  /** Makes the next fsync of a segment fail. That is often the fsync during startup. */
   #failFirstSync(): void {
     const { disk, models } = this.#machine
     const model = models[this.#random.below(models.length)]!
@@ -183,14 +183,14 @@ class Run {
   }
 
   async #startFailed(process: LogProcess): Promise<false> {
-    assert.ok(this.#faults.any, 'A start without faults opens every log')
+    assert.ok(this.#faults.any, 'Without injected faults, startup must open every log')
     this.#count('start failed')
     this.#note('start', 'failed')
     await this.#crash(process)
     return false
   }
 
-  /** A log that failed may have been opened again since, without the batches that were not written. */
+  /** Checks the logs that were reopened after a failure. They may lack the batches that had not been written. */
   async #checkReopened(process: LogProcess): Promise<void> {
     for (const model of this.#machine.models) {
       const partition = process.find(model)
@@ -244,12 +244,13 @@ class Run {
   }
 
   /**
-   * The high watermark never decreases and never passes an acks=all batch that is not durable. Also verifies the log.
+   * Checks that the high watermark never decreases and never passes an acks=all batch that is not durable. Also verifies the log's
+   * invariants.
    */
   #checkWatermark(process: LogProcess, model: LogModel): void {
     const partition = process.find(model)
     const { highWatermark, log } = partition
-    assert.ok(highWatermark >= model.highWatermark, `${model.name}: the high watermark went back`)
+    assert.ok(highWatermark >= model.highWatermark, `${model.name}: the high watermark decreased`)
     model.highWatermark = highWatermark
     model.writtenEnd = log.writtenOffset
     if (partition.isOffline) return
@@ -271,7 +272,7 @@ class Run {
     if (!isLast && this.#random.below(3) === 0) return await this.#kill(process)
     const directories = this.#machine.models.map((model) => process.find(model).log.directory)
     await this.#checkReopened(process)
-    // An offline log may be opened again while the broker stops, without the batches that were not written.
+    // An offline log may be reopened while the broker stops, and then lacks the batches that had not been written.
     const wereOffline = this.#offline(process) > 0
     const isWhole = await process.stop()
     if (truncation !== null && !isAwaited) await this.#truncated(process, truncation)
@@ -280,7 +281,7 @@ class Run {
     this.#ending = isWhole ? (wereOffline ? 'killed' : 'stopped') : 'crashed'
     if (!isWhole) return
     this.#count('stopped in order')
-    // Otherwise a fault that has not occurred yet would fail the check.
+    // Check the index files only if no fault was injected, because a fault that has not been triggered yet would fail the check.
     if (!faults.any) for (const directory of directories) checkIndexFiles(this.#machine.disk, directory)
   }
 
@@ -311,7 +312,7 @@ class Run {
       if (log.isUsable) model.truncatingTo = null
       return
     }
-    // Retention may have removed all that the truncation would have left. The log is then empty.
+    // Retention may have deleted all records that the truncation would have kept. The log is then empty.
     const isOvertaken = model.isRetained && log.logStartOffset === log.logEndOffset
     if (isCut) model.settle(isOvertaken ? log.logEndOffset : range.end, isOvertaken ? log.logStartOffset : range.start)
     model.truncatingTo = null
@@ -353,13 +354,13 @@ function isBroken(error: unknown): boolean {
   return (error as Error).name === 'AssertionError'
 }
 
-/** Whether a fault of the disk has caused the error. */
+/** Whether an injected disk fault caused the error. */
 function isInjected(error: unknown): boolean {
   for (let cause = error; cause instanceof Error; cause = cause.cause) if (cause.name === 'DiskError') return true
   return false
 }
 
-/** A failed assertion fails the run even if the broker has logged it and continued. */
+/** Fails the run if an assertion has failed, even if the broker logged the failure and continued. */
 function checkFailures({ logger }: LogProcess): void {
   for (const { message, fields } of logger.lines) {
     const { error } = fields as { error?: Error }

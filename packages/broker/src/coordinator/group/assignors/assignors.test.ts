@@ -52,7 +52,10 @@ function checkComplete({ counts, members }: Case, result: ReadonlyMap<string, To
   const seen = new Set<string>()
   for (const [memberId, assigned] of result) {
     for (const { topicId, partitions } of toList(assigned)) {
-      assert.ok(members.get(memberId)!.topicIds.includes(topicId), 'A member is assigned only partitions of topics that it subscribes to')
+      assert.ok(
+        members.get(memberId)!.topicIds.includes(topicId),
+        'A member is assigned only partitions of topics that it subscribes to',
+      )
       assert.ok(partitions.length > 0)
       for (const partition of partitions) {
         assert.ok(partition < counts[topicId]!)

@@ -45,7 +45,10 @@ export function emptyGroupRecord(group: ClassicGroupState): CoordinatorRecord {
 
 /** Replaces the whole state of the group. The group must have no pending requests. */
 export function loadGroupMetadata(group: ClassicGroupState, value: GroupRecordValue<'groupMetadata'>): void {
-  assert(group.members.waitingCount === 0, `Group "${group.groupId}" must have no pending JoinGroup request while it is being loaded`)
+  assert(
+    group.members.waitingCount === 0,
+    `Group "${group.groupId}" must have no pending JoinGroup request while it is being loaded`,
+  )
   group.members = new Members()
   group.leaderId = null
   group.phase = value.members.length === 0 ? 'Empty' : 'Stable'

@@ -65,7 +65,10 @@ export class ClassicGroupState {
   /** Adds a member. The first member becomes the group leader. */
   add(member: ClassicMember, protocolType: string): void {
     if (this.members.count === 0) this.protocolType = protocolType
-    assert(this.protocolType === protocolType, `All members of group "${this.groupId}" must have the same protocol type`)
+    assert(
+      this.protocolType === protocolType,
+      `All members of group "${this.groupId}" must have the same protocol type`,
+    )
     this.members.add(member)
     this.leaderId ??= member.memberId
   }
@@ -121,8 +124,14 @@ export class ClassicGroupState {
     const { phase, leaderId } = this
     assert(this.#whenAppended === null, 'No record write may be in progress between events')
     assert((leaderId === null) === (members.length === 0), 'A group with members has a leader')
-    assert(leaderId === null || this.members.get(leaderId) !== undefined, 'The group leader must be a member of the group')
-    assert((phase !== 'Empty' && phase !== 'Dead') || members.length === 0, `A group in state ${phase} must have no members`)
+    assert(
+      leaderId === null || this.members.get(leaderId) !== undefined,
+      'The group leader must be a member of the group',
+    )
+    assert(
+      (phase !== 'Empty' && phase !== 'Dead') || members.length === 0,
+      `A group in state ${phase} must have no members`,
+    )
     assert(phase === 'PreparingRebalance' || this.members.waitingCount === 0, `No JoinGroup is pending in ${phase}`)
     const syncing = members.filter(({ waitingSync }) => waitingSync !== null)
     assert(phase === 'CompletingRebalance' || syncing.length === 0, `No SyncGroup is pending in ${phase}`)

@@ -106,7 +106,10 @@ export class Members {
     assert(!this.#byId.has(memberId), `Member "${memberId}" must not be added twice`)
     assert(member.waitingJoin === null, 'A member must have no pending JoinGroup when it is added')
     if (groupInstanceId !== null) {
-      assert(!this.#idByInstance.has(groupInstanceId), `Instance id "${groupInstanceId}" must belong to only one member`)
+      assert(
+        !this.#idByInstance.has(groupInstanceId),
+        `Instance id "${groupInstanceId}" must belong to only one member`,
+      )
       this.#idByInstance.set(groupInstanceId, memberId)
     }
     this.#byId.set(memberId, member)
@@ -197,8 +200,10 @@ export class Members {
     for (const { memberId, groupInstanceId } of statics) {
       assert(this.#idByInstance.get(groupInstanceId!) === memberId, `Instance "${groupInstanceId}" maps to its member`)
     }
-    for (const memberId of this.awaitedSyncs) assert(this.#byId.has(memberId), 'Only members may be awaited for SyncGroup')
-    for (const memberId of this.pending) assert(!this.#byId.has(memberId), 'The id of a member must not also be a pending member id')
+    for (const memberId of this.awaitedSyncs)
+      assert(this.#byId.has(memberId), 'Only members may be awaited for SyncGroup')
+    for (const memberId of this.pending)
+      assert(!this.#byId.has(memberId), 'The id of a member must not also be a pending member id')
     assert(this.#awaitedIds.isSubsetOf(this.pending), 'A join phase may wait only for pending member ids')
   }
 }

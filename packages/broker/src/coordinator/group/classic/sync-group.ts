@@ -29,7 +29,10 @@ function sync(context: ClassicContext, { request, ticket }: SyncCall): void {
     startSession(context, member)
     return step.answer(ticket, syncReply(group, member.assignment))
   }
-  assert(group.phase === 'CompletingRebalance', 'A SyncGroup request may wait for its assignment only in CompletingRebalance')
+  assert(
+    group.phase === 'CompletingRebalance',
+    'A SyncGroup request may wait for its assignment only in CompletingRebalance',
+  )
   // The member no longer waits for its earlier request. The newer request receives the assignment.
   rejectWaitingSync(context, member, 'REBALANCE_IN_PROGRESS')
   member.waitingSync = ticket

@@ -131,10 +131,7 @@ export class GroupState {
       if (classic !== null) classicCount++
       for (const [topicId, partition] of [...placesIn(assigned), ...placesIn(revoking)]) {
         const owner = this.owners.ownerOf(topicId, partition)
-        assert(
-          owner === memberId,
-          `Partition ${partition} of ${topicId} is owned by both "${owner}" and "${memberId}"`,
-        )
+        assert(owner === memberId, `Partition ${partition} of ${topicId} is owned by both "${owner}" and "${memberId}"`)
       }
     }
     assert(classicCount === this.classicMemberCount, 'The count of classic members is correct')

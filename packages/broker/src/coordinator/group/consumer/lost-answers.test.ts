@@ -29,7 +29,7 @@ test('a heartbeat with the previous epoch receives the assignment even if the re
   assert.deepEqual([again.epoch, again.assignment], [3, { t: [0, 1, 2] }])
 })
 
-test('a subscription change in a retried heartbeat is stored, and its partitions are assigned once the member sends its current epoch', () => {
+test('a subscription change in a retried heartbeat is stored, and is assigned once the member sends its current epoch', () => {
   const scene = new Scene({ t: 2, u: 1 })
   scene.join('a', ['t'])
   scene.setTopics({ t: 3, u: 1 })
@@ -114,7 +114,11 @@ test('a duplicate heartbeat on an older connection revokes no partitions, even w
   // Deliver duplicates of two old heartbeats: one from before the member had partitions, and its very first one.
   for (const epoch of [1, 0]) {
     scene.say('a', { epoch, owned: {}, ...FULL, subscribedTopicNames: ['t'] }, old)
-    assert.deepEqual(scene.told('b', { epoch: 3, owned: {} }).assignment ?? {}, {}, 'member a still consumes the partition')
+    assert.deepEqual(
+      scene.told('b', { epoch: 3, owned: {} }).assignment ?? {},
+      {},
+      'member a still consumes the partition',
+    )
   }
   scene.say('a', { epoch: 2, owned: kept.assignment!, ...FULL }, present)
   assert.equal(scene.told('b', { epoch: 3, owned: {} }).assignment!['t']!.length, 1)

@@ -205,13 +205,21 @@ test('partitions and topics that are newer than the group are consumed from the 
   scene.setTopics({ t: 4, u: 1, v: 1 })
   scene.failOver()
   scene.say('A', 0, ['t', 'u', 'v'])
-  assert.equal(younger(), 't3 v0', 'A new topic is consumed from the beginning even if no member was subscribed when it was created')
+  assert.equal(
+    younger(),
+    't3 v0',
+    'A new topic is consumed from the beginning even if no member was subscribed when it was created',
+  )
   scene.failOver()
   scene.say('A', 0, ['t', 'u', 'v'])
-  assert.deepEqual([scene.asked.length, younger()], [2, 't3 v0'], 'New partitions are consumed from the beginning even after a failover during the initialization')
+  assert.deepEqual(
+    [scene.asked.length, younger()],
+    [2, 't3 v0'],
+    'New partitions are consumed from the beginning even after a failover during the initialization',
+  )
 })
 
-test('when an operator sets the offset of one partition, the topic’s other partitions still start according to the group’s settings', () => {
+test('when an operator sets the offset of one partition, the other partitions still start according to the group’s settings', () => {
   const scene = new Scene({ t: 2 })
   const partitions = new Map([[topicIdOf('t'), new Set([0])]])
   const { reply } = scene.transcript.submit<Omit<Initialization, 'groupId'>>((machine, ticket) =>

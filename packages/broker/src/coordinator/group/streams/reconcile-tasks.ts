@@ -80,8 +80,8 @@ function towards(member: StreamsMember, target: TaskTarget, owned: Tasks | null)
 }
 
 /**
- * Adds the standby and warm-up tasks that await promotion. `awaited` contains the active tasks that the member will receive later; the member
- * keeps its local state for them until then.
+ * Adds the standby and warm-up tasks that await promotion. `awaited` contains the active tasks that the member will receive later; the
+ * member keeps its local state for them until then.
  */
 function withPromoted({ assigned }: StreamsMember, tasks: Tasks, awaited: TaskIds): Tasks {
   const { active, standby, warmup } = tasks
