@@ -323,6 +323,15 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     needs: [KAFKA],
   },
   {
+    name: 'nexmark',
+    path: 'compat/nexmark/run.ts',
+    usage:
+      '[QUERY… | state] [--systems ottla,kafka] [--events 10000000] [--keys 1000000] [--commit-ms 1000] [--seed 1] [--directory DIR]',
+    summary:
+      'Measures Nexmark queries, a restore and a takeover in ottla/streams and in Kafka Streams, and compares the results',
+    needs: [KAFKA, '5 GB of disk space'],
+  },
+  {
     name: 'tiered',
     path: 'chaos/objects/old-records.ts',
     usage: '[--gigabytes 10] [--local-megabytes 1000]',

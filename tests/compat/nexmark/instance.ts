@@ -1,0 +1,63 @@
+/** Starts and observes the process of an application, in either system. */
+import { type ChildProcess, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { createInterface } from 'node:readline'
+import { cpuSecondsOf, NODE26, peakResidentBytes } from '../../support/processes.ts'
+import { type Command, jvmProgram, QUICK_JVM } from '../foreign/toolchains.ts'
+
+export const SYSTEMS = ['ottla', 'kafka'] as const
+export type System = (typeof SYSTEMS)[number]
+
+/** The parallel collector takes less CPU time than the default, G1. */
+const JVM_FLAGS = ['-XX:+UseParallelGC', '-Xmx1G']
+/** The timeout of a wait. It only guards against hangs. */
+const WAIT_MS_MAX = 1_800_000
+
+export interface Usage {
+  readonly cpuSeconds: number
+  readonly peakBytes: number
+}
+
+export async function commandOf(system: System): Promise<Command> {
+  if (system === 'ottla') return [NODE26, new URL('application.ts', import.meta.url).pathname]
+  const [java, ...args] = await jvmProgram('Nexmark', [])
+  return [java, ...JVM_FLAGS, ...args.filter((one) => !QUICK_JVM.includes(one))]
+}
+
+export class Instance implements AsyncDisposable {
+  /** The last line that the process has printed. */
+  role = 'waiting'
+  readonly #child: ChildProcess
+  readonly #closed: Promise<unknown>
+  readonly #kill = (): void => void this.#child.kill('SIGKILL')
+  #errors = ''
+
+  constructor([program, ...args]: Command) {
+    const child = spawn(program, args, { stdio: ['ignore', 'pipe', 'pipe'] })
+    this.#child = child
+    this.#closed = once(child, 'close')
+    createInterface(child.stdout).on('line', (line) => (this.role = line))
+    child.stderr.on('data', (chunk: Buffer) => (this.#errors += chunk.toString()))
+    process.once('exit', this.#kill)
+  }
+
+  get usage(): Usage {
+    return { cpuSeconds: cpuSecondsOf(this.#child.pid!), peakBytes: peakResidentBytes(this.#child.pid!) }
+  }
+
+  /** Rejects if the process exits before the work is done. */
+  async during<T>(work: Promise<T>): Promise<T> {
+    const failure = Promise.race([this.#closed, once(AbortSignal.timeout(WAIT_MS_MAX), 'abort')]).then(() => {
+      throw new Error(
+        `The application has exited or made no progress: ${this.#child.spawnargs.join(' ')}\n${this.#errors}`,
+      )
+    })
+    return await Promise.race([work, failure])
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    process.off('exit', this.#kill)
+    this.#kill()
+    await this.#closed
+  }
+}

@@ -1,0 +1,192 @@
+/** The two measurements: a query, and the recovery of state. Each uses a new application id, and deletes its topics afterwards. */
+import { randomUUID } from 'node:crypto'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { crc32 } from 'node:zlib'
+import type { Kafka } from '@ottla/client/kafka'
+import type { ProducerRecord } from '@ottla/client/producer'
+import { TempDirectory } from '../../support/temp-directory.ts'
+import type { Command } from '../foreign/toolchains.ts'
+import { CLOSING_ID } from './events.ts'
+import { Instance, type Usage } from './instance.ts'
+import { type QueryName, TABLE_QUERIES } from './queries.ts'
+
+const BATCH_RECORDS = 10_000
+const DIGEST_MODULUS = 2 ** 48
+const STATE_COMMIT_MS = 100
+const ROLE_POLL_MS = 200
+/** Longer than the session timeout, so that the group no longer waits for a killed instance. */
+const EXPIRY_MS = 7_000
+
+export interface Setting {
+  readonly kafka: Kafka
+  readonly brokers: string
+  readonly command: Command
+}
+
+export interface Measured extends Usage {
+  readonly wallSeconds: number
+}
+
+/** Creates a topic with these records, unless an earlier invocation has completed it. */
+export async function provideTopic(
+  kafka: Kafka,
+  { name, count, records }: { name: string; count: number; records: Iterable<ProducerRecord> },
+): Promise<void> {
+  const admin = await kafka.admin()
+  if ((await admin.listTopics()).some((topic) => topic.name === name)) {
+    const [end] = await admin.listOffsets([{ topic: name, partition: 0, at: 'end' }])
+    if (end!.offset === count) return
+    await admin.deleteTopics([name])
+  }
+  const [created] = await admin.createTopics([{ name, partitions: 1 }])
+  if (created!.error !== null) throw created!.error
+  await using producer = await kafka.producer()
+  const iterator = Iterator.from(records)
+  let sending: Promise<unknown> = Promise.resolve()
+  for (let sent = 0; sent < count; sent += BATCH_RECORDS) {
+    const batch = Array.from({ length: Math.min(BATCH_RECORDS, count - sent) }, () => iterator.next().value!)
+    await sending
+    sending = producer.sendBatch(name, batch)
+  }
+  await sending
+}
+
+export async function measureQuery(
+  setting: Setting,
+  { query, input, commitMs }: { query: QueryName; input: string; commitMs: number },
+): Promise<Measured & { digest: string }> {
+  await using application = await Application.create(setting, query)
+  const startedMs = performance.now()
+  await using instance = application.start({ input, commitMs })
+  const digest = await instance.during(application.digest(TABLE_QUERIES.includes(query)))
+  return { ...instance.usage, wallSeconds: (performance.now() - startedMs) / 1000, digest }
+}
+
+/** The CPU time of a takeover is the standby's, from the kill on. */
+export async function measureRecovery(
+  setting: Setting,
+  keyCount: number,
+): Promise<{ restore: Measured; takeover: Measured }> {
+  await using application = await Application.create(setting, 'state')
+  const input = `${application.id}-rows`
+  await provideTopic(setting.kafka, { name: input, count: keyCount, records: rows(keyCount) })
+  const start = (): Instance => application.start({ input, commitMs: STATE_COMMIT_MS })
+  const probe = (index: number): Promise<void> => application.probe(input, index)
+  {
+    await using loader = start()
+    await loader.during(probe(0))
+  }
+  await sleep(EXPIRY_MS)
+
+  const startedMs = performance.now()
+  await using first = start()
+  await first.during(probe(1))
+  const restore = { ...first.usage, wallSeconds: (performance.now() - startedMs) / 1000 }
+
+  await using second = start()
+  while ([first.role, second.role].sort().join() !== 'active,standby')
+    await first.during(second.during(sleep(ROLE_POLL_MS)))
+  const [active, standby] = first.role === 'active' ? [first, second] : [second, first]
+  const [killedMs, before] = [performance.now(), standby.usage]
+  await active[Symbol.asyncDispose]()
+  await standby.during(probe(2))
+  const { cpuSeconds, peakBytes } = standby.usage
+  const wallSeconds = (performance.now() - killedMs) / 1000
+  return { restore, takeover: { cpuSeconds: cpuSeconds - before.cpuSeconds, peakBytes, wallSeconds } }
+}
+
+class Application implements AsyncDisposable {
+  readonly id: string
+  readonly #setting: Setting
+  readonly #query: string
+  readonly #results: string
+  readonly #directory = new TempDirectory('nexmark-state')
+
+  static async create(setting: Setting, query: QueryName | 'state'): Promise<Application> {
+    const application = new Application(setting, query)
+    await provideTopic(setting.kafka, { name: application.#results, count: 0, records: [] })
+    return application
+  }
+
+  private constructor(setting: Setting, query: string) {
+    this.id = `${query}-${randomUUID().slice(0, 8)}`
+    this.#setting = setting
+    this.#query = query
+    this.#results = `${this.id}-results`
+  }
+
+  /** Each instance begins with an empty state directory. */
+  start({ input, commitMs }: { input: string; commitMs: number }): Instance {
+    const { command, brokers } = this.#setting
+    return new Instance([
+      ...command,
+      this.#query,
+      brokers,
+      this.id,
+      input,
+      this.#directory.of(randomUUID()),
+      String(commitMs),
+    ])
+  }
+
+  /** Reads the committed results up to the first one of the closing events. The digest does not depend on their order. */
+  async digest(isTable: boolean): Promise<string> {
+    const closingKey = new RegExp(`^${CLOSING_ID}(/|$)`)
+    const latest = new Map<string, number>()
+    let [count, sum] = [0, 0]
+    const add = (checksum: number): void => {
+      count++
+      sum = (sum + checksum) % DIGEST_MODULUS
+    }
+    await using reader = await this.#reader()
+    for await (const batch of reader.batches()) {
+      for (const record of batch.records()) {
+        const key = record.key!.toString('latin1')
+        if (closingKey.test(key)) {
+          for (const checksum of latest.values()) add(checksum)
+          return `${count} results, ${sum.toString(16).padStart(12, '0')}`
+        }
+        const checksum = record.value === null ? null : crc32(record.value, crc32(record.key!))
+        if (checksum === null) latest.delete(key)
+        else if (isTable) latest.set(key, checksum)
+        else add(checksum)
+      }
+    }
+    throw new Error('The reader of the results was closed')
+  }
+
+  /** Appends a question mark to a row, and waits for the committed result, which must contain the stored value. */
+  async probe(input: string, index: number): Promise<void> {
+    const { key, value } = row(index)
+    await using producer = await this.#setting.kafka.producer()
+    await producer.send(input, { key, value: '?' })
+    await using reader = await this.#reader()
+    for await (const record of reader.records()) {
+      if (String(record.key) !== key) continue
+      if (String(record.value) === `${value}?`) return
+      throw new Error(`The row "${key}" is "${record.value}", and should be "${value}?"`)
+    }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#directory[Symbol.dispose]()
+    const admin = await this.#setting.kafka.admin()
+    const names = (await admin.listTopics()).map(({ name }) => name)
+    await admin.deleteTopics(names.filter((name) => name.startsWith(this.id)))
+  }
+
+  #reader(): ReturnType<Kafka['reader']> {
+    const assignments = [{ topic: this.#results, partition: 0, from: 'beginning' }] as const
+    return this.#setting.kafka.reader({ assignments, isolation: 'read_committed' })
+  }
+}
+
+function* rows(count: number): Generator<ProducerRecord> {
+  for (let index = 0; index < count; index++) yield row(index)
+}
+
+/** Keys have 16 bytes and come in no order. Values have 100 bytes. */
+function row(index: number): { key: string; value: string } {
+  const key = crc32(String(index)).toString(16).padStart(8, '0') + index.toString(16).padStart(8, '0')
+  return { key, value: key.padEnd(100, key) }
+}
