@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { dateOf } from '@ottla/base/time'
-import { END, keyId, keyOf, timeAt, timeKey } from './keys.ts'
+import { END, keyId, keyOf, RecentKeys, timeAt, timeKey } from './keys.ts'
 import { decodeValue, encodeValue } from './values.ts'
 
 test('values that JSON would change are restored as they were', () => {
@@ -24,6 +24,19 @@ test('values that JSON would change are restored as they were', () => {
   ]
   for (const value of [...special, ...tricky, [...special, ...tricky]])
     assert.deepEqual(decodeValue(encodeValue(value)), value)
+})
+
+test('recent keys are distinguished by type and content, and their number is bounded', () => {
+  const derived: string[] = []
+  const recent = new RecentKeys((id) => {
+    derived.push(id)
+    return id
+  }, 2)
+  const mutable = [1]
+  for (const key of [1, '1', 1, '1', 1n, 1, mutable]) assert.equal(recent.of(key), keyId(key))
+  mutable[0] = 2
+  assert.equal(recent.of(mutable), keyId([2]))
+  assert.deepEqual(derived, [1, '1', 1n, 1, [1], [2]].map(keyId))
 })
 
 test('a circular value is rejected', () => {

@@ -21,6 +21,8 @@ const TIME_BIAS = 2 ** 52
 const WORD = 2 ** 32
 /** The number of entries that one range read returns, and that an operator expires before other work gets a turn. */
 export const PAGE_ENTRIES = 1000
+/** The number of store keys that an operator of a task remembers. */
+export const RECENT_KEYS_MAX = 4096
 
 export function keyId(key: unknown): string {
   if (typeof key === 'string' && PRINTABLE.test(key)) return key
@@ -30,6 +32,32 @@ export function keyId(key: unknown): string {
 
 export function keyOf(id: string): unknown {
   return id.startsWith(ENCODED) ? decodeValue(Buffer.from(id.slice(1), 'latin1').toString()) : id
+}
+
+/**
+ * Remembers the store keys of recent record keys. A store finds a string that it has seen before faster than an equal new one, which must
+ * be flattened, hashed and compared.
+ */
+export class RecentKeys<Derived> {
+  readonly #derive: (id: string) => Derived
+  readonly #countMax: number
+  readonly #recent = new Map<unknown, Derived>()
+
+  constructor(derive: (id: string) => Derived, countMax = RECENT_KEYS_MAX) {
+    this.#derive = derive
+    this.#countMax = countMax
+  }
+
+  of(key: unknown): Derived {
+    // Objects are compared by content, so their identity is of no use.
+    if (typeof key === 'object') return this.#derive(keyId(key))
+    let derived = this.#recent.get(key)
+    if (derived !== undefined) return derived
+    if (this.#recent.size >= this.#countMax) this.#recent.clear()
+    derived = this.#derive(keyId(key))
+    this.#recent.set(key, derived)
+    return derived
+  }
 }
 
 /** Equal keys have equal texts, whatever the order of their properties. */

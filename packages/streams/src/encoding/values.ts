@@ -59,7 +59,7 @@ function isJson(value: unknown, depth: number): boolean {
   if (typeof value === 'number') return Number.isFinite(value)
   if (depth > DEPTH_MAX) return false
   if (Array.isArray(value)) {
-    for (const one of value) if (!isJson(one, depth + 1)) return false
+    for (let index = 0; index < value.length; index++) if (!isJson(value[index], depth + 1)) return false
     return true
   }
   if (!isPlainObject(value) || Object.getPrototypeOf(value) === null) return false

@@ -6,7 +6,16 @@
  *     "v" time(start) key id    WindowEntry
  *     "c"                       the cursor: windows with lower keys have emitted their final result
  */
-import { keyAfter, keyId, keyOf, PAGE_ENTRIES, TIME_LENGTH, timeAt, timeKey } from '../encoding/keys.ts'
+import {
+  keyAfter,
+  keyOf,
+  PAGE_ENTRIES,
+  RECENT_KEYS_MAX,
+  RecentKeys,
+  TIME_LENGTH,
+  timeAt,
+  timeKey,
+} from '../encoding/keys.ts'
 import type { ReadonlyStore, StoreKey } from '../topology.ts'
 import type { Item } from './operator.ts'
 import { type WindowEntry, type Windowed, WindowOperator, type WindowQuery, type WindowShape } from './windowed.ts'
@@ -16,7 +25,18 @@ const CURSOR_KEY = 'c'
 /** While asynchronous handlers are in flight, a slice ends early, so reading a whole page would be wasted. */
 const BUSY_PAGE_ENTRIES = 32
 
+/** The store keys of one record key in consecutive windows. */
+interface WindowKeys {
+  readonly id: string
+  firstStartMs: number
+  keys: StoreKey[]
+}
+
 export class FixedWindows extends WindowOperator {
+  readonly #recent = new RecentKeys<WindowKeys>(
+    (id) => ({ id, firstStartMs: -1, keys: [] }),
+    RECENT_KEYS_MAX / Math.ceil(this.shape.sizeMs / this.shape.advanceMs),
+  )
   #cursor = (this.store.get(CURSOR_KEY) as StoreKey | undefined) ?? WINDOWS
   /** No window closes before this time, so the store need not be read. */
   #nextCloseMs = -Infinity
@@ -25,17 +45,22 @@ export class FixedWindows extends WindowOperator {
     if (item.key === null) return this.scope.skip(this.name)
     const { sizeMs, advanceMs, graceMs } = this.shape
     const { timestampMs } = item
-    const id = keyId(item.key)
     const closedStartMs = this.timeFor(item) - graceMs - sizeMs
     const firstStartMs = Math.max(0, (Math.floor((timestampMs - sizeMs) / advanceMs) + 1) * advanceMs)
     if (firstStartMs <= closedStartMs) this.emitLate(item)
-    for (let start = firstStartMs; start <= timestampMs; start += advanceMs) {
-      if (start > closedStartMs) this.#add(item, id, start)
+    const known = this.#recent.of(item.key)
+    if (known.firstStartMs !== firstStartMs) {
+      known.firstStartMs = firstStartMs
+      known.keys = []
+    }
+    const { id, keys } = known
+    for (let start = firstStartMs, index = 0; start <= timestampMs; start += advanceMs, index++) {
+      keys[index] ??= WINDOWS + timeKey(start) + id
+      if (start > closedStartMs) this.#add(item, keys[index]!, start)
     }
   }
 
-  #add(item: Item, id: string, start: number): void {
-    const key = WINDOWS + timeKey(start) + id
+  #add(item: Item, key: StoreKey, start: number): void {
     const entry = (this.store.get(key) as WindowEntry | undefined) ?? [this.fold.start(), item.timestampMs]
     entry[0] = this.fold.add(entry[0], item.value)
     if (item.timestampMs > entry[1]) entry[1] = item.timestampMs

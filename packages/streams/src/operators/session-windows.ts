@@ -10,7 +10,7 @@
  *
  * A key is scheduled no later than the earliest end of its sessions. Extending a session therefore does not change the schedule.
  */
-import { END, keyId, keyOf, scan, TIME_LENGTH, timeAt, timeKey } from '../encoding/keys.ts'
+import { END, keyOf, RecentKeys, scan, TIME_LENGTH, timeAt, timeKey } from '../encoding/keys.ts'
 import type { ReadonlyStore } from '../topology.ts'
 import type { Item } from './operator.ts'
 import { Schedule, type Scheduled } from './schedule.ts'
@@ -26,15 +26,19 @@ type OpenSessions = [scheduledMs: number, sessions: Session[]]
 export class SessionWindows extends WindowOperator {
   readonly #closing = new Schedule(this.store, 's')
   readonly #retained = new Schedule(this.store, 'x')
+  readonly #recent = new RecentKeys((id) => ({ id, key: OPEN + id }))
 
   push(item: Item): void {
     if (item.key === null) return this.scope.skip(this.name)
     const { sizeMs: gapMs, graceMs } = this.shape
     const { timestampMs } = item
-    const id = keyId(item.key)
+    const { id, key } = this.#recent.of(item.key)
     const openEndMs = this.timeFor(item) - gapMs - graceMs
-    const [scheduledMs, sessions] = (this.store.get(OPEN + id) as OpenSessions | undefined) ?? [Infinity, []]
+    const open = (this.store.get(key) as OpenSessions | undefined) ?? [Infinity, []]
     const endMsMin = Math.max(openEndMs, timestampMs - gapMs)
+    if (this.#extend(open[1], item, endMsMin)) return this.store.put(key, open)
+
+    const [scheduledMs, sessions] = open
     const touched = sessions.filter(([start, end]) => end >= endMsMin && start <= timestampMs + gapMs)
     if (touched.length === 0 && timestampMs < openEndMs) return this.emitLate(item)
 
@@ -45,8 +49,18 @@ export class SessionWindows extends WindowOperator {
       if (scheduledMs !== Infinity) this.#closing.remove(scheduledMs, id)
       this.#closing.add(merged[1], id)
     }
-    this.store.put(OPEN + id, [Math.min(scheduledMs, merged[1]), others])
+    this.store.put(key, [Math.min(scheduledMs, merged[1]), others])
     if (this.wantsUpdates) this.#emitUpdates(item.key, { touched, merged })
+  }
+
+  /** Handles the usual record, which continues the only session of its key, without allocating. Returns false for any other. */
+  #extend(sessions: readonly Session[], { timestampMs, value }: Item, endMsMin: number): boolean {
+    if (sessions.length !== 1 || this.wantsUpdates) return false
+    const session = sessions[0]!
+    if (session[1] < endMsMin || session[1] > timestampMs) return false
+    session[1] = timestampMs
+    session[2] = this.fold.add(session[2], value)
+    return true
   }
 
   #merge(touched: readonly Session[], { timestampMs, value }: Item): Session {

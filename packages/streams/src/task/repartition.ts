@@ -27,8 +27,8 @@ const PACK_LENGTH_MAX = 16 * 1024
 export const END_REPEAT_MS = 5000
 
 type Status = 'active' | 'idle' | 'ended'
-/** The watermark is stored as its distance from the timestamp, which is shorter. */
-type Event = [timestampMs: number, watermarkAheadMs: number, key: unknown, value: unknown, headers?: RecordHeader[]]
+/** The timestamp is relative to the pack's `baseMs`, and the watermark to the timestamp. Small integers are cheap to print and to parse. */
+type Event = [sinceBaseMs: number, watermarkAheadMs: number, key: unknown, value: unknown, headers?: RecordHeader[]]
 /** A time is null until the channel has one. */
 type Pack = [
   version: number,
@@ -37,6 +37,7 @@ type Pack = [
   status: Status,
   beforeMs: number | null,
   events: Event[],
+  baseMs: number,
 ]
 
 interface Channels {
@@ -90,8 +91,8 @@ export function repartitionWriter(scope: Scope, options: WriterOptions): Receive
 class PackWriter {
   readonly #scope: Scope
   readonly #options: WriterOptions
-  /** For each partition, the unsent events, the time before them, and the header of the last pack. */
-  readonly #targets: { events: string; beforeMs: number; sentHeader: string }[]
+  /** For each partition, the unsent events, their total length and times, and the header of the last pack. */
+  readonly #targets: { events: string[]; length: number; baseMs: number; beforeMs: number; sentHeader: string }[]
   #watermarkMs = -Infinity
   #status: Status = 'active'
   #endRound = 0
@@ -100,18 +101,33 @@ class PackWriter {
     this.#scope = scope
     this.#options = options
     const length = scope.context.partitionCounts.get(options.topic)!
-    this.#targets = Array.from({ length }, () => ({ events: '', beforeMs: -Infinity, sentHeader: '' }))
+    this.#targets = Array.from({ length }, () => ({
+      events: [],
+      length: 0,
+      baseMs: 0,
+      beforeMs: -Infinity,
+      sentHeader: '',
+    }))
     scope.drains.push(() => this.#flushAll())
   }
 
-  write({ key, value, timestampMs, watermarkMs, headers }: Item, partition: number): void {
-    const event: Event = [timestampMs, watermarkMs - timestampMs, key, value]
+  write(item: Item, partition: number): void {
+    const { key, value, timestampMs, watermarkMs, headers } = item
+    const target = this.#targets[partition]!
+    if (target.length === 0) {
+      target.baseMs = timestampMs
+      target.beforeMs = this.#watermarkMs
+    }
+    const event: Event = [timestampMs - target.baseMs, watermarkMs - timestampMs, key, value]
     if (headers.length > 0) event.push(headers.map((header) => ({ key: header.key, value: header.value })))
     const text = encodeValue(event)
-    const target = this.#targets[partition]!
-    if (target.events !== '' && target.events.length + text.length > PACK_LENGTH_MAX) this.#flush(partition)
-    if (target.events === '') target.beforeMs = this.#watermarkMs
-    target.events += target.events === '' ? text : `,${text}`
+    if (target.length > 0 && target.length + text.length > PACK_LENGTH_MAX) {
+      this.#flush(partition)
+      this.write(item, partition)
+      return
+    }
+    target.events.push(text)
+    target.length += text.length + 1
     if (!this.#options.packsEvents) this.#flush(partition)
   }
 
@@ -135,12 +151,14 @@ class PackWriter {
     const { context } = this.#scope
     const target = this.#targets[partition]!
     const header = `${PACK_VERSION},${context.partition},${JSON.stringify(this.#watermarkMs)},"${this.#status}"`
-    if (target.events === '' && header === target.sentHeader) return
+    if (target.length === 0 && header === target.sentHeader) return
+    // `join` makes one flat string. With `+`, each event would remain an object that the collector copies until the commit.
     context.send(this.#options.topic, {
       partition,
-      value: `[${header},${JSON.stringify(target.beforeMs)},[${target.events}]]`,
+      value: `[${header},${JSON.stringify(target.beforeMs)},[${target.events.join()}],${target.baseMs}]`,
     })
-    target.events = ''
+    target.events = []
+    target.length = 0
     target.sentHeader = header
   }
 }
@@ -180,11 +198,12 @@ export class RepartitionInput extends Input {
 
   peek(): number {
     this.#pack ??= this.#decode()
-    return this.#pack[5][0]?.[0] ?? -Infinity
+    const first = this.#pack[5][0]
+    return first === undefined ? -Infinity : this.#pack[6] + first[0]
   }
 
   step(): number {
-    const [, index, afterMs, status, beforeMs, events] = this.#pack!
+    const [, index, afterMs, status, beforeMs, events, baseMs] = this.#pack!
     const { signal } = this.scope.context
     this.#pack = null
     this.hadData ||= events.length > 0
@@ -194,8 +213,11 @@ export class RepartitionInput extends Input {
       channel.watermarkMs = beforeMs
       this.#advance()
     }
-    for (const [timestampMs, aheadMs, key, value, headers = NO_HEADERS] of events) {
-      this.next.push({ key, value, timestampMs, watermarkMs: timestampMs + aheadMs, headers, signal })
+    for (const event of events) {
+      const timestampMs = baseMs + event[0]
+      const watermarkMs = timestampMs + event[1]
+      const headers = event[4] ?? NO_HEADERS
+      this.next.push({ key: event[2], value: event[3], timestampMs, watermarkMs, headers, signal })
     }
     this.shift()
     if (channel !== undefined) {
