@@ -53,12 +53,12 @@ export class BoundedQueue<T> {
     this.#length = 0
   }
 
-  /** Iterates from the oldest to the newest item, and removes none. */
+  /** Iterates from the oldest to the newest item without removing any. */
   *[Symbol.iterator](): Iterator<T> {
     for (let index = 0; index < this.#length; index++) yield this.#slots[this.#slotAt(index)] as T
   }
 
-  /** The number of slots is a power of two, so a mask wraps around. */
+  /** The number of slots is a power of two, so a bit mask wraps the index around. */
   #slotAt(index: number): number {
     return (this.#head + index) & (this.#slots.length - 1)
   }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ByteBudget } from './byte-budget.ts'
 
-test('a budget grants exactly its maximum', () => {
+test('grants reservations up to exactly the maximum number of bytes', () => {
   const budget = new ByteBudget('requests', 100)
   assert.equal(budget.tryTake(60), true)
   assert.equal(budget.tryTake(40), true)
@@ -12,7 +12,7 @@ test('a budget grants exactly its maximum', () => {
   assert.equal(budget.freeBytes, 40)
 })
 
-test('callers get their bytes in order, and a small request does not overtake a large one', () => {
+test('grants waiting requests in FIFO order, so a small request does not overtake a large one', () => {
   const budget = new ByteBudget('requests', 100)
   const admitted: string[] = []
   budget.tryTake(80)
@@ -31,7 +31,7 @@ test('callers get their bytes in order, and a small request does not overtake a 
   assert.equal(budget.usedBytes, 60)
 })
 
-test('a cancelled request takes nothing, and the next requests continue', () => {
+test('a cancelled request reserves no bytes and does not block the requests after it', () => {
   const budget = new ByteBudget('requests', 100)
   const admitted: string[] = []
   budget.tryTake(60)
@@ -42,7 +42,7 @@ test('a cancelled request takes nothing, and the next requests continue', () => 
   assert.equal(budget.usedBytes, 100)
 })
 
-test('a request that is larger than the whole budget succeeds alone', () => {
+test('grants a request that exceeds the whole budget when no other bytes are reserved', () => {
   const budget = new ByteBudget('requests', 100)
   assert.equal(budget.tryTake(500), true)
   assert.equal(budget.tryTake(1), false)
@@ -51,7 +51,7 @@ test('a request that is larger than the whole budget succeeds alone', () => {
   assert.equal(budget.peakBytes, 500)
 })
 
-test('added bytes are charged, but waiting requests still succeed one at a time if added bytes fill the budget', () => {
+test('charges bytes from add(), but still grants waiting requests one at a time if those bytes fill the budget', () => {
   const budget = new ByteBudget('requests', 100)
   const admitted: string[] = []
   budget.tryTake(60)

@@ -44,8 +44,8 @@ export class ByteBudget {
   }
 
   /**
-   * Reserves the bytes if they are free and no other caller is waiting. If nothing is reserved, one request always succeeds, even if it
-   * exceeds the whole budget or added bytes fill the budget. Otherwise it would wait forever.
+   * Reserves the bytes if they are available and no other caller is waiting. If nothing is reserved, the request always succeeds, even if
+   * it exceeds the whole budget or bytes from `add` fill the budget, because it would otherwise wait forever.
    */
   tryTake(bytes: number): boolean {
     if (this.#waiters.length > 0 || !this.#fits(bytes)) return false
@@ -61,7 +61,10 @@ export class ByteBudget {
     return () => this.#withdraw(waiter)
   }
 
-  /** Reserves the bytes even if they are not free, for callers that other callers depend on. May exceed the maximum. */
+  /**
+   * Reserves the bytes even if they are not available, so usage may exceed the maximum. Use this for work that other callers are waiting
+   * for.
+   */
   takeNow(bytes: number): void {
     this.#count(bytes)
   }
@@ -74,7 +77,7 @@ export class ByteBudget {
     this.#admit()
   }
 
-  /** Accounts for bytes that are already allocated and cannot be rejected. May exceed the maximum. */
+  /** Accounts for bytes that are already allocated and cannot be rejected. Usage may exceed the maximum as a result. */
   add(bytes: number): void {
     this.#added += bytes
     this.#count(bytes)

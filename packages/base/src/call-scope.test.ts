@@ -40,7 +40,7 @@ test('each scope tracks only its own calls', async () => {
   await one.run(() => assert.deepEqual([one.isInside, other.isInside], [true, false]))
 })
 
-test('a value propagates only to the code that entered it', async () => {
+test('a scoped value is visible only to code that runs inside its scope', async () => {
   const current = new AsyncValue<string>()
   const enter = async (name: string): Promise<string | undefined> => {
     await Promise.resolve()
@@ -61,7 +61,7 @@ test('isInside stays true when another call ends, and is true for a later call',
   assert.deepEqual([await first, await call()], [true, true])
 })
 
-test('the storage of an idle scope and of a value after its last use is disabled', async (t) => {
+test('disables the AsyncLocalStorage of a scope when it is idle, and of a value after its last use', async (t) => {
   const disable = t.mock.method(AsyncLocalStorage.prototype, 'disable')
   await new CallScope().run(() => assert.equal(disable.mock.callCount(), 0))
   assert.equal(disable.mock.callCount(), 1)

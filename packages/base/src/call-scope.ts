@@ -22,22 +22,23 @@ export class CallScope {
     }
   }
 
-  /** Also false in code that the call started but did not await, after the call has ended. */
+  /** Whether the current code runs inside an unfinished call. False in unawaited code that continues after the call has ended. */
   get isInside(): boolean {
     return this.#calls.getStore()?.isRunning ?? false
   }
 }
 
-/** A value that follows the code through awaits and timers. For hot paths: it costs a fifth of a CallScope. */
+/** A value that propagates through awaits and timers. It is meant for hot paths, and costs a fifth as much as a CallScope. */
 export class AsyncValue<Value> {
   readonly #storage = new AsyncLocalStorage<Value | null>()
 
   constructor() {
-    // Node 22 tracks promises from the first use on. In an untracked one, `enter` would set the value for unrelated code.
+    // Node 22 tracks promises only after the storage is first used. Inside an untracked promise, `enter` would set the value for unrelated
+    // code.
     this.#storage.run(null, () => {})
   }
 
-  /** Sets the value for the rest of the current synchronous run, and for all that it starts. */
+  /** Sets the value for the rest of the current synchronous execution, and for all asynchronous work that it starts. */
   enter(value: Value): void {
     this.#storage.enterWith(value)
   }
@@ -46,7 +47,7 @@ export class AsyncValue<Value> {
     return this.#storage.getStore() ?? undefined
   }
 
-  /** Call after the last use. */
+  /** Disables the underlying storage. Call this after the last use of the value. */
   disable(): void {
     this.#storage.disable()
   }

@@ -15,7 +15,7 @@ export interface ProviderSources {
   readonly environment: { readonly [name: string]: string | undefined }
 }
 
-/** A provider's settings are invalid. */
+/** Thrown if the settings of a config provider are invalid. */
 export class ProviderSettingsError extends Error {
   override readonly name = 'ProviderSettingsError'
 }
@@ -23,7 +23,7 @@ export class ProviderSettingsError extends Error {
 /** Returns null if there is no value. Throws a descriptive error on failure. */
 type Provider = (path: string, key: string) => string | null
 
-/** A variable: a provider name, an optional path, and a key. */
+/** Matches a variable, which consists of a provider name, an optional path, and a key. */
 const VARIABLE = /\$\{([^}]*?):(?:([^}]*?):)?([^}]*?)\}/g
 const PROVIDERS = 'config.providers'
 

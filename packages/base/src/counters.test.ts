@@ -35,7 +35,7 @@ describe('Histogram', () => {
     assert.equal(Math.round(histogram.sum), 5_000_500)
   })
 
-  test('every value has a bucket: zero, negative, not a number, tiny and huge', () => {
+  test('a histogram accepts zero, negative, NaN, tiny and huge values', () => {
     const histogram = new Histogram()
     const values = [0, -1, Number.NaN, Number.MIN_VALUE, 2 ** -10, 1, 2 ** 40, 2 ** 41, Number.MAX_VALUE]
     for (const value of values) histogram.record(value)

@@ -27,16 +27,16 @@ export class Gauge {
 
 /** Four buckets for each doubling of the value, so a quantile is at most 19 % too high. */
 const BUCKETS_PER_DOUBLING = 4
-/** The first bucket ends at 2^-10, about a thousandth: a microsecond where the unit is a millisecond. */
+/** The upper bound of the first bucket is 2^-10, about 0.001. For values in milliseconds, that is about one microsecond. */
 const FIRST_EXPONENT = -10
-/** The last bucket with an upper bound ends at 2^40, about a trillion. One more bucket has all larger values. */
+/** The largest finite bucket bound is 2^40, about a trillion. An overflow bucket counts all larger values. */
 const LAST_EXPONENT = 40
 const BUCKET_COUNT = (LAST_EXPONENT - FIRST_EXPONENT) * BUCKETS_PER_DOUBLING + 2
 
 /** Counts values in logarithmic buckets, which are the same for every histogram. Negative values and NaN are recorded as 0. */
 export class Histogram {
   readonly #counts = new Float64Array(BUCKET_COUNT)
-  /** Count, sum and maximum. In an array, because V8 may allocate memory for each change of a float in a field. */
+  /** The count, sum and maximum. They are stored in a typed array, because V8 may allocate on each update of a floating-point field. */
   readonly #totals = new Float64Array(3)
 
   record(value: number): void {
@@ -70,7 +70,7 @@ export class Histogram {
     return this.max
   }
 
-  /** The buckets that are not empty, the smallest first. `end` is inclusive, and Infinity for the last bucket. */
+  /** Yields the non-empty buckets in ascending order. `end` is the inclusive upper bound, which is Infinity for the last bucket. */
   *buckets(): Generator<{ end: number; count: number }> {
     for (let bucket = 0; bucket < BUCKET_COUNT; bucket++) {
       const count = this.#counts[bucket]!

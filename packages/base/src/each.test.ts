@@ -18,7 +18,7 @@ test('processes each item once with bounded concurrency, and returns the results
   assert.deepEqual([errors.length, errors[0]?.message, most], [100, '1 is odd', 32])
 })
 
-test('an abort ends the work', async () => {
+test('stops processing items when the signal aborts', async () => {
   const aborted = new AbortController()
   const done: number[] = []
   const act = async (number: number): Promise<void> => {

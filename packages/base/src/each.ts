@@ -1,6 +1,6 @@
 /** Runs an operation on several items concurrently, so that one failure does not hide the outcomes of the others. */
 
-/** Thousands of concurrent requests would fill a connection's queue. */
+/** Concurrency is limited because thousands of concurrent requests would fill a connection's queue. */
 const AT_ONCE_MAX = 32
 
 export interface EachOutcome<Result> {
@@ -9,7 +9,7 @@ export interface EachOutcome<Result> {
   readonly errors: readonly Error[]
 }
 
-/** Rejects only when the signal has aborted. */
+/** Collects the result or error of each item. Rejects only if the signal aborts. */
 export async function forEachAtOnce<Item, Result>(
   items: Iterable<Item>,
   act: (item: Item) => Promise<Result>,

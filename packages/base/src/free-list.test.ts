@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FreeList } from './free-list.ts'
 
-test('only objects that were unused between two calls are idle', () => {
+test('takeIdle returns only the objects that were unused since its previous call', () => {
   const list = new FreeList<number>()
   for (const one of [1, 2, 3, 4, 5]) list.give(one)
-  assert.deepEqual(list.takeIdle(), [], 'they were in use before')
+  assert.deepEqual(list.takeIdle(), [], 'recently used objects are not idle')
   for (const one of [list.take(), list.take()]) list.give(one!)
   assert.equal(list.takeIdle().length, 3)
   assert.equal(list.takeIdle(1).length, 1)

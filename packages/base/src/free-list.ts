@@ -1,5 +1,6 @@
 /**
- * A pool of reusable objects of one kind. Tracks how many have been idle for a while, so that the memory of a burst is eventually released.
+ * A pool of reusable objects of one kind. It tracks how many objects have been idle for a while, so that memory allocated during a burst is
+ * eventually released.
  */
 export class FreeList<T> {
   readonly #free: T[] = []
@@ -20,7 +21,7 @@ export class FreeList<T> {
     this.#free.push(one)
   }
 
-  /** Takes the objects that were not needed since the last call, at most `countMax`. */
+  /** Removes and returns up to `countMax` objects that have been unused since the previous call. */
   takeIdle(countMax = Number.POSITIVE_INFINITY): T[] {
     const count = Math.min(this.#idleCount, countMax)
     const idle = this.#free.splice(this.#free.length - count, count)

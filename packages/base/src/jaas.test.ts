@@ -27,7 +27,7 @@ for (const [option, name] of [
   ['user_张三=b', 'user_张三'],
   ['user_a$b="b"', 'user_a$b'],
 ] as const) {
-  test(`${option} is an option, as in Kafka`, () => {
+  test(`parses ${option} as an option, as Kafka does`, () => {
     assert.deepEqual([...(parseJaas(`M required a=b ${option};`)?.options ?? [])].at(-1), [name, 'b'])
   })
 }

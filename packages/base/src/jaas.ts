@@ -37,7 +37,7 @@ export function parseJaas(text: string): JaasEntry | null {
   return { module: module!.slice(module!.lastIndexOf('.') + 1), options: new Map(options) }
 }
 
-/** In double quotes, in single quotes, or in none. */
+/** Returns the text of a token that is double-quoted, single-quoted or unquoted. */
 function textOf([double, single, plain]: readonly (string | undefined)[]): string {
   return plain ?? unescaped(double ?? single!)
 }

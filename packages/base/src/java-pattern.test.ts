@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { JavaPatternError, javaPattern } from './java-pattern.ts'
 
-/** The results of Java's `Pattern.matches`. */
+/** The expected results are those of Java's `Pattern.matches`. */
 for (const [pattern, text, isMatch] of [
   ['\\Aab\\z', 'ab', true],
   ['ab\\Z\\n', 'ab\n', true],

@@ -34,7 +34,7 @@ const ANYWHERE: Readonly<Record<string, string>> = {
 
 const CASE_IGNORED = /^(\^?)\(\?i\)/
 const QUOTED = /\\(?:Q([\s\S]*?)(?:\\E|$)|[\s\S])/g
-/** The start of a group, a quantifier, or a backreference: the same in both languages. */
+/** Matches syntax that is the same in Java and JavaScript: the start of a group, a quantifier, or a backreference. */
 const SAME = /\((?:\?(?:i?:|[=!]|<[=!]|<\w+>))?|\{\d+(?:,\d*)?\}|\\[1-9]|\\k<\w+>|[\^$|)*+?]/y
 const ESCAPE =
   /\\(?:x\{(?<long>[\da-fA-F]+)\}|x(?<two>[\da-fA-F]{2})|u(?<four>[\da-fA-F]{4})|(?<not>[pP])(?:\{(?:Is)?(?<property>\w+)\}|(?<short>\w))|(?<character>[\s\S]))/uy
@@ -102,7 +102,7 @@ class Translation {
     return `${first}-${this.#character({})}`
   }
 
-  /** One character, or one escape that stands for several. */
+  /** Translates one character, or one escape sequence that stands for several characters. */
   #character(letters: Readonly<Record<string, string>>): string {
     const { groups } = this.#take(ESCAPE) ?? {}
     if (groups === undefined) {

@@ -7,7 +7,7 @@ interface Entry {
   readonly version: number
 }
 
-test('modified copies match plain maps, and older versions stay unchanged', () => {
+test('a modified copy behaves like a plain Map, and older versions stay unchanged', () => {
   const random = seededRandom('layered map')
   const history: { map: ReadonlyMap<number, Entry>; plain: ReadonlyMap<number, Entry> }[] = [
     { map: new Map(), plain: new Map() },
@@ -56,13 +56,13 @@ test('changedKeys returns the keys whose values differ, for any two versions', (
   }
 })
 
-test('a change copies and compares few entries of a large map', (context) => {
+test('changing a large map copies and compares only a small fraction of its entries', (context) => {
   const [size, changes] = [10_000, 300]
   let [map, visited]: [ReadonlyMap<number, Entry>, number] = [
     LayeredMap.copyOf(new Map(Array.from({ length: size }, (_, key) => [key, { version: 0 }]))),
     0,
   ]
-  // `new Map(other)` goes through the entries of the other map by this iterator too.
+  // This also counts copies, because `new Map(other)` uses the same iterator.
   const entries = Map.prototype.entries
   // `context.mock` does not restore a method whose name is a symbol.
   context.after(() => {
@@ -81,5 +81,5 @@ test('a change copies and compares few entries of a large map', (context) => {
     assert.deepEqual(LayeredMap.changedKeys(map, next), [version])
     map = next
   }
-  assert(visited / changes < size / 10, `${visited / changes} of ${size} entries for each change`)
+  assert(visited / changes < size / 10, `Each change visited ${visited / changes} of ${size} entries`)
 })

@@ -7,7 +7,7 @@
  * two successive versions can be compared by their small layers alone.
  */
 
-/** Takes the place of a removed entry in the small layer. */
+/** The tombstone that marks a removed entry in the small layer. */
 const REMOVED = Symbol('removed')
 
 type Small<Key, Value> = ReadonlyMap<Key, Value | typeof REMOVED>
@@ -111,7 +111,7 @@ export class LayeredMap<Key, Value extends object> implements ReadonlyMap<Key, V
     return this.#merged === before.#small ? new Set(this.#small.keys()) : null
   }
 
-  /** The keys whose values differ between two maps. Those that are new or changed come first, then the removed ones. */
+  /** Returns the keys whose values differ between two maps: first the added and changed keys, then the removed keys. */
   static changedKeys<Key, Value extends object>(
     before: ReadonlyMap<Key, Value>,
     after: ReadonlyMap<Key, Value>,

@@ -4,7 +4,7 @@
  */
 import { createRequire } from 'node:module'
 
-/** A module is missing on this platform or in this installation. */
+/** Thrown if a module is unavailable on this platform or in this installation. */
 export class MissingModuleError extends Error {
   override readonly name = 'MissingModuleError'
 }
@@ -41,7 +41,7 @@ export class LazyModule<T> {
       }
     }
     try {
-      // Resolved lazily, because an application that is bundled into one file may have no `import.meta.url`.
+      // `require` is created lazily, because an application that is bundled into one file may have no `import.meta.url`.
       return { module: createRequire(import.meta.url)(this.#name) as T }
     } catch (cause) {
       const advice = 'reinstall the packages on this system, including optional dependencies'

@@ -1,4 +1,4 @@
-/** Finds the known name that a misspelled one probably means. */
+/** Suggests the closest known name for a misspelled name. */
 
 /** The known name with the fewest edits from `name`; null if none is similar enough. */
 export function nearest(name: string, known: Iterable<string>): string | null {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Notifier } from './notifier.ts'
 
-test('notifyAll wakes all waiting callers, and no later one', async () => {
+test('notifyAll wakes all current waiters, but not callers that start waiting later', async () => {
   const notifier = new Notifier()
   const woken: string[] = []
   const waits = ['a', 'b'].map(async (name) => {
@@ -18,7 +18,7 @@ test('notifyAll wakes all waiting callers, and no later one', async () => {
   await later
 })
 
-test('a caller that is aborted gets the reason, and is no longer a waiter', async () => {
+test('an aborted wait rejects with the abort reason and removes the waiter', async () => {
   const notifier = new Notifier()
   const stop = new AbortController()
   const waiting = notifier.wait({ signal: stop.signal })

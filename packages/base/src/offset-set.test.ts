@@ -5,7 +5,7 @@ import { seededRandom } from './random.ts'
 import { eachSeed } from './testing/seeds.ts'
 
 const SIZE = 6_000
-/** Beyond 32 bits. */
+/** The offsets do not fit in 32 bits. */
 const BASE = 2 ** 40
 
 function runsOf(model: readonly boolean[], isIn: boolean): OffsetRange[] {
@@ -18,7 +18,7 @@ function runsOf(model: readonly boolean[], isIn: boolean): OffsetRange[] {
   return runs
 }
 
-test('a set has the offsets that were added and not dropped, also when it is rebuilt from slices', async () => {
+test('contains exactly the offsets that were added and not dropped, also after it is rebuilt from slices', async () => {
   await eachSeed({ file: import.meta.url, count: 10 }, (seed) => {
     const random = seededRandom(seed)
     const [set, model] = [new OffsetSet(), new Array<boolean>(SIZE).fill(false)]

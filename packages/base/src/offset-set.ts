@@ -11,7 +11,7 @@ import { NumberReader, packNumbers } from './packed-numbers.ts'
 
 export interface OffsetRange {
   readonly first: number
-  /** Inclusive. */
+  /** The last offset of the range, inclusive. */
   readonly last: number
 }
 
@@ -26,7 +26,7 @@ const BLOCK_RUNS_MAX = 256
 const HEADER_BYTES_MAX = 28
 
 export class OffsetSet {
-  /** Ascending. No two runs are adjacent, not even those of different blocks. */
+  /** The blocks in ascending order. No two runs are adjacent, even across blocks. */
   #blocks: Block[] = []
   #size = 0
   #runCount = 0
@@ -35,7 +35,7 @@ export class OffsetSet {
   static decode(bytes: Uint8Array): OffsetSet {
     const set = new OffsetSet()
     const blocks: Block[] = []
-    // The caller's buffer may be reused.
+    // Copy the bytes, because the caller may reuse its buffer.
     for (const reader = new NumberReader(new Uint8Array(bytes)); !reader.isAtEnd; ) {
       const first = reader.next()
       const [last, size, runCount] = [first + reader.next(), reader.next(), reader.next()]
@@ -59,7 +59,7 @@ export class OffsetSet {
     return (this.#blocks.at(-1)?.last ?? -1) + 1
   }
 
-  /** The copy shares the blocks. */
+  /** Returns a copy that shares the immutable blocks with this set. */
   clone(): OffsetSet {
     const copy = new OffsetSet()
     copy.#blocks = this.#blocks.slice()
@@ -84,7 +84,7 @@ export class OffsetSet {
     }
   }
 
-  /** Adds the offsets of another set. It takes time only where the blocks of both overlap. */
+  /** Adds the offsets of another set. Only the blocks that overlap need to be merged. */
   addSet(other: OffsetSet): void {
     for (const block of other.#blocks) {
       const at = this.#indexOf(block.first - 1)
@@ -101,7 +101,7 @@ export class OffsetSet {
     this.#replace({ from: 0, to: at + 1 }, blocksOf(cut))
   }
 
-  /** The first range from `offset` on that has no offset of the set. Its `last` may be Infinity. */
+  /** Returns the first range at or after `offset` that contains no offset of the set. Its `last` may be Infinity. */
   gapFrom(offset: number): OffsetRange {
     const run = this.#runFrom(offset)
     if (run === null || run.first > offset) return { first: offset, last: (run?.first ?? Infinity) - 1 }
@@ -131,8 +131,8 @@ export class OffsetSet {
   }
 
   /**
-   * Encodes the blocks that end at or after `from`, up to `bytesMax` but at least one. `next` is the `from` for the rest; null if there
-   * is none.
+   * Encodes the blocks that end at or after `from`, up to `bytesMax` bytes but at least one block. `next` is the value of `from` for the
+   * following call, or null if all blocks are encoded.
    */
   encode({ from = 0, bytesMax = Infinity } = {}): { readonly bytes: Buffer; readonly next: number | null } {
     const parts: Uint8Array[] = []
@@ -192,7 +192,7 @@ function joined(ranges: readonly OffsetRange[]): OffsetRange[] {
   return runs
 }
 
-/** Blocks of equal size, so that each has space for more runs. */
+/** Splits the runs into blocks of equal size, so that each block has space for more runs. */
 function blocksOf(runs: readonly OffsetRange[]): Block[] {
   const count = Math.ceil(runs.length / BLOCK_RUNS_MAX)
   const startOf = (index: number): number => Math.floor((index * runs.length) / count)

@@ -1,4 +1,7 @@
-/** Lists of non-negative safe integers as unsigned LEB128, for data that is mostly small differences. Pure. */
+/**
+ * Encodes lists of non-negative safe integers as unsigned LEB128, which is compact for data that consists mostly of small deltas. It has no
+ * side effects.
+ */
 
 const [DIGIT, MORE] = [128, 0x80]
 
@@ -11,7 +14,7 @@ export function packNumbers(numbers: readonly number[]): Uint8Array {
   return new Uint8Array(bytes)
 }
 
-/** Reads packed numbers in order. A truncated last number has the value of the digits that are there. */
+/** Reads packed numbers in order. If the last number is truncated, it is decoded from the bytes that are present. */
 export class NumberReader {
   readonly #bytes: Uint8Array
   #at = 0
@@ -24,7 +27,7 @@ export class NumberReader {
     return this.#at >= this.#bytes.length
   }
 
-  /** Returns 0 at the end. */
+  /** Returns the next number, or 0 at the end of the input. */
   next(): number {
     let number = 0
     for (let factor = 1; ; factor *= DIGIT) {

@@ -7,7 +7,7 @@ const CONTROL_CHARACTERS = /[\p{Cc}\u202a-\u202e\u2066-\u2069]/gu
 /** The length of an escaped character, such as `\u001b`. */
 const ESCAPED_LENGTH = 6
 
-/** Escapes control characters, which a terminal would obey. */
+/** Escapes control characters, which a terminal would otherwise interpret. */
 export function printable(text: string, options: { lines?: boolean } = {}): string {
   return text.replace(CONTROL_CHARACTERS, (character) =>
     character === '\n' && options.lines === true

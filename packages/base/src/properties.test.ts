@@ -5,7 +5,7 @@ import * as fc from './testing/fast-check.ts'
 
 const pairs = (text: string) => parseProperties(text).map(({ key, value }) => [key, value])
 
-test('=, : and spaces end a key', () => {
+test('accepts =, : and whitespace as separators between key and value', () => {
   assert.deepEqual(pairs('a=1\nb:2\nc 3\nd = 4\ne\t:\t5\nf==6'), [
     ['a', '1'],
     ['b', '2'],
@@ -22,7 +22,7 @@ test('comments, empty lines and a byte order mark are skipped', () => {
   ])
 })
 
-test("a line goes on after a backslash, without the next one's indentation", () => {
+test("a trailing backslash continues the line, and the indentation of the next line is dropped", () => {
   assert.deepEqual(parseProperties('a=1,\\\n   2,\\\r\n\t3\nb=\\\\\nc=4'), [
     { key: 'a', value: '1,2,3', line: 1 },
     { key: 'b', value: '\\', line: 4 },
@@ -39,14 +39,14 @@ test('escapes are resolved in keys and values', () => {
   assert.throws(() => parseProperties('x=1\na=\\u12'), /Line 2: \\u needs four/)
 })
 
-test('a key alone has an empty value, and the end of the file ends a continued line', () => {
+test('a key without a separator has an empty value, and the end of the file terminates a continued line', () => {
   assert.deepEqual(pairs('a\nb=1\\'), [
     ['a', ''],
     ['b', '1'],
   ])
 })
 
-test('only a broken \\u makes the parser fail', () => {
+test('fails only on a malformed \\u escape', () => {
   const text = fc.string({ unit: fc.constantFrom('a', '=', ':', ' ', '\\', '\n', '\r', '#', '\t') })
   fc.assert(
     fc.property(text, (written) => {

@@ -9,10 +9,10 @@ for (const [name, random] of [
   ['seededRandom', seededRandom('a seed')],
 ] as [string, Random][]) {
   describe(name, () => {
-    test('floats are at least 0, below 1 and spread evenly', () => {
+    test('floats are uniformly distributed in [0, 1)', () => {
       const counts = new Array<number>(10).fill(0)
       for (let draw = 0; draw < DRAWS; draw++) counts[Math.floor(random.float() * 10)]!++
-      // Six standard deviations: by chance this fails less than once in a hundred million runs.
+      // The tolerance is six standard deviations, so the test fails by chance less than once in a hundred million runs.
       for (const count of counts) assert.ok(Math.abs(count - DRAWS / 10) < 6 * Math.sqrt(DRAWS * 0.09), counts.join())
       assert.equal(counts.length, 10)
     })
@@ -25,7 +25,7 @@ for (const [name, random] of [
       assert.throws(() => random.below(0), /out of range/)
     })
 
-    test('bytes have the requested size and take all values', () => {
+    test('returns the requested number of random bytes, covering all byte values', () => {
       const bytes = random.bytes(10_000)
       assert.equal(bytes.length, 10_000)
       assert.equal(new Set(bytes).size, 256)
@@ -35,7 +35,7 @@ for (const [name, random] of [
 }
 
 describe('seededRandom', () => {
-  test('gives the same numbers for the same seed on every machine, and others for another', () => {
+  test('generates the same numbers for the same seed on every machine, and different numbers for a different seed', () => {
     const random = seededRandom(42)
     assert.deepEqual([random.below(1_000_000), random.below(1_000_000)], [99_585, 118_872])
     assert.equal(random.bytes(2).toString('hex'), 'a17e')
@@ -45,7 +45,7 @@ describe('seededRandom', () => {
 })
 
 describe('randomUuid', () => {
-  test('is a version 4 UUID as text that Kafka accepts', () => {
+  test('generates a version 4 UUID in the text form that Kafka accepts', () => {
     const random = seededRandom(1)
     for (let draw = 0; draw < 2_000; draw++) {
       const text = randomUuid(random)

@@ -113,7 +113,7 @@ class SystemRandom implements Random {
 }
 
 function scale(float: number, below: number): number {
-  assert(below >= 1 && below <= BELOW_MAX, `Random below ${below} is out of range`)
+  assert(below >= 1 && below <= BELOW_MAX, `The upper bound ${below} for a random integer is out of range`)
   return Math.floor(float * below)
 }
 

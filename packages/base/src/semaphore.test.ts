@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { Semaphore } from './semaphore.ts'
 import { FakeTime } from './testing/fake-time.ts'
 
-test('no more callers than permits get through, and the others follow in order', async () => {
+test('admits at most as many callers as there are permits, and admits waiting callers in FIFO order', async () => {
   const time = new FakeTime()
   const semaphore = new Semaphore({ permitsMax: 2 })
   const seated: string[] = []

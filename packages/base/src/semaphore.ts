@@ -4,7 +4,7 @@ import { type Deferred, deferred } from './deferred.ts'
 
 export class Semaphore {
   #free: number
-  /** Bounded by the callers: each waits for one permit. */
+  /** The waiting callers. The queue needs no limit of its own, because each caller waits for only one permit. */
   readonly #waiting: Deferred<void>[] = []
 
   constructor(options: { readonly permitsMax: number }) {
@@ -12,7 +12,7 @@ export class Semaphore {
     this.#free = options.permitsMax
   }
 
-  /** The caller must release the permit. */
+  /** Resolves once a permit is acquired. The caller must release the permit. */
   acquire(): Promise<void> {
     const place = deferred<void>()
     this.#waiting.push(place)

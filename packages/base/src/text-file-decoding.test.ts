@@ -4,13 +4,13 @@ import { decodeText, markedEncoding } from './text-file-decoding.ts'
 
 const TEXT = 'log.dirs=/data/Bücher\r\n'
 
-/** As PowerShell and Excel write it. */
+/** PowerShell and Excel write files in this encoding. */
 function utf16(text: string, { bigEndian = false, mark = true } = {}): Buffer {
   const bytes = Buffer.from(`${mark ? '\uFEFF' : ''}${text}`, 'utf16le')
   return bigEndian ? bytes.swap16() : bytes
 }
 
-test('a file reads the same in UTF-8, UTF-16 and Latin-1, with a byte order mark and without', () => {
+test('decodes UTF-8, UTF-16 and Latin-1 to the same text, with or without a byte order mark', () => {
   const files: [string, Buffer][] = [
     ['utf-8', Buffer.from(TEXT)],
     ['utf-8', Buffer.from(`\uFEFF${TEXT}`)],
@@ -23,7 +23,7 @@ test('a file reads the same in UTF-8, UTF-16 and Latin-1, with a byte order mark
   for (const [encoding, bytes] of files) assert.deepEqual(decodeText(bytes), { text: TEXT, encoding })
 })
 
-test('an empty file and a single byte are text', () => {
+test('decodes an empty file and a file of a single byte', () => {
   assert.equal(decodeText(Buffer.alloc(0)).text, '')
   assert.equal(decodeText(Buffer.from('a')).text, 'a')
 })
@@ -33,7 +33,7 @@ test('markedEncoding checks only the byte order mark', () => {
   assert.equal(markedEncoding(utf16('ab')), 'utf-16le')
 })
 
-test('a line in Latin-1 does not change the other lines', () => {
+test('a Latin-1 line does not affect how the other lines are decoded', () => {
   const comment = Buffer.from('# für\n', 'latin1')
   assert.equal(decodeText(Buffer.concat([Buffer.from(TEXT), comment, Buffer.from(TEXT)])).text, `${TEXT}# für\n${TEXT}`)
 })

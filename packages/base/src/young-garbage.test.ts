@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { YoungGarbage } from './young-garbage.ts'
 
-test('objects are allocated for every size of memory, and none is too large for the young heap', () => {
+test('allocates objects for any memory size, and each object fits in the young generation', () => {
   for (const bytes of [0, 15, 16, 64 * 1024, 100 * 1024 * 1024]) {
     const garbage = new YoungGarbage()
     garbage.balance(bytes)

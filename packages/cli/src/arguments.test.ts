@@ -11,7 +11,7 @@ import {
   UsageError,
 } from './arguments.ts'
 
-test('each form of a position is recognized', () => {
+test('parses every supported form of a log position', () => {
   assert.deepEqual(parsePosition('beginning'), { kind: 'beginning' })
   assert.deepEqual(parsePosition('end'), { kind: 'end' })
   assert.deepEqual(parsePosition('12'), { kind: 'offset', offset: 12 })
@@ -20,7 +20,7 @@ test('each form of a position is recognized', () => {
   assert.deepEqual(parsePosition('2023-11-14T22:13:20Z'), { kind: 'time', timeMs: 1_700_000_000_000 })
 })
 
-test("earliest and latest are positions too, as in Kafka's tools", () => {
+test("accepts earliest and latest as positions, as Kafka's tools do", () => {
   assert.deepEqual(parsePosition('earliest'), { kind: 'beginning' })
   assert.deepEqual(parsePosition('LATEST'), { kind: 'end' })
 })
@@ -39,7 +39,7 @@ test('partition lists are sorted and have no duplicates', () => {
   }
 })
 
-test('a pair is split at its first equals sign', () => {
+test('splits a key=value pair at the first equals sign', () => {
   assert.deepEqual(parsePair('a=b=c'), ['a', 'b=c'])
   assert.deepEqual(parsePair('a='), ['a', ''])
   assert.throws(() => parsePair('=b'), UsageError)
@@ -59,7 +59,7 @@ test('converts escapes to bytes and rejects unknown ones', () => {
   assert.throws(() => parseEscapes('end\\'), UsageError)
 })
 
-test('durations are ISO 8601 without months and years', () => {
+test('parses ISO 8601 durations, except for months and years', () => {
   assert.equal(parseDuration('PT1H'), 3_600_000)
   assert.equal(parseDuration('P1DT2H3M4.5S'), 93_784_500)
   assert.equal(parseDuration('P2W'), 1_209_600_000)
@@ -67,7 +67,7 @@ test('durations are ISO 8601 without months and years', () => {
     assert.throws(() => parseDuration(text), /not a duration/)
 })
 
-test('rates are bytes per second in units of 1,000 or 1,024', () => {
+test('parses rates as bytes per second with decimal or binary units', () => {
   const rows: [text: string, rate: number][] = [
     ['1000000', 1_000_000],
     ['50MB', 50_000_000],

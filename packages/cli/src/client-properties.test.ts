@@ -31,10 +31,10 @@ test('a client properties file can refer to an external password, as in Kafka', 
   assert.deepEqual(sasl, { mechanism: 'PLAIN', username: 'ann', password: 'hush' })
   const plain = await fileSettings(contextWith({ ...users, '/secrets/a': LOGIN }), '/secrets/a')
   assert.ok('password' in plain.sasl!)
-  assert.match(plain.sasl.password, /^\$\{file:/, 'There is no provider')
+  assert.match(plain.sasl.password, /^\$\{file:/, 'The reference stays unresolved without a config provider')
 })
 
-test('reports an unresolvable value that a command needs, with its setting and file', async () => {
+test('reports the setting and the file if a required value cannot be resolved', async () => {
   const context = contextWith({ '/secrets/users': 'bob=hush\n', '/secrets/a': PROVIDERS + LOGIN })
   await assert.rejects(fileSettings(context, '/secrets/a'), (error: Error) => {
     return error instanceof UsageError && /users:ann\} of sasl\.jaas\.config \(\/secrets\/a\)$/.test(error.message)

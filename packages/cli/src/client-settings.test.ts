@@ -19,7 +19,7 @@ test('client settings use Kafka’s names, and unknown names are rejected', asyn
   }
 })
 
-test('@NAME stands for the brokers of a named cluster, whatever editor saved the file', async () => {
+test('resolves @NAME to the brokers of a named cluster, regardless of the file’s encoding and line endings', async () => {
   const text = '{\r\n  "prod": "kafka1:9092,kafka2:9092"\r\n}\r\n'
   for (const file of [text, `\uFEFF${text}`]) {
     assert.equal(
@@ -60,7 +60,7 @@ for (const [lines, code, told] of [
   [['security.protocol=SASL_SSL', 'sasl.mechanism=PLAIN', 'sasl.jaas.config=hush'], 2, /expected org\.apache/],
   [['request.timeout.ms=soon'], 2, /whole number/],
 ] as const) {
-  test(`a file with ${lines.join(', ')} ends with exit code ${code}`, async () => {
+  test(`exits with code ${code} for a properties file with ${lines.join(', ')}`, async () => {
     const files = { '/home/a.properties': Buffer.from(lines.join('\n')) }
     const result = await run(['topic', 'list', '--command-config', '/home/a.properties'], files)
     assert.equal(result.code, code, result.err)

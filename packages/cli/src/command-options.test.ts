@@ -11,7 +11,7 @@ for (const [words, ...operands] of [
   ['bucket restore', 'store', 'key', '--as', 't'],
   ['serve', 'console'],
 ]) {
-  test(`ottla ${words} accepts --set and --config, in their order`, async () => {
+  test(`ottla ${words} accepts --set and --config, and applies them in order`, async () => {
     const program = buildProgram(async () => {})
     const names = words!.split(' ')
     const settings = ['--config', 'a=1', '--set', 'a=2', '-c', 'a=3', '-s', 'b=4']

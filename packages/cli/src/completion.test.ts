@@ -8,7 +8,7 @@ import type { GroupListing, TransactionListing } from '@ottla/client/admin'
 import { json } from './output.ts'
 import { run } from './testing/cli-fixture.ts'
 
-test('completion knows commands, options, and where topic names belong', async () => {
+test('completes commands, options and topic name arguments', async () => {
   for (const shell of ['bash', 'zsh', 'fish']) {
     const { code, out } = await run(['completion', shell])
     assert.equal(code, 0)
@@ -29,7 +29,7 @@ test('completion of ottla start takes the options from its help, and falls back 
   assert.equal(completed(''), '\n')
 })
 
-test('bash executes nothing in a name from the broker, and completes it as one word', async (t) => {
+test('bash completes a name from the broker as a single word, without executing any part of it', async (t) => {
   const { out } = await run(['completion', 'bash'])
   const directory = mkdtempSync(join(tmpdir(), 'ottla-completion-'))
   t.after(() => rmSync(directory, { recursive: true }))

@@ -23,7 +23,7 @@ function written(writer: RecordWriter, of: PrintableRecord = record): string {
   return sink.take().toString('latin1')
 }
 
-test('each letter of a format writes its part, and bytes stay unchanged', () => {
+test('each format specifier prints its record field, and binary data is passed through unchanged', () => {
   assert.equal(written(compileFormat('%t %p %o %T %k %K %S %h %%\\n')), 't 3 12 1700 k 1 2 a=1,b= %\n')
   assert.equal(written(compileFormat('%v|%s\\x01')), '\xff\0|\xff\0\x01')
 })
@@ -41,12 +41,12 @@ test('escapes control characters in records for a terminal, but not in the userâ
   assert.equal(JSON.parse(json).value, value.toString())
 })
 
-test('null keys and values write nothing, and their size is -1', () => {
+test('prints nothing for a null key or value, and -1 for its size', () => {
   const nulls = { ...record, key: null, value: Buffer.alloc(0) }
   assert.equal(written(compileFormat('[%k][%v]%K,%S'), nulls), '[][]-1,0')
 })
 
-test('an unknown letter is a usage error', () => {
+test('rejects an unknown format specifier with a usage error', () => {
   assert.throws(() => compileFormat('%q'), UsageError)
   assert.throws(() => compileFormat('100%'), UsageError)
 })
@@ -66,7 +66,7 @@ test('JSON distinguishes null, text and bytes', () => {
   })
 })
 
-test('a buffer grows for a large part, and the bytes it returns stay unchanged', () => {
+test('the output buffer grows for a large write, and does not overwrite bytes that it has already returned', () => {
   const sink = new ByteSink()
   sink.text('Ã©'.repeat(400_000))
   assert.ok(sink.isFull)

@@ -27,7 +27,7 @@ async function ask(
   return { token: await askForToken({ ...REQUEST, ...more }, http), sent: sent[0]! }
 }
 
-test('the provider gets the credentials of the client in the form that Java’s client sends', async () => {
+test('sends the client credentials to the identity provider in the same form as the Java client', async () => {
   const reply = { status: 200, body: '{"access_token":" a.b.c ","expires_in":60}' }
   const { token, sent } = await ask(reply)
   assert.equal(token, 'a.b.c')
@@ -94,7 +94,7 @@ test('uses the last token until it expires while the provider is unavailable', a
   assert.notEqual(await token(), first)
 })
 
-test('a client that the provider rejects stops using its last token', async () => {
+test('stops using the cached token once the identity provider rejects the client', async () => {
   const { time, state, token } = provider()
   await token()
   state.failure = new AuthenticationError('refused')
@@ -123,7 +123,7 @@ for (const [lines, code, told] of [
     /Cannot reach/,
   ],
 ] as const) {
-  test(`OAUTHBEARER with ${lines.join(', ') || 'nothing'} ends with exit code ${code}`, async () => {
+  test(`exits with code ${code} for OAUTHBEARER with ${lines.join(', ') || 'nothing'}`, async () => {
     const all = ['security.protocol=SASL_SSL', 'sasl.mechanism=OAUTHBEARER', ...lines]
     const files = { '/home/a.properties': Buffer.from(all.join('\n')) }
     const result = await run(['topic', 'list', '--command-config', '/home/a.properties'], files)

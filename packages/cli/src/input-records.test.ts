@@ -7,22 +7,22 @@ import { ByteSink } from './byte-sink.ts'
 import { writeJson } from './format.ts'
 import { type LineOptions, parseHeaders, plainLines } from './input-records.ts'
 
-const refuse = (): never => assert.fail('No record is left out')
+const refuse = (): never => assert.fail('No record may be skipped')
 const plain: LineOptions = { keySeparator: null, nullMarker: null, headers: [], partition: null }
 
-test('a plain line is a value, byte for byte', () => {
+test('uses a plain input line as the record value, byte for byte', () => {
   const line = Buffer.from([0, 255, 13])
   assert.deepEqual(plainLines(plain)(line, 1), { value: line })
 })
 
-test('a key ends at the first separator; a line without one has no key', () => {
+test('splits the key at the first separator, and gives a line without a separator no key', () => {
   const parse = plainLines({ ...plain, keySeparator: Buffer.from('::') })
   assert.deepEqual(parse(Buffer.from('a::b::c'), 1), { key: Buffer.from('a'), value: Buffer.from('b::c') })
   assert.deepEqual(parse(Buffer.from('abc'), 1), { value: Buffer.from('abc') })
   assert.throws(() => plainLines({ ...plain, keySeparator: Buffer.alloc(0) }), UsageError)
 })
 
-test('the null marker makes a null key or a null value', () => {
+test('converts the null marker to a null key or a null value', () => {
   const parse = plainLines({ ...plain, keySeparator: Buffer.from('\t'), nullMarker: Buffer.from('NULL') })
   assert.deepEqual(parse(Buffer.from('k\tNULL'), 1), { key: Buffer.from('k'), value: null })
   assert.deepEqual(parse(Buffer.from('NULL\tv'), 1), { key: null, value: Buffer.from('v') })
@@ -40,7 +40,7 @@ test('headers and partition from the command line apply to every record', () => 
   })
 })
 
-test('a JSON line may have every part of a record, and the output of consume is accepted', () => {
+test('a JSON line can set every record field, and the output of consume is accepted as input', () => {
   const parse = jsonLines({ headers: [], partition: null, onLeftOut: refuse })
   const line =
     '{"topic":"t","partition":1,"offset":7,"timestamp":5,"key":null,"value":{"base64":"/wA="},"headers":[{"key":"h","value":null}]}'
@@ -65,7 +65,7 @@ test('the partition from the command line overrides the one in the JSON', () => 
   assert.equal(parse(Buffer.from('{"value":"v"}'), 2)?.partition, 0)
 })
 
-test('the error for an invalid JSON line contains its number and the reason', () => {
+test('the error for an invalid JSON line contains the line number and the reason', () => {
   const parse = jsonLines({ headers: [], partition: null, onLeftOut: refuse })
   const wrong = [
     '[]',

@@ -60,10 +60,10 @@ test('binary input stays unchanged, even if a line ends in a carriage return', a
   )
 })
 
-test('a typed line is available before the next one', async () => {
+test('yields an interactively typed line without waiting for the next line', async () => {
   async function* typed(): AsyncGenerator<Buffer> {
     yield Buffer.from('\n')
-    throw new Error('Nothing else is waited for')
+    throw new Error('The reader must not wait for more input')
   }
   const { value } = await inputLines(typed(), PLAIN).next()
   assert.deepEqual(value, [Buffer.alloc(0)])

@@ -13,7 +13,7 @@ async function* streamOf(chunks: Buffer[]): AsyncGenerator<Buffer> {
   yield* chunks
 }
 
-test('a last line without a newline and an empty line count as lines', async () => {
+test('yields empty lines and a last line without a trailing newline', async () => {
   assert.deepEqual(await lines([Buffer.from('a\n\nb')]), ['a', '', 'b'])
   assert.deepEqual(await lines([Buffer.from('a\n')]), ['a'])
   assert.deepEqual(await lines([]), [])
@@ -23,7 +23,7 @@ test('preserves carriage returns and binary bytes', async () => {
   assert.deepEqual(await lines([Buffer.from([13, 10, 0, 255, 13, 10])]), ['\r', '\0\xff\r'])
 })
 
-test('lines do not depend on the chunks of the stream', async () => {
+test('yields the same lines regardless of how the stream is split into chunks', async () => {
   const anyBytes = fc.array(fc.constantFrom(10, 10, 97, 13, 0, 255), { maxLength: 60 })
   await fc.assert(
     fc.asyncProperty(anyBytes, fc.array(fc.nat(60), { maxLength: 8 }), async (bytes, cuts) => {

@@ -1,6 +1,7 @@
 /**
- * `ottla link promote` after random changes of the source, up to the moment of the command: either both clusters are equal afterwards, or
- * the command fails and names a difference. Equality is judged by superusers, without the comparison of the link.
+ * Tests `ottla link promote` while the source cluster changes randomly until the command runs. Afterwards, either both clusters are equal,
+ * or the command has failed and named a difference. The test compares the clusters as a superuser and does not rely on the link's own
+ * comparison.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -40,7 +41,7 @@ test('after a promotion both clusters are equal, or the command fails and names 
   if (areFixed) assert.ok(outcomes.equal >= 6 && outcomes.rejected >= 6, JSON.stringify(outcomes))
 })
 
-test('an interrupted promotion of named topics is completed by the same command', async () => {
+test('rerunning the command completes an interrupted promotion of named topics', async () => {
   await using clusters = await LinkedClusters.start()
   await clusters.until(admin.createTopics(clusters.there, [{ name: 't-a' }, { name: 't-b' }]))
   await clusters.link('t-*')
@@ -55,7 +56,7 @@ test('an interrupted promotion of named topics is completed by the same command'
 class Migration {
   readonly #clusters: LinkedClusters
   readonly #random: Random
-  /** Whether a change was made that the link cannot follow, or cannot see. */
+  /** Whether the test has made a change that the link cannot mirror or cannot see. */
   #isObstructed = false
   readonly #history: string[] = []
 
@@ -72,7 +73,7 @@ class Migration {
     const [before, after] = [this.#random.below(CHANGES_MAX / 2), 1 + this.#random.below(CHANGES_MAX)]
     for (let i = 0; i < before; i++) await time.until(this.#change(false))
     await clusters.link('t-*', { ...SECURED_LOGIN, acls: 'true', quotas: 'true' })
-    // At most one obstacle: a second one would fail the command whether the first is noticed or not.
+    // The test adds at most one obstacle, because a second one would fail the command even if the first went unnoticed.
     const obstacleAt = this.#random.below(3) > 0 ? this.#random.below(after) : -1
     for (let i = 0; i < after; i++) {
       await time.run(this.#pick([0, 0, 50, 700, 2000]))
@@ -81,7 +82,7 @@ class Migration {
     const { code, text } = await runInMemory(clusters, ['link', 'promote', 'old'])
     const context = `${text}\nafter ${this.#history.join(', ')}`
     if (code !== 0) {
-      assert.ok(this.#isObstructed, `The link could have followed: ${context}`)
+      assert.ok(this.#isObstructed, `The promotion failed although the link could mirror every change: ${context}`)
       assert.match(text, /^((topic|records|settings):t-|group:g-|topics|groups|acls|quotas)\S* \(\w+\): /m, context)
       return 'rejected'
     }
@@ -138,7 +139,7 @@ class Migration {
     }
   }
 
-  /** Most of them change the source afterwards, so that something is missing if the obstacle goes unnoticed. */
+  /** Most obstacles change the source afterwards, so that the destination lacks something if the obstacle goes unnoticed. */
   #obstacles(topic: admin.TopicDescription): Record<string, () => Promise<unknown>> {
     const { there, here } = this.#clusters
     const { produce, commit } = this.#changes(topic)
@@ -169,7 +170,7 @@ class Migration {
     return Object.fromEntries(Object.entries(steps).map(([name, all]) => [name, inOrder(all)]))
   }
 
-  /** One batch with several records. */
+  /** The records are sent in a single batch. */
   async #produce(client: Client, { topic, partition }: { topic: string; partition: number }): Promise<void> {
     await client.metadata.refresh({})
     await using producer = new Producer(client)

@@ -45,7 +45,7 @@ test('--json prints one object per line with the file; --offset and --limit sele
   ])
 })
 
-test('damage is reported with its position, the rest is shown, and the exit code is 1', async () => {
+test('reports the position of corrupt data, prints the remaining batches, and exits with code 1', async () => {
   const flipped = batch()
   flipped.writeUInt8(flipped.at(-1)! ^ 1, BATCH_BYTES - 1)
   const files = { [SEGMENT]: Buffer.concat([flipped, batch(), batch().subarray(0, 100)]) }
@@ -56,7 +56,7 @@ test('damage is reported with its position, the rest is shown, and the exit code
   assert.match(err, /2 places are damaged/)
 })
 
-test('for a directory all supported files in it are shown', async () => {
+test('dumps all supported files of a directory', async () => {
   const index = Buffer.alloc(16)
   index.writeInt32BE(3, 0)
   index.writeInt32BE(500, 4)
@@ -73,7 +73,7 @@ test('for a directory all supported files in it are shown', async () => {
   )
 })
 
-test('another kind of file is exit code 2, a missing file exit code 4', async () => {
+test('exits with code 2 for an unsupported file type, and with code 4 for a missing file', async () => {
   const other = await run(['log', 'dump', '/d/x.txt'], { '/d/x.txt': Buffer.from('x') })
   assert.equal(other.code, 2)
   assert.match(other.err, /"\/d\/x\.txt" is neither a \.log/)

@@ -18,7 +18,7 @@ function dataDirectory(): Record<string, Buffer> {
   }
 }
 
-/** With a bit of the second batch's last record changed. */
+/** Flips one bit in the last record of the second batch. */
 function damagedDirectory(): Record<string, Buffer> {
   const files = dataDirectory()
   files[SEGMENT]!.writeUInt8(files[SEGMENT]!.at(-3)! ^ 1, 2 * BATCH_BYTES - 3)
@@ -32,7 +32,7 @@ function jsonLines(text: string): Record<string, unknown>[] {
     .map((line) => JSON.parse(line))
 }
 
-test('for an undamaged directory only the totals are printed, and the exit code is 0', async () => {
+test('prints only the totals and exits with code 0 for an intact directory', async () => {
   for (const path of ['/data', '/data/', '/data/t-0', SEGMENT]) {
     const { code, out, err } = await run(['log', 'verify', '--deep', path], dataDirectory())
     assert.deepEqual([code, err], [0, ''], path)
@@ -40,7 +40,7 @@ test('for an undamaged directory only the totals are printed, and the exit code 
   }
 })
 
-test('the directories of all brokers of one process are checked', async () => {
+test('verifies the directories of all brokers that run in one process', async () => {
   const ofBroker = (id: number, files: Record<string, Buffer>) =>
     Object.entries(files).map(([path, bytes]) => [path.replace('/data/', `/data/broker-${id}/`), bytes] as const)
   const owner = { '/data/meta.properties': Buffer.from('version=1\n') }
@@ -65,7 +65,7 @@ test('damage is reported with file and position, and the exit code is 1', async 
   }
 })
 
-test('--json prints the same as one object per line, with the totals last', async () => {
+test('--json prints one object per finding, followed by the totals', async () => {
   const { code, out } = await run(['log', 'verify', '--json', '/data'], damagedDirectory())
   assert.equal(code, 1)
   const [finding, last, ...others] = jsonLines(out)
@@ -76,7 +76,7 @@ test('--json prints the same as one object per line, with the totals last', asyn
   assert.deepEqual(others, [])
 })
 
-test('files that startup rebuilds are reported but are not a failure; several paths have one total', async () => {
+test('reports files that startup would rebuild without failing, and prints one total for several paths', async () => {
   const files = dataDirectory()
   delete files['/data/t-0/00000000000000000000.index']
   const { code, out } = await run(['log', 'verify', '/data/t-0', SEGMENT], files)
@@ -85,6 +85,6 @@ test('files that startup rebuilds are reported but are not a failure; several pa
   assert.match(out, /2 segments, 4 batches.*: 0 damaged, 2 to rebuild/)
 })
 
-test('a missing path is exit code 4', async () => {
+test('exits with code 4 for a missing path', async () => {
   assert.equal((await run(['log', 'verify', '/nowhere'], dataDirectory())).code, 4)
 })

@@ -9,7 +9,7 @@ const EXPECTED = [
   { topic: 'b', partition: 1, offset: 0 },
 ]
 
-test("a file from Kafka's --export is read, with quoted names and a group column", () => {
+test("parses a file from Kafka's --export, with quoted names and a group column", () => {
   assert.deepEqual(parseOffsetsFile('"a-long.name-of-a-topic-here",0,12\nb,1,0\n', 'g'), EXPECTED)
   const groups = 'g,"a-long.name-of-a-topic-here",0,12\nother,c,5,7\n"g",b,1,0\n'
   assert.deepEqual(parseOffsetsFile(groups, 'g'), EXPECTED)
@@ -18,7 +18,7 @@ test("a file from Kafka's --export is read, with quoted names and a group column
   assert.throws(() => parseOffsetsFile(groups, 'h'), /no offsets for group "h", only for "g", "other"/)
 })
 
-test('a file from a spreadsheet is read', () => {
+test('parses a CSV file that a spreadsheet saved', () => {
   const files = [
     'a-long.name-of-a-topic-here;0;12\r\nb;1;0\r\n',
     'Topic\tPartition\tOffset\n a-long.name-of-a-topic-here\t0\t12\n\t\t\nb\t1\t0\n',
@@ -48,7 +48,7 @@ test('rejects an ambiguous row with its line number', () => {
     )
 })
 
-test('a file with times is read as it was written', () => {
+test('an offsets file with timestamps is parsed back to the values that were written', () => {
   const rows = [
     { topic: 'a', partition: 0, offset: 12, nextMs: 1_797_899_469_655, lastMs: null },
     { topic: 'a', partition: 1, offset: 7, nextMs: null, lastMs: 1_797_899_469_000 },

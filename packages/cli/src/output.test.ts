@@ -13,13 +13,13 @@ test('tables align text to the left and numbers to the right', () => {
   assert.equal(text, 'TOPIC        PARTITIONS  NOTE\norders               12  x\na-long-name           3  -\n')
 })
 
-test('tables and fields align by terminal columns', () => {
+test('aligns tables and fields by display width', () => {
   const rows = ['👨‍👩‍👧', '订单组', 'a'].map((name) => [name, 1] as const)
   assert.equal(table(['GROUP', 'N'], rows), 'GROUP   N\n👨‍👩‍👧      1\n订单组  1\na       1\n')
   assert.equal(fields(rows), '👨‍👩‍👧:     1\n订单组: 1\na:      1\n')
 })
 
-test('a table without rows is its header', () => {
+test('prints only the header of an empty table', () => {
   assert.equal(table(['A', 'B'], []), 'A  B\n')
 })
 
@@ -29,7 +29,7 @@ test('control characters in names are escaped', () => {
   assert.equal(fields([['id', 'a\rb']]), 'id: a\\u000db\n')
 })
 
-test('fields align their values', () => {
+test('aligns the values of a field list', () => {
   assert.equal(
     fields([
       ['id', 'x'],

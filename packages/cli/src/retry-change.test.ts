@@ -8,7 +8,10 @@ import { retryChange } from './retry-change.ts'
 const { signal } = new AbortController()
 const UNKNOWN = Object.assign(new Error('The request timed out'), { error: 'REQUEST_TIMED_OUT' })
 
-/** Runs a change with these results, one for each attempt; the last one repeats. Errors are thrown. */
+/**
+ * Runs a change whose attempts have the given results. The last result is used for all further attempts, and a result that is an error is
+ * thrown.
+ */
 function changing(...answers: readonly unknown[]) {
   const time = new FakeTime()
   const client = {
@@ -25,7 +28,7 @@ function changing(...answers: readonly unknown[]) {
   return { time, asked, done: retryChange(client as never, change, { signal }) }
 }
 
-test('retries a change until its outcome is known, and signals that it may already be done', async () => {
+test('retries a change until its outcome is known, and informs the retry that it may already be applied', async () => {
   const known = [{ name: 't', error: null }]
   const { time, asked, done } = changing(
     new ConnectionClosedError('Lost'),
@@ -39,7 +42,7 @@ test('retries a change until its outcome is known, and signals that it may alrea
   assert.deepEqual(asked, [false, true, true, true, true])
 })
 
-test('an outcome that stays unknown does not affect the others, and other errors are not retried', async () => {
+test('a change whose outcome stays unknown does not affect other changes, and other errors are not retried', async () => {
   const partly = [
     { name: 'a', error: null },
     { name: 'b', error: UNKNOWN },
@@ -52,7 +55,7 @@ test('an outcome that stays unknown does not affect the others, and other errors
   assert.deepEqual(refused.asked, [false])
 })
 
-test('retries retriable errors after a lost response, and a persistent one does not hide that the outcome is unknown', async () => {
+test('retries retriable errors after a lost response, and reports an unknown outcome if they persist', async () => {
   const away = new BrokersUnreachableError('Nobody answers')
   const known = changing(new ConnectionClosedError('Lost'), away, away, 'known')
   await known.time.run(10_000)

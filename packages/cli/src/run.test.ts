@@ -31,7 +31,7 @@ test('without arguments the help lists every command and the exit codes', async 
     assert.match(out, new RegExp(word))
 })
 
-test('invalid arguments are exit code 2, with the reason', async () => {
+test('exits with code 2 and prints the reason for invalid arguments', async () => {
   const cases: readonly (readonly [string[], RegExp])[] = [
     [['bogus'], /unknown command 'bogus'/],
     [['topic', 'create'], /missing required argument/],
@@ -77,7 +77,7 @@ test('invalid arguments are exit code 2, with the reason', async () => {
   }
 })
 
-test('an unreachable broker is exit code 3 with advice, a missing file exit code 4', async () => {
+test('exits with code 3 and advice for an unreachable broker, and with code 4 for a missing file', async () => {
   const unreachable = await run(['topic', 'list', '--bootstrap', 'h:1'])
   assert.equal(unreachable.code, 3)
   assert.match(unreachable.err, /Cannot reach any broker \(h:1\)[\s\S]*--bootstrap/)
@@ -103,7 +103,7 @@ test('validates the options of cluster subcommands, and accepts --bootstrap befo
   assert.match((await run(['cluster', 'drain', '--help'])).out, /--execute[\s\S]*--throttle/)
 })
 
-test('every command has --version and --help, and an error names the help of its own command', async () => {
+test('every command supports --version and --help, and a usage error points to that command’s help', async () => {
   for (const words of [
     [],
     ['topic'],
@@ -136,12 +136,12 @@ test('accepts the connection options before every command', async () => {
     assert.equal(code, 3, args.join(' '))
     assert.match(err, /before:3/, args.join(' '))
   }
-  // A command that needs no broker takes no address.
+  // A command that needs no broker does not accept a broker address.
   assert.equal((await run(['log', '-b', 'before:3', 'verify', '/d'])).code, 2)
   assert.match((await run(['-b', 'before:3', 'start'])).err, /ottla start/)
 })
 
-test('an interruption ends a command that waits for input', { timeout: 30_000 }, async () => {
+test('an interrupt signal stops a command that is waiting for input', { timeout: 30_000 }, async () => {
   const interrupted = new AbortController()
   const input = async function* () {
     interrupted.abort(new Error('Interrupted'))
@@ -153,7 +153,7 @@ test('an interruption ends a command that waits for input', { timeout: 30_000 },
   assert.equal(await runCommand(['user', 'set', 'ann'], { ...context, openClient }), 130)
 })
 
-test('lost output is exit code 1 with an error; a closed reader is exit code 0', {
+test('exits with code 1 if the output cannot be written, and with code 0 if the reader closes the pipe', {
   skip: process.platform !== 'linux' && 'only Linux has /dev/full',
 }, () => {
   const main = fileURLToPath(new URL('main.ts', import.meta.url))

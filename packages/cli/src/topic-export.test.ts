@@ -7,11 +7,11 @@ import { Producer } from '@ottla/client/producer'
 import { batchBaseOffset, batchesIn } from '@ottla/protocol/records'
 import { runInMemory } from './testing/cli-fixture.ts'
 
-test('the export of a compacted log starts at its start offset, so that all committed offsets stay in range', async () => {
+test('exports a compacted log from its log start offset, so that all committed offsets stay in range', async () => {
   await using clusters = await LinkedClusters.start({ 'log.cleaner.backoff.ms': '1000' })
   const configs = { 'cleanup.policy': 'compact', 'segment.ms': '1000', 'min.cleanable.dirty.ratio': '0' }
   await clusters.until(createTopics(clusters.here, [{ name: 'orders', configs }]))
-  // The cleaner keeps the last batch of each producer, so all records come from one.
+  // The log cleaner retains the last batch of each producer, so the test uses a single producer.
   const producer = new Producer(clusters.here)
   for (const value of 'abcd') {
     await clusters.until(producer.send('orders', { key: 'k', value }))

@@ -8,7 +8,7 @@ import { PageFiles } from './page-files.ts'
 
 const files = new PageFiles(new NodeDisk())
 
-test('a page finds its files under any path prefix of a proxy', () => {
+test('a page loads its assets behind a proxy with any path prefix', () => {
   const baseOf = (path: string) => /<base href="([^"]*)"/.exec(files.find(path)!.body)?.[1]
   assert.equal(baseOf('/'), './')
   assert.equal(baseOf('/topics'), './')
@@ -32,7 +32,7 @@ test('a page preloads every module that it needs', () => {
   for (const name of named) assert.notEqual(files.find(`/assets/${name}`), null, name)
 })
 
-test('only files of the pages are served', () => {
+test('serves only the static files of the console', () => {
   for (const name of ['missing.ts', '../api.ts', '..%2fapi.ts', 'tsconfig.json', 'format.test.ts', '', '/etc/passwd']) {
     assert.equal(files.find(`/assets/${name}`), null, name)
   }

@@ -32,7 +32,7 @@ async function open() {
   return { broker, console, [Symbol.asyncDispose]: () => stack.disposeAsync() }
 }
 
-test('a topic is listed with its statistics after its creation, and not after its deletion', async () => {
+test('lists a created topic with its statistics, and no longer lists it once it is deleted', async () => {
   await using opened = await open()
   const { broker, console } = opened
   await console.get('/topics', { body: { name: 'orders', partitions: 2, settings: { 'retention.ms': '123' } } })
@@ -62,7 +62,7 @@ test('a topic is listed with its statistics after its creation, and not after it
   assert.deepEqual(await console.get('/topics'), [])
 })
 
-test('only a tiered topic shows its data in the object store', async (t) => {
+test('reports the size in the object store only for a tiered topic', async (t) => {
   const objects = mkdtempSync(join(tmpdir(), 'ottla-objects-'))
   t.after(() => rmSync(objects, { recursive: true }))
   const settings = { 'remote.log.storage.system.enable': 'true', 'object.store': pathToFileURL(objects).href }
@@ -77,7 +77,7 @@ test('only a tiered topic shows its data in the object store', async (t) => {
   assert.equal(await stored('plain', {}), undefined)
 })
 
-test('deletes old records according to the plan, and reports the timestamp of the oldest remaining one', async () => {
+test('deletes old records as previewed, and reports the timestamp of the oldest remaining record', async () => {
   await using opened = await open()
   const { broker, console } = opened
   await using client = await openClient({ bootstrap: broker.bootstrap })
@@ -130,7 +130,7 @@ test('changes and resets a setting, and reports its default and documentation', 
   assert.equal((await setting()).isDefault, true)
 })
 
-test('a broker that has just stopped blocks no page', { timeout: 20_000 }, async () => {
+test('pages still load while a broker that has just stopped is unreachable', { timeout: 20_000 }, async () => {
   await using cluster = await LocalCluster.start({ storage: 'memory', port: 0, brokers: 3 })
   await using console = new TestConsole(cluster.bootstrap)
   await console.get('/topics', { body: { name: 'orders', partitions: 3, replicationFactor: 1 } })
@@ -163,7 +163,7 @@ test('reports an unresponsive broker promptly, without blocking the statistics o
     [...figures].map(([partition, { end }]) => [partition, end]),
     [[0, 0]],
   )
-  // The cluster may consider it alive for a few seconds.
+  // The cluster may still consider the stopped broker alive for a few seconds.
   assert.deepEqual(
     state.problems.map(({ code, values }) => [code, values]),
     [['brokers-silent', { broker: String(silent) }]],
@@ -180,7 +180,7 @@ test('no response contains a password', async () => {
   assert.deepEqual([secret.secret, secret.value, secret.isDefault], [true, null, false])
 })
 
-test('an error has a status, a message and Kafka’s error name', async () => {
+test('an error response contains a status, a message and Kafka’s error name', async () => {
   await using opened = await open()
   const { console } = opened
   const errorOf = async (path: string, sent = {}) => {
@@ -227,7 +227,7 @@ test('rejects a record that cannot be sent exactly as written, and stores nothin
   assert.equal((await console.get<Topic>('/topics/a')).partitionList[0]!.end, 5)
 })
 
-test('responds promptly to a stale record link, even if its topic was deleted', { timeout: 20_000 }, async () => {
+test('responds promptly to a link to a record that no longer exists, even if its topic was deleted', { timeout: 20_000 }, async () => {
   await using opened = await open()
   await opened.console.get('/topics', { body: { name: 'orders' } })
   for (const path of ['/topics/gone/records/0/0', '/topics/orders/records/999/0']) {
@@ -258,7 +258,7 @@ test('pages have a content security policy that forbids foreign scripts, and sup
   assert.match((await console.ask('//')).text, /^<!doctype html>/)
 })
 
-test('a comment after the masked fields is not part of a name, so the last field is masked too', () => {
+test('ignores a comment after the list of masked fields, so that the last field is still masked', () => {
   for (const [text, fields] of [
     ['password,*secret*    # hides these, at every depth', ['password', '*secret*']],
     ['a, #id, b', ['a', '#id', 'b']],
@@ -269,7 +269,7 @@ test('a comment after the masked fields is not part of a name, so the last field
   }
 })
 
-test('names in a path are decoded once, and must be well-formed', async () => {
+test('percent-decodes names in a URL path once, and rejects malformed encodings', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0 })
   await using client = await openClient({ bootstrap: broker.bootstrap })
   await using console = new TestConsole(broker.bootstrap)

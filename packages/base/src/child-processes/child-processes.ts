@@ -1,6 +1,6 @@
 /**
- * The port to child processes that run one of our modules and exchange messages with this process. For components that need their own event
- * loop, heap and file descriptors, and whose crash must not take down this process.
+ * The interface for child processes that run an Ottla module and exchange messages with this process. It is used for components that need
+ * their own event loop, heap and file descriptors, and whose crash must not take down this process.
  *
  * The child's module calls `parentChannel` at its top level.
  */
@@ -23,7 +23,7 @@ export interface ChildProcess {
 export interface MessageChannel {
   /** Sends a JSON copy of the message. Does nothing if the other process has exited. */
   post(message: unknown): void
-  /** Messages that arrive before this call are queued. */
+  /** Registers the message handler. Messages that arrive before this call are queued. */
   listen(onMessage: (message: unknown) => void): void
 }
 

@@ -1,4 +1,4 @@
-/** The port for child processes. */
+/** The interface for starting child processes. */
 export type { ChildProcess, ChildProcesses } from './child-processes.ts'
 export { isDebugged } from './debugger.ts'
 export { nodeChildProcesses, parentChannel } from './node-child-processes.ts'

@@ -1,4 +1,4 @@
-/** Child processes on `node:child_process`: the code that starts one, and the code that runs in it. */
+/** Implements ChildProcesses with `node:child_process`. This file contains both the parent's side and the child's side. */
 import { fork } from 'node:child_process'
 import { assert } from '../assert.ts'
 import type { ChildProcess, ChildProcesses, ParentChannel } from './child-processes.ts'

@@ -13,7 +13,7 @@ import { ChunkedBytes } from './memory-file-bytes.ts'
 /** A disk writes a sector completely or not at all. */
 export const SECTOR_BYTES = 512
 
-/** When there are this many generations, writes use the last one. Only syncs add more. */
+/** Once a file has this many generations, writes go to the last generation, and only fsyncs start new ones. */
 const GENERATIONS_MAX = 16
 
 /** On average, one in this many writes starts a new generation, as if the kernel had just written back data. */
@@ -21,7 +21,7 @@ const WRITES_PER_WRITE_BACK = 8
 
 export interface Generation {
   readonly sizeBefore: number
-  /** By sector number. A sector at or after `sizeBefore` had no content. */
+  /** The previous content of each changed sector, by sector number. A sector at or after `sizeBefore` had no content. */
   readonly sectorsBefore: Map<number, Buffer>
 }
 
@@ -68,7 +68,7 @@ export class CrashableBytes {
   }
 
   synced(sealed: Generation): void {
-    // If a later fsync completed first, it covered this one too.
+    // If a later fsync completed first, it has already dropped this generation.
     const index = this.#generations.indexOf(sealed)
     if (index >= 0) this.#generations.splice(0, index + 1)
   }
@@ -120,7 +120,10 @@ export class CrashableBytes {
     return content
   }
 
-  /** The content of the sector at the start of the generation; the current content for the number after the last one. */
+  /**
+   * Returns the content of the sector at the start of the given generation, or its current content if the index is past the last
+   * generation.
+   */
   #version(sector: number, generation: number): Buffer {
     for (const { sizeBefore, sectorsBefore } of this.#generations.slice(generation)) {
       const content = sectorsBefore.get(sector)
@@ -134,7 +137,7 @@ export class CrashableBytes {
     this.#rewrite(this.#sizes()[generation]!, () => generation)
   }
 
-  /** Sectors before `tornSector` get their newest content, the others their oldest. */
+  /** Simulates a torn write: sectors before `tornSector` keep their newest content, and the others revert to their oldest. */
   #tearAt(tornSector: number): void {
     const sizes = this.#sizes()
     const newest = sizes.length - 1
@@ -142,7 +145,7 @@ export class CrashableBytes {
     this.#rewrite(size, (sector) => (sector < tornSector ? newest : 0))
   }
 
-  /** Each sector gets a random version, and so does the size. */
+  /** Picks a random version for each sector and for the file size. */
   #scatter(): void {
     const sizes = this.#sizes()
     this.#rewrite(sizes[this.#random.below(sizes.length)]!, () => this.#random.below(sizes.length))

@@ -1,10 +1,10 @@
 /**
- * The port to a file system. node-disk.ts uses the real file system. memory-disk.ts models one, including the effects of a crash. Both pass
- * the tests of disk-contract.ts.
+ * The file system interface. node-disk.ts implements it on the real file system. memory-disk.ts simulates a file system, including the
+ * effects of a crash. Both pass the tests of disk-contract.ts.
  *
- * Appends and small metadata operations are synchronous: a call costs 1 to 2 µs, against 20 to 35 µs in the thread pool. Fsyncs and reads
- * of old records are asynchronous, because they may take milliseconds, or seconds on a failing disk (ARCHITECTURE.md, decision 3).
- * `BlockingDisk` adds blocking fsyncs. Code that runs while the broker serves requests gets a `Disk`, which has none.
+ * Appends and small metadata operations are synchronous: a call costs 1 to 2 µs, compared with 20 to 35 µs in the thread pool. Fsyncs and
+ * reads of old records are asynchronous, because they may take milliseconds, or seconds on a failing disk (ARCHITECTURE.md, decision 3).
+ * `BlockingDisk` adds blocking fsyncs. Code that runs while the broker serves requests gets a `Disk`, which has no blocking fsyncs.
  *
  * Everything that was fsynced survives a machine crash. Anything else is uncertain:
  * - Written bytes may be lost, or survive in any subset of their 512-byte sectors.
@@ -19,15 +19,15 @@ export interface Disk {
   exists(path: string): boolean
   /** The entries of a directory, sorted by name. Throws ENOENT if it is missing. */
   list(path: string): DirectoryEntry[]
-  /** Creates the directory and its parents. No error if it exists. */
+  /** Creates the directory and its parents. Does nothing if the directory exists. */
   makeDirectory(path: string): void
-  /** Replaces `to` atomically. Durable after the directory is synced. */
+  /** Renames `from` and atomically replaces `to`. The rename is durable once the directory is fsynced. */
   rename(from: string, to: string): void
   /** Like `rename`, but in the thread pool, because a rename may block for as long as concurrent fsyncs of other files. */
   replaceName(from: string, to: string): Promise<void>
   /** Removes one file. Throws ENOENT if it is missing. */
   remove(path: string): void
-  /** Removes a directory with its content, in the thread pool. No error if it is missing. */
+  /** Removes a directory recursively, in the thread pool. Does nothing if the directory is missing. */
   removeTree(path: string): Promise<void>
   /** Fsyncs a directory in the thread pool, which makes all earlier changes of its entries durable. */
   syncNames(path: string): Promise<void>
@@ -38,13 +38,13 @@ export interface Disk {
   /** Returns the total and usable space of the file system that contains the path. */
   space(path: string): { totalBytes: number; usableBytes: number }
   /**
-   * Locks `path/.lock` until `release`. The kernel releases the lock when the process ends, so nothing is left after a crash.
-   * Throws DiskError with code ELOCKED if this or another process has the lock.
+   * Locks `path/.lock` until `release` is called. The kernel releases the lock when the process exits, so a crash leaves no stale lock.
+   * Throws DiskError with code ELOCKED if this or another process holds the lock.
    */
   lockDirectory(path: string): DirectoryLock
 }
 
-/** Adds operations that block until the disk completes them. For worker threads, commands, and broker startup and shutdown. */
+/** A Disk that also has blocking operations. It is used by worker threads, by commands, and during broker startup and shutdown. */
 export interface BlockingDisk extends Disk {
   open(path: string, options?: { create?: boolean; readOnly?: boolean }): BlockingDiskFile
   /** Like `syncNames`, but blocks. */
@@ -57,10 +57,10 @@ export interface BlockingDisk extends Disk {
 }
 
 export interface FileStat {
-  /** Unspecified for a directory. */
+  /** The size in bytes. The value is unspecified for a directory. */
   readonly size: number
   readonly modifiedMs: number
-  /** The same time with the full resolution of the file system. Any change gives a new value. */
+  /** The modification time at the full resolution of the file system. Every modification changes this value. */
   readonly modifiedNs: bigint
 }
 
@@ -79,14 +79,14 @@ export interface DiskFile {
   size(): number
   /** Writes all of `bytes` at `position`. If it throws DiskError (ENOSPC, EIO …), a part of the bytes may be written. */
   write(bytes: Uint8Array, position: number): void
-  /** Fills `into` and returns the number of bytes read. It is smaller than `into` only at the end of the file. */
+  /** Fills `into` and returns the number of bytes read, which is less than the length of `into` only at the end of the file. */
   readSync(into: Uint8Array, position: number): number
   /** Like `readSync`, in the thread pool. */
   read(into: Uint8Array, position: number): Promise<number>
   /** Makes the bytes and the size of the file durable (fdatasync), in the thread pool. Covers all writes before the call. */
   sync(): Promise<void>
   truncate(size: number): void
-  /** Idempotent. No read or fsync of this file may be in flight. */
+  /** Closes the file. Idempotent. The caller must ensure that no read or fsync of this file is in flight. */
   close(): void
 }
 

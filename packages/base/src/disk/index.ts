@@ -1,4 +1,4 @@
-/** The disk port, with its implementations on the file system and in memory. */
+/** The Disk interface, with its implementations on the file system and in memory. */
 export {
   type BlockingDisk,
   type BlockingDiskFile,

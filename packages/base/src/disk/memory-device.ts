@@ -29,7 +29,7 @@ export type DiskOperation = keyof typeof IS_CHANGING
 
 export interface DiskFault {
   readonly operation: DiskOperation
-  /** Default: any path. */
+  /** The path that the fault applies to. By default it applies to any path. */
   readonly path?: string
   readonly code: string
 }
@@ -56,7 +56,7 @@ export class MemoryDevice {
   readOnly = false
   capacityBytes: number
   usedBytes = 0
-  /** Increases with each crash. Files that were opened under an earlier number are stale. */
+  /** The boot number, which increases with each crash. Files that were opened under an earlier boot number are stale. */
   boot = 0
   /** The number of mutating operations so far. */
   operations = 0
@@ -80,7 +80,7 @@ export class MemoryDevice {
     this.#faults.push(fault)
   }
 
-  /** Removes the faults that have not happened yet. */
+  /** Removes the injected faults that have not been triggered yet. */
   forgetFaults(): void {
     this.#faults.length = 0
   }
@@ -125,7 +125,7 @@ export class MemoryDevice {
       return Promise.resolve()
     }
     const waiting = { done, settled: deferred<void>() }
-    // If the machine crashes during this call, the promise has no caller that handles its rejection.
+    // If the machine crashes during this call, the promise is never returned, so its rejection would be unhandled.
     waiting.settled.promise.catch(() => {})
     this.#waitingSyncs.add(waiting)
     if (!isHeld) this.#syncDelay?.timers.after(this.#syncDelay.delayMs(path), () => this.#finishSync(waiting))
@@ -170,7 +170,7 @@ export class MemoryDevice {
     throw new DiskError(`Cannot ${operation} "${path}": injected ${fault!.code}`, fault!.code)
   }
 
-  /** The operation randomly takes effect or not. The caller cannot know which. */
+  /** Crashes during an operation. Whether the operation takes effect is chosen at random, and the caller cannot find out. */
   #crashDuring(operation: DiskOperation, path: string, run: () => unknown): never {
     if (this.#random?.below(2) === 0) run()
     this.#crashed = true

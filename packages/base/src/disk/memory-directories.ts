@@ -125,7 +125,7 @@ export class MemoryDirectories<File extends object> {
     }
   }
 
-  /** Makes every name durable. */
+  /** Makes all directory entries durable. */
   syncAll(): void {
     for (const change of this.#pending) change.apply()
     this.#pending = []

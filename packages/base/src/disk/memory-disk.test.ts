@@ -19,7 +19,7 @@ function withRoot(options?: MemoryDiskOptions): MemoryDisk {
 diskContract('MemoryDisk that cannot crash', () => ({ disk: withRoot(), root: '/data' }))
 diskContract('MemoryDisk that can crash', () => ({ disk: withRoot({ random: seededRandom(1) }), root: '/data' }))
 
-/** The file's content after a crash, for each seed. */
+/** Returns the content of the file after a crash, once for each seed. */
 function outcomes(prepare: (disk: MemoryDisk) => void): string[] {
   return SEEDS.map((seed) => {
     const disk = withRoot({ random: seededRandom(seed) })
@@ -29,12 +29,12 @@ function outcomes(prepare: (disk: MemoryDisk) => void): string[] {
   })
 }
 
-/** A file of whole sectors, one letter each, written by a single call. */
+/** Writes a file in a single call. Each letter fills one sector. */
 function sectors(letters: string): Buffer {
   return Buffer.concat([...letters].map((letter) => Buffer.alloc(SECTOR, letter)))
 }
 
-/** The first letter of each sector. */
+/** Returns the first letter of each sector. */
 function letters(content: string): string {
   return [...content]
     .filter((_, index) => index % SECTOR === 0)
@@ -66,7 +66,7 @@ describe('MemoryDisk after a crash', () => {
     for (const outcome of seen) assert.match(outcome, /^[a-]?[b-]?[c-]?$/)
   })
 
-  test('restores or keeps each overwritten sector atomically', () => {
+  test('each overwritten sector contains either its old or its new content, never a mix', () => {
     const contents = outcomes((disk) => {
       const file = disk.open('/data/a', { create: true })
       file.write(sectors('abc'), 0)
@@ -95,7 +95,7 @@ describe('MemoryDisk after a crash', () => {
     assert.ok(contents.map(letters).includes('abc'))
   })
 
-  test('a sync covers writes before it started, not later ones', async () => {
+  test('an fsync makes only the writes that preceded it durable', async () => {
     for (const seed of SEEDS) {
       const disk = withRoot({ random: seededRandom(seed) })
       const file = disk.open('/data/a', { create: true })
@@ -138,7 +138,7 @@ describe('MemoryDisk after a crash', () => {
     assert.deepEqual(new Set(outcomes(durable)), new Set(['']))
   })
 
-  test('a rename happens completely or not at all', () => {
+  test('a rename is atomic', () => {
     const seen = new Set(
       SEEDS.map((seed) => {
         const disk = withRoot({ random: seededRandom(seed) })
@@ -154,7 +154,7 @@ describe('MemoryDisk after a crash', () => {
     assert.deepEqual(seen, new Set(['old', 'new']))
   })
 
-  test('a removed file may come back with its content', () => {
+  test('a removed file may reappear with its content', () => {
     const contents = outcomes((disk) => {
       disk.replaceFile('/data/a', Buffer.from('x'))
       disk.remove('/data/a')
@@ -162,7 +162,7 @@ describe('MemoryDisk after a crash', () => {
     assert.deepEqual(new Set(contents), new Set(['x', 'none']))
   })
 
-  test('replaceFile is durable after a failed attempt, because it uses another file', () => {
+  test('replaceFile is durable after a failed attempt, because the retry writes a new temporary file', () => {
     for (const seed of SEEDS) {
       const disk = withRoot({ random: seededRandom(seed) })
       disk.failNext({ operation: 'sync', code: 'EIO' })
@@ -195,7 +195,7 @@ describe('MemoryDisk after a crash', () => {
     assert.deepEqual(run(), run())
   })
 
-  test('a killed process loses nothing, but what it has not synced can be lost later', () => {
+  test('killing the process loses no writes, but a later machine crash can lose the unsynced ones', () => {
     const contents = SEEDS.map((seed) => {
       const disk = withRoot({ random: seededRandom(seed) })
       const file = disk.open('/data/a', { create: true })
@@ -212,7 +212,7 @@ describe('MemoryDisk after a crash', () => {
     assert.deepEqual(new Set(contents), new Set(['', '-', 'a']))
   })
 
-  test('files, locks and syncs from before the crash are stale', async () => {
+  test('file handles, locks and pending syncs from before the crash are invalidated', async () => {
     const disk = withRoot({ random: seededRandom(3) })
     disk.replaceFile('/data/a', Buffer.from('x'))
     const file = disk.open('/data/a')
@@ -227,7 +227,7 @@ describe('MemoryDisk after a crash', () => {
     disk.open('/data/a').syncNow()
   })
 
-  test('used space is that of the surviving files', () => {
+  test('the used space equals the size of the files that survived', () => {
     const disk = withRoot({ random: seededRandom(4), capacityBytes: 10_000 })
     disk.replaceFile('/data/a', Buffer.alloc(1_000))
     const removed = disk.open('/data/b', { create: true })
@@ -241,7 +241,7 @@ describe('MemoryDisk after a crash', () => {
 })
 
 describe('MemoryDisk with faults', () => {
-  test('crashAtOperation stops the disk at that operation, until the crash', async () => {
+  test('crashAtOperation makes the disk fail from the given operation until crash() is called', async () => {
     const disk = withRoot({ random: seededRandom(5) })
     const file = disk.open('/data/a', { create: true })
     disk.crashAtOperation(disk.operations + 3)
@@ -255,7 +255,7 @@ describe('MemoryDisk with faults', () => {
     disk.list('/data')
   })
 
-  test('a full disk writes a part and throws ENOSPC, and has space again after a file is removed', () => {
+  test('a write to a full disk is partial and throws ENOSPC, and removing a file frees space', () => {
     const disk = withRoot({ capacityBytes: 1_000 })
     const file = disk.open('/data/a', { create: true })
     file.write(Buffer.alloc(600, 'a'), 0)
@@ -270,7 +270,7 @@ describe('MemoryDisk with faults', () => {
     assert.equal(disk.space('/data').usableBytes, 1_000)
   })
 
-  test('an injected error affects its operation and path, once', () => {
+  test('an injected error fails only the matching operation and path, and only once', () => {
     const disk = withRoot()
     const [a, b] = ['/data/a', '/data/b'].map((path) => disk.open(path, { create: true }))
     disk.failNext({ operation: 'write', path: '/data/b', code: 'EIO' })

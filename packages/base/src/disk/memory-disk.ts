@@ -183,7 +183,7 @@ export class MemoryDisk implements BlockingDisk {
     this.#device.restart()
   }
 
-  /** Makes all current names and bytes durable, as the starting point of a test. */
+  /** Makes all current directory entries and file contents durable, to set up the initial state of a test. */
   syncAll(): void {
     this.#names.syncAll()
     for (const file of this.#names.files()) file.beginSync()()
@@ -194,7 +194,7 @@ export class MemoryDisk implements BlockingDisk {
     this.#device.failNext(fault)
   }
 
-  /** Removes the faults of `failNext` that have not happened yet. */
+  /** Removes the faults injected with `failNext` that have not been triggered yet. */
   forgetFaults(): void {
     this.#device.forgetFaults()
   }

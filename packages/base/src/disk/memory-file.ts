@@ -1,4 +1,4 @@
-/** A file of a MemoryDisk, and the handle of an open file. A file without a name and open handles frees its space. */
+/** The files of a MemoryDisk, and the handles of open files. A file's space is freed once it has no directory entry and no open handle. */
 import { assert } from '../assert.ts'
 import type { Random } from '../random.ts'
 import { CrashableBytes } from './crashable-bytes.ts'
@@ -70,7 +70,7 @@ export class MemoryFile {
     this.#bytes.crash()
   }
 
-  /** Drops the handles of a process that has exited. The file must still have a name. */
+  /** Drops the handles of a process that has exited. The file must still have a directory entry. */
   abandoned(): void {
     this.#handles = 0
     this.#isNamed = true
@@ -180,7 +180,10 @@ export class MemoryFileHandle implements DiskFile {
     return device.perform(operation, this.path, run)
   }
 
-  /** Ignores handles from before a crash, and the crash itself: their failure says nothing about the file after the crash. */
+  /**
+   * Records a failed fsync. Failures of stale handles and of the crash itself are ignored, because they do not affect the file after the
+   * crash.
+   */
   #syncFailed(error: unknown): void {
     if (error instanceof CrashError) return
     if (this.#isOpen && this.#boot === this.#options.device.boot) this.#file.syncFailed()

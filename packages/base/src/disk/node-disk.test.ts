@@ -64,7 +64,7 @@ describe('NodeDisk', () => {
     new NodeDisk().lockDirectory(root).release()
   })
 
-  test('a full disk is an error with its code', { skip: process.platform !== 'linux' }, () => {
+  test('a write to a full disk throws an error with the code ENOSPC', { skip: process.platform !== 'linux' }, () => {
     const file = new NodeDisk().open('/dev/full')
     assert.throws(() => file.write(Buffer.from('a'), 0), { name: 'DiskError', code: 'ENOSPC' })
     file.close()

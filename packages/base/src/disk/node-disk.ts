@@ -60,7 +60,7 @@ export class NodeDisk implements BlockingDisk {
       if (create && !this.exists(path)) fs.closeSync(fs.openSync(path, O_RDWR | O_CREAT | O_EXCL, PRIVATE))
       else fs.chmodSync(path, PRIVATE)
     } catch {
-      // Ignored: see the docstring.
+      // The error is ignored, because the next open reports whether the file is usable.
     }
   }
 
@@ -216,7 +216,7 @@ class NodeDiskFile implements BlockingDiskFile {
     attempt('truncate', this.path, () => fs.ftruncateSync(this.#descriptor(), size))
   }
 
-  /** Must not run during a read or sync: the system could reuse the descriptor for another file before the read happens. */
+  /** Closes the file. No read or fsync may be in flight, because the system could reuse the descriptor for another file before it runs. */
   close(): void {
     if (this.#fd === null) return
     assert(this.#inFlight === 0, `Cannot close "${this.path}": ${this.#inFlight} operations are in flight`)
@@ -231,7 +231,9 @@ class NodeDiskFile implements BlockingDiskFile {
   }
 }
 
-/** The kernel may write only a part, for example if the disk is nearly full. Then the next call throws the reason. */
+/**
+ * Loops because the kernel may write only some of the bytes, for example if the disk is nearly full. The next write then throws the error.
+ */
 function writeAll(fd: number, bytes: Uint8Array, position: number): void {
   let done = 0
   while (done < bytes.length) done += fs.writeSync(fd, bytes, done, bytes.length - done, position + done)
@@ -260,7 +262,7 @@ function syncOnce(fd: number): Promise<void> {
   return promise
 }
 
-/** For directories, whose entries are metadata that fdatasync may skip. */
+/** Uses fsync instead of fdatasync, which may skip metadata such as directory entries. */
 function syncMetadataOnce(fd: number): Promise<void> {
   const { promise, resolve, reject } = deferred<void>()
   fs.fsync(fd, (error) => (error == null ? resolve() : reject(error)))
@@ -287,7 +289,7 @@ function attempt<T>(operation: string, path: string, run: () => T): T {
 function diskError(operation: string, path: string, cause: unknown): unknown {
   const { code, message } = cause as { code?: unknown; message?: unknown }
   if (cause instanceof DiskError || typeof code !== 'string') return cause
-  // Node's message ends with the call and the path once more: "ENOENT: no such file or directory, open 'data'".
+  // Strip the system call and the path that Node appends to its message, as in "ENOENT: no such file or directory, open 'data'".
   const reason = String(message).replace(/, \w+ '.*'$/s, '')
   // Use the absolute path, because a service's working directory is often not the one that its operator expects.
   return new DiskError(`Cannot ${operation} "${fullPath(path)}": ${reason}`, code, { cause })

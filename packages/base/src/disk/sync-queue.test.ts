@@ -17,7 +17,7 @@ function manualFiles(names: Iterable<string>) {
   for (const name of names) {
     const file = disk.open(`/${name}`, { create: true })
     file.sync = () => {
-      assert.equal(running.has(name), false, `Two syncs of "${name}" at once`)
+      assert.equal(running.has(name), false, `Two syncs of "${name}" must not run concurrently`)
       started.push(name)
       const sync = deferred<void>()
       running.set(name, sync)
@@ -34,11 +34,11 @@ function manualFiles(names: Iterable<string>) {
   return { disk, started, running, file: (name: string) => files.get(name)!, take }
 }
 
-/** Only its promise reactions matter here. */
+/** The test only needs the pending promise callbacks to run. */
 const time = new FakeTime()
 
 describe('SyncQueue', () => {
-  test('a request resolves only with a sync that started after it', async () => {
+  test('a sync request is resolved only by an fsync that started after the request', async () => {
     const { disk, started, file, take } = manualFiles('a')
     const queue = new SyncQueue(disk)
     const done: string[] = []
@@ -103,7 +103,7 @@ describe('SyncQueue', () => {
     assert.equal(started.at(-1), 'one/c')
   })
 
-  test('no more syncs run at once than allowed', async () => {
+  test('limits the number of concurrent fsyncs', async () => {
     const { disk, running, file, take } = manualFiles('abcd')
     const queue = new SyncQueue(disk, { concurrency: 2 })
     for (const name of 'abcd') void queue.sync(file(name))
@@ -114,7 +114,7 @@ describe('SyncQueue', () => {
     assert.deepEqual([...running.keys()], ['a', 'c'])
   })
 
-  test('a busy file waits for the others before each sync', async () => {
+  test('a frequently synced file goes to the back of the queue before each fsync', async () => {
     const { disk, started, file, take } = manualFiles('abc')
     const queue = new SyncQueue(disk, { concurrency: 1 })
     for (const name of 'abc') void queue.sync(file(name))
@@ -127,7 +127,7 @@ describe('SyncQueue', () => {
     assert.deepEqual([queue.runningSyncs, queue.waitingFiles], [0, 0])
   })
 
-  test('requests that wait for their turn share one sync', async () => {
+  test('coalesces queued requests for the same file into one fsync', async () => {
     const { disk, started, file, take } = manualFiles('ab')
     const queue = new SyncQueue(disk, { concurrency: 1 })
     void queue.sync(file('a'))
@@ -140,7 +140,7 @@ describe('SyncQueue', () => {
     assert.deepEqual(started, ['a', 'b'])
   })
 
-  test('a failed sync rejects the requests that share it, and no others', async () => {
+  test('a failed fsync rejects only the requests that were coalesced into it', async () => {
     const { disk, file, take } = manualFiles('ab')
     const queue = new SyncQueue(disk, { concurrency: 2 })
     const error = new DiskError('Cannot sync', 'EIO')
@@ -155,7 +155,7 @@ describe('SyncQueue', () => {
     assert.deepEqual([queue.failures.value, queue.syncs.value], [1, 2])
   })
 
-  test('a file that many others depend on does not wait for them', async () => {
+  test('syncs a file that many other files depend on without queueing it after them', async () => {
     const { disk, started, file, take } = manualFiles('abj')
     const queue = new SyncQueue(disk, { concurrency: 1 })
     const waiting = [queue.sync(file('a')), queue.sync(file('b'))]
@@ -194,7 +194,7 @@ describe('SyncQueue', () => {
     assert.equal(disk.readFile('/one/a').toString(), 'new')
   })
 
-  test('requests to sync a directory share the next sync', async () => {
+  test('coalesces requests to sync a directory into its next fsync', async () => {
     const disk = new MemoryDisk()
     const queue = new SyncQueue(disk)
     disk.holdSyncs()
@@ -219,7 +219,7 @@ describe('SyncQueue', () => {
     assert.deepEqual([...outcomes].sort(), ['crashed: new', 'crashed: old'])
   })
 
-  test('a replacement that fails leaves the old content and no other file, and the next one succeeds', async () => {
+  test('a failed replacement keeps the old content and leaves no temporary file, and the next replacement succeeds', async () => {
     for (const operation of ['create', 'write', 'sync', 'rename'] as const) {
       const disk = new MemoryDisk()
       disk.replaceFile('/a', Buffer.from('old'))

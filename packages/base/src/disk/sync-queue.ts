@@ -15,20 +15,20 @@ import { Counter } from '../counters.ts'
 import { type Deferred, deferred } from '../deferred.ts'
 import { type Disk, DiskError, type DiskFile } from './disk.ts'
 
-/** libuv's thread pool has 16 threads. The others stay free for reads of old records and for deletions. */
+/** libuv's thread pool has 16 threads. The threads beyond this limit stay free for reading old records and deleting files. */
 export const SYNC_CONCURRENCY_DEFAULT = 12
 
-/** A file or directory is in the queue at most once, and no process can open this many files. */
+/** This limit is unreachable in practice: each file or directory is queued at most once, and no process can open this many files. */
 const WAITING_MAX = 2 ** 20
 
-/** The syncs of one file or directory, or one rename. */
+/** A queue entry, which represents the fsyncs of one file or directory, or one rename. */
 interface Task {
   /** The open file, the path of the directory, or a symbol for a rename. */
   readonly key: DiskFile | string | symbol
   readonly run: () => Promise<void>
   readonly lane: Lane
   running: boolean
-  /** Shared by all requests that arrive before the next run starts. */
+  /** The promise that is shared by all requests that arrive before the task's next run starts. */
   next: Deferred<void> | null
 }
 
@@ -43,7 +43,10 @@ interface Lane {
 }
 
 export class SyncQueue {
-  /** Requests, successful syncs, and failed syncs. Requests minus syncs is the number of syncs saved by sharing. */
+  /**
+   * Counters of requests, successful fsyncs and failed fsyncs. The difference between requests and fsyncs is the number saved by
+   * coalescing.
+   */
   readonly requests = new Counter()
   readonly syncs = new Counter()
   readonly failures = new Counter()
@@ -55,7 +58,7 @@ export class SyncQueue {
   /** The files that are being replaced. */
   readonly #replacing = new Set<string>()
 
-  /** `concurrency` is the total for all directories, but each gets at least 1. By default all files share one queue. */
+  /** `concurrency` is divided among the directories, and each directory gets at least 1. By default all files share one queue. */
   constructor(disk: Disk, options: { concurrency?: number; directories?: readonly string[] } = {}) {
     const { concurrency = SYNC_CONCURRENCY_DEFAULT, directories = [''] } = options
     assert(concurrency >= 1 && directories.length >= 1, `Cannot run ${concurrency} syncs at once`)
@@ -67,7 +70,7 @@ export class SyncQueue {
     })
   }
 
-  /** The number of files and directories that wait for a sync, without those of `syncNamesLater`. */
+  /** The number of files and directories that are waiting for an fsync, excluding those queued by `syncNamesLater`. */
   get waitingFiles(): number {
     return this.#lanes.reduce((sum, { waiting }) => sum + waiting.length, 0)
   }
@@ -193,7 +196,7 @@ export class SyncQueue {
     return next.promise
   }
 
-  /** A path outside all directories uses the queue of the first. */
+  /** Returns the queue for a path. A path outside all log directories uses the queue of the first directory. */
   #laneOf(path: string): Lane {
     const [first] = this.#lanes
     if (this.#lanes.length === 1) return first!
@@ -214,7 +217,7 @@ export class SyncQueue {
 
   #start(task: Task): void {
     const current = task.next
-    assert(current !== null && !task.running, 'A task has started twice')
+    assert(current !== null && !task.running, 'A sync task must not be started twice')
     task.next = null
     task.running = true
     task.lane.running++

@@ -7,7 +7,7 @@ import type { Duplex } from 'node:stream'
 import { carrierOf } from '../network/socket-internals.ts'
 
 export class HttpClients implements Disposable {
-  /** Ordered by last use, the most recent last. */
+  /** The open connections, ordered from least to most recently used. */
   readonly #open = new Set<Duplex>()
   /** The number of pending requests per connection. */
   readonly #unanswered = new WeakMap<Duplex, number>()

@@ -9,7 +9,7 @@ import type { HttpAnswer, NodeHttpOptions } from './http-server.ts'
 
 const text = (body: HttpAnswer['body']): HttpAnswer => ({ status: 200, contentType: 'text/plain', body })
 
-/** A listener that reads the first bytes of each connection, and then hands the connection over. */
+/** A listener that reads the first bytes of each connection, and then passes the connection to the HTTP server. */
 async function open(options: NodeHttpOptions) {
   const http = await HttpConnections.open(options)
   const closed = deferred<void>()
@@ -38,7 +38,7 @@ async function open(options: NodeHttpOptions) {
   }
 }
 
-test('serves several requests with bodies on one connection, with the caller’s identity', async () => {
+test('serves several requests with bodies on one connection, and passes the caller’s identity to the handler', async () => {
   await using opened = await open({
     answer: async ({ method, isLocal, remoteAddress, principal, body }) => {
       return text(`${method} ${isLocal} ${remoteAddress} ${principal} ${(await body(3_000_000))?.length}`)
@@ -81,7 +81,7 @@ test('disconnects a client that does not send its headers', { timeout: 10_000 },
   await opened.closed
 })
 
-test('disposal closes connections in the middle of a response', { timeout: 10_000 }, async () => {
+test('disposing the server closes connections even while a response is in progress', { timeout: 10_000 }, async () => {
   async function* waiting() {
     yield 'begun'
     await deferred<void>().promise

@@ -18,7 +18,7 @@ export class HttpConnections implements Disposable {
     return new HttpConnections(await nodeHttpServer(options))
   }
 
-  /** The previous owner must have paused the connection. */
+  /** Takes over a connection. Its previous owner must have paused it. */
   take(connection: Connection, options: ConnectionStreamOptions): void {
     const stream = new ConnectionStream(connection, options)
     this.#clients.add(stream)

@@ -20,7 +20,7 @@ test('returns the status and body of a response, including an error response', a
   }
 })
 
-test('an error names the URL without its secret parts', async () => {
+test('redacts the secret parts of the URL in an error message', async () => {
   await using server = await serve(plain(200, 'x'.repeat(1_048_577)))
   const url = new URL(`http://user:hush@127.0.0.1:${server.port}/keys?token=hush`)
   await assert.rejects(httpRequest({ url }), (error: Error) => {
@@ -30,7 +30,7 @@ test('an error names the URL without its secret parts', async () => {
   })
 })
 
-test('a URL with an undecodable password fails like any other request', async () => {
+test('reports a URL with an undecodable password as an ordinary request failure', async () => {
   const url = new URL('http://user:100%hush@127.0.0.1:1/keys')
   await assert.rejects(httpRequest({ url }), (error: Error) => {
     return (

@@ -12,13 +12,13 @@ export interface OutgoingRequest {
   /** An http or https URL. */
   readonly url: URL
   readonly headers?: Readonly<Record<string, string>>
-  /** If present, the request is a POST. */
+  /** The request body. If it is set, the request is a POST. */
   readonly body?: string
   /** Default: GET, or POST with a body. */
   readonly method?: 'DELETE'
-  /** Default: 1 MiB. */
+  /** The maximum size of the response body. Default: 1 MiB. */
   readonly replyBytesMax?: number
-  /** For https. Default: trust the public CAs. */
+  /** The TLS settings for an https URL. By default the public CAs are trusted. */
   readonly tls?: ClientTls
 }
 
@@ -49,7 +49,7 @@ export const httpRequest: HttpClient = async (request) => {
   }
   const { promise, resolve, reject } = deferred<HttpReply>()
   try {
-    // Throws synchronously for a URL that Node cannot use.
+    // This call throws synchronously if Node cannot use the URL.
     const sent = open(url, options, (reply) => read(reply, { bytesMax, resolve, reject }))
     sent.once('error', reject)
     sent.end(body)
@@ -64,7 +64,7 @@ export const httpRequest: HttpClient = async (request) => {
   }
 }
 
-/** A URL has an IPv6 address in brackets. */
+/** Returns the host name without the brackets that enclose an IPv6 address in a URL. */
 function hostOf({ hostname }: URL): string {
   return hostname.replace(/^\[(.*)\]$/, '$1')
 }

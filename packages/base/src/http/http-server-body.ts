@@ -21,7 +21,7 @@ const SLOWEST_BYTES_PER_SECOND = 16 * 1024
 const REST_MS_MAX = 60_000
 const CHECK_MS = 2_000
 
-/** Resolves with null as soon as `fits` rejects the size that has arrived. The rest is then discarded. */
+/** Reads the request body. Resolves with null as soon as `fits` returns false for the number of bytes received, and discards the rest. */
 export async function bodyOf(message: IncomingMessage, fits: (bytes: number) => boolean): Promise<Buffer | null> {
   const parts: Buffer[] = []
   let size = 0

@@ -17,7 +17,7 @@ async function open(answer: HttpHandler) {
   return { server, ask, [Symbol.asyncDispose]: () => server[Symbol.asyncDispose]() }
 }
 
-test('a server that has received no request shuts down', async () => {
+test('shuts down cleanly without having received a request', async () => {
   await using _ = await open(() => text('never'))
 })
 
@@ -87,7 +87,7 @@ test('rejects a request whose body stalls', async () => {
   await closed
 })
 
-test('allows a body the time that a slow link needs', () => {
+test('the timeout for a request body is long enough for a slow network', () => {
   const rows = [
     [9_000, 0, false],
     [30_000, 900_000, false],
@@ -97,7 +97,7 @@ test('allows a body the time that a slow link needs', () => {
   for (const [elapsedMs, bytes, expected] of rows) assert.equal(isTooSlow(bytes, elapsedMs), expected)
 })
 
-test('a connection that would take one of the last file descriptors is closed', async () => {
+test('closes a new connection when few file descriptors are left', async () => {
   let filesMax = 20
   const answer: HttpHandler = () => text('hello')
   await using server = await HttpServer.listen({ host: '127.0.0.1', port: 0, answer, filesMax: () => filesMax })
@@ -126,7 +126,7 @@ test('idle connections use few file descriptors, and do not lock out new clients
   const areClosed = idle.slice(0, 20).map(async ({ socket }) => socket.closed || (await once(socket, 'close')))
   await Promise.all(areClosed)
   held.resolve()
-  assert.equal(await (await slow).text(), 'at last', 'It was the oldest connection, but not idle')
+  assert.equal(await (await slow).text(), 'at last', 'The oldest connection must not be evicted while it is active')
   for (const { socket } of idle) socket.destroy()
 })
 
@@ -208,13 +208,13 @@ test('disconnects a client that stalls during a response, but not one that reads
       client.pause()
     }
   }
-  // More than the buffers of both sides hold.
+  // The response is larger than the socket buffers of both sides together.
   for (let looks = 0; looks < 4; looks++) {
     await read(15_000_000)
     time.advance(STALL_TIMEOUT_MS)
   }
   assert.equal(gone.aborted, false)
-  // The kernels still move what is in their buffers.
+  // The kernel is still transferring the bytes in the socket buffers.
   while (!gone.aborted) {
     time.advance(STALL_TIMEOUT_MS)
     await new Promise((resolve) => setImmediate(resolve))
@@ -238,7 +238,7 @@ test('notifies a waiting handler that the client has disconnected', async () => 
   await Promise.all([left.promise, reply])
 })
 
-test('a throwing handler causes status 500, and a throwing stream a truncated response', async () => {
+test('responds with status 500 if the handler throws, and truncates the response if its stream throws', async () => {
   async function* broken() {
     yield 'begin'
     throw new Error('planted')
@@ -271,7 +271,7 @@ test('an idle connection does not block the shutdown of a TLS server', { timeout
   const server = await HttpServer.listen({ host: '127.0.0.1', port: 0, answer: () => text('hello'), tls: () => tls })
   const silent = connect(server.port, '127.0.0.1')
   await once(silent, 'connect')
-  // The server accepts connections in their order.
+  // The server accepts connections in the order in which they arrive.
   assert.equal(await askWithTls(server.port, identity.chain), 'hello')
   const closed = once(silent, 'close')
   await server[Symbol.asyncDispose]()

@@ -20,10 +20,13 @@ import { type BodyTime, bodyOf, REAL_TIME, watchBody } from './http-server-body.
 /** Maximum number of queued requests per connection. A connection that exceeds it is closed. */
 export const WAITING_REQUESTS_MAX = 100
 
-/** Within this time a client must read TAKEN_BYTES_MIN, or the rest of the response. */
+/** A client is disconnected unless it reads TAKEN_BYTES_MIN, or the rest of the response, within this time. */
 export const STALL_TIMEOUT_MS = 60_000
 const TAKEN_BYTES_MIN = 16 * 1024
-/** No Content and Not Modified. A Content-Length would refer to the client's cached content, or be rejected by a proxy. */
+/**
+ * The statuses No Content and Not Modified. They get no Content-Length, which would refer to the client's cached content or be rejected by
+ * a proxy.
+ */
 const WITHOUT_CONTENT: readonly number[] = [204, 304]
 
 export interface HttpAnswer {
@@ -36,9 +39,9 @@ export interface HttpAnswer {
 
 export interface HttpRequest {
   readonly method: string
-  /** Path and query, as sent. */
+  /** The path and query string, exactly as the client sent them. */
   readonly url: string
-  /** The names are in lower case. */
+  /** The request headers, with lower-case names. */
   readonly headers: Readonly<Record<string, string>>
   /** Whether the client has a loopback address. */
   readonly isLocal: boolean
@@ -59,13 +62,13 @@ export interface HttpServerOptions {
   /** 0 selects a free port. */
   readonly port: number
   readonly answer: HttpHandler
-  /** Called for each connection. Absent for plaintext HTTP. */
+  /** Returns the TLS settings, and is called for each connection. Absent for plaintext HTTP. */
   readonly tls?: () => ServerTls
-  /** Timeout for the headers of a request. For tests. */
+  /** Overrides the timeout for the request headers, for tests. */
   readonly headersMsMax?: number
   /** The clock and timers for request timeouts. */
   readonly time?: BodyTime
-  /** The open file limit of the process. For tests. */
+  /** Overrides the open file limit of the process, for tests. */
   readonly filesMax?: () => number
 }
 
@@ -73,10 +76,10 @@ const HEADERS_TIMEOUT_MS = 10_000
 /** Interval at which Node checks for header timeouts. */
 const HEADERS_CHECK_MS = 5_000
 const HEADER_BYTES_MAX = 65_536
-/** Capped at an eighth of the open file limit, so that monitoring cannot lock out Kafka clients. */
+/** The connection limit. It is further capped at an eighth of the open file limit, so that monitoring cannot lock out Kafka clients. */
 const CONNECTIONS_MAX = 1_000
 const FILES_DIVISOR = 8
-/** The reason of `gone`. The default reason would capture a stack trace for each request. */
+/** The abort reason of the `gone` signal. It is shared because the default reason would capture a stack trace for each request. */
 const RESPONSE_ENDED = new DOMException('The response has ended', 'AbortError')
 const FAILED: HttpAnswer = { status: 500, contentType: 'text/plain', body: 'Internal server error\n' }
 
@@ -95,7 +98,7 @@ export class HttpServer implements AsyncDisposable {
     this.#descriptors = new FreeDescriptors(options.filesMax)
     this.port = (listener.address() as AddressInfo).port
     listener.on('connection', (socket: Socket) => void this.#take(socket))
-    // A connection could not be accepted. The client will retry.
+    // Errors from accepting a connection are ignored, because the client will retry.
     listener.on('error', () => {})
   }
 
@@ -164,7 +167,7 @@ async function newNodeServer(options: NodeHttpOptions): Promise<Server> {
   const limits = {
     headersTimeout: headersMsMax,
     connectionsCheckingInterval: Math.min(headersMsMax, HEADERS_CHECK_MS),
-    // The timeout for a body depends on its size.
+    // Node's fixed request timeout is disabled, because the timeout for a body depends on its size.
     requestTimeout: 0,
     maxHeaderSize: HEADER_BYTES_MAX,
     noDelay: true,
@@ -290,7 +293,7 @@ class AnswerSender {
 function closeAtStandstill(response: ServerResponse, { timers }: BodyTime): void {
   const { socket } = response
   if (socket === null) return
-  /** The bytes sent at the last check. Null if no data was pending then. */
+  /** The number of bytes that had been sent at the previous check, or null if no data was pending then. */
   let before: number | null = null
   const look = (): void => {
     const taken = socket.writableLength === 0 ? null : takenBytes(socket)

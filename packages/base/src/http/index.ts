@@ -1,4 +1,4 @@
-/** HTTP clients and servers on the network port. */
+/** HTTP clients and servers. */
 export { HttpConnections } from './http-connections.ts'
 export { type HttpClient, type HttpReply, httpRequest, type OutgoingRequest } from './http-request.ts'
 export { type HttpAnswer, type HttpHandler, type HttpRequest, HttpServer } from './http-server.ts'

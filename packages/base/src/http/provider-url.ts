@@ -7,7 +7,7 @@ export class ProviderUrlError extends Error {
   override readonly name = 'ProviderUrlError'
 }
 
-/** Throws ProviderUrlError. */
+/** Parses the URL. Throws ProviderUrlError if it is invalid or insecure. */
 export function providerUrl(text: string): URL {
   const url = URL.canParse(text) ? new URL(text) : null
   if (url === null) throw new ProviderUrlError('invalid URL: expected https://HOST/PATH or file:///PATH')

@@ -1,4 +1,4 @@
-/** The port to the log. node-logger.ts writes lines to standard error, memory-logger.ts keeps them for tests. */
+/** The logging interface. node-logger.ts writes lines to standard error, and memory-logger.ts collects them for tests. */
 export interface Logger {
   debug(message: string, fields?: LogFields): void
   info(message: string, fields?: LogFields): void
@@ -8,5 +8,5 @@ export interface Logger {
   child(fields: LogFields): Logger
 }
 
-/** A field may be an Error. Its message is written, and from `warn` on its stack and causes too. */
+/** A field may be an Error. Its message is always logged, and its stack and causes are logged at level `warn` and above. */
 export type LogFields = { readonly [name: string]: unknown }

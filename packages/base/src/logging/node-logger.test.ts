@@ -12,7 +12,7 @@ function logger(options: Partial<NodeLoggerOptions> = {}): { log: NodeLogger; li
 }
 
 describe('NodeLogger', () => {
-  test('a line is one JSON object with time, level, message and fields', () => {
+  test('writes each log entry as one JSON object with time, level, message and fields', () => {
     const { log, lines } = logger()
     log.child({ topic: 't' }).warn('It is "late"\n', { partition: 3, offset: 2n ** 60n })
     assert.equal(lines.length, 1)
@@ -95,7 +95,7 @@ describe('NodeLogger', () => {
     assert.match(details.lines[0]!, /ECONNREFUSED/)
   })
 
-  test('a line is written even if a field refers to itself', () => {
+  test('writes a log entry even if a field contains a circular reference', () => {
     const { log, lines } = logger()
     const self: { self?: unknown } = {}
     self.self = self
@@ -103,7 +103,7 @@ describe('NodeLogger', () => {
     assert.equal(JSON.parse(lines[0]!).message, 'Round')
   })
 
-  test('the human format shows fields and full errors', () => {
+  test('the human-readable format includes fields and complete errors', () => {
     const { log, lines } = logger({ format: 'human' })
     log.info('Started', { port: 9092, name: 'b' })
     log.error('Broken', { error: new Error('why'), topic: 't' })
@@ -112,7 +112,7 @@ describe('NodeLogger', () => {
   })
 })
 
-test('a full pipe loses the lines that do not fit, but no later ones', () => {
+test('drops log lines while the pipe is full, and writes later lines intact', () => {
   let written = ''
   let room = 0
   const write = lineWriter((bytes, start) => {
@@ -136,7 +136,7 @@ test('a full pipe loses the lines that do not fit, but no later ones', () => {
 })
 
 describe('MemoryLogger', () => {
-  test('keeps the lines of children with the fields of their parents', () => {
+  test('records the entries of child loggers together with the fields of their parents', () => {
     const log = new MemoryLogger()
     log.info('a')
     log.child({ x: 1 }).child({ y: 2 }).debug('b', { x: 3 })

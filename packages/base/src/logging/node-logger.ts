@@ -61,7 +61,7 @@ export class NodeLogger implements Logger {
     if (RANKS[level] < RANKS[this.#options.level]) return
     const time = new Date(clock.wallMs()).toISOString()
     const all = { ...this.#fields, ...fields }
-    // An event at this level is not a failure, and a stack trace would make it look like one.
+    // An entry at info level is not a failure, so omit the stack trace, which would make it look like a failure.
     const isBrief = level === 'info' && this.#options.level === 'info'
     if (format === 'json') write(jsonLine(time, level, message, isBrief ? withBriefErrors(all, briefly) : all))
     else write(humanLine(time, level, message, isBrief ? withBriefErrors(all, (error) => error.message) : all))
@@ -106,7 +106,7 @@ function text(value: unknown): string {
   return printable(shortened(whole, TEXT_LENGTH_MAX))
 }
 
-/** Every line is indented, so that none of an error's message looks like a line of the log. */
+/** Indents every line of the error, so that no part of its message can be mistaken for a separate log entry. */
 function indented(error: Error): string {
   const lines = printable(shortened(util.inspect(error), ERROR_LENGTH_MAX), { lines: true })
   return `\n${lines}`.replaceAll('\n', '\n  ')
@@ -125,7 +125,7 @@ export function lineWriter(write: (bytes: Uint8Array, start: number) => number):
       while (done < bytes.length) done += write(bytes, done)
       isCut = false
     } catch {
-      // EAGAIN or EPIPE. There is no other place to report it.
+      // The write failed with EAGAIN or EPIPE. The error is dropped, because there is nowhere else to report it.
       isCut ||= done > 0
     }
   }

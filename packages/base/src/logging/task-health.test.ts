@@ -10,7 +10,7 @@ function observed() {
   return { time, log, health, logger: health.observing(log) }
 }
 
-test('a failure is logged, and shown with its cause until the task recovers', async () => {
+test('logs a task failure, and lists it with its cause until the task recovers', async () => {
   const { time, log, health, logger } = observed()
   logger.warn('Not from a task')
   logger.child({ topic: 't' }).warn('Cannot copy', { ...taskFields('link', 'old'), error: new Error('denied') })
@@ -23,7 +23,7 @@ test('a failure is logged, and shown with its cause until the task recovers', as
   assert.deepEqual(health.failures(), [])
 })
 
-test('the failure of a task that retries ends when it is no longer reported', async () => {
+test('clears the failure of a retrying task once the task stops reporting it', async () => {
   const { time, health, logger } = observed()
   for (let retries = 0; retries < 3; retries++) {
     logger.warn('Cannot append', taskFields('replication'))
@@ -34,7 +34,7 @@ test('the failure of a task that retries ends when it is no longer reported', as
   assert.deepEqual(health.failures(), [])
 })
 
-test('a failure beyond the limit is shown when earlier ones have ended', () => {
+test('lists a failure that exceeded the limit once earlier failures have cleared', () => {
   const { health, logger } = observed()
   for (let i = 0; i <= FAILURES_MAX; i++) logger.warn('Cannot copy', taskFields('link', `t-${i}`))
   for (let i = 0; i < FAILURES_MAX; i++) logger.info('Recovered', taskFields('link', `t-${i}`))
@@ -44,7 +44,7 @@ test('a failure beyond the limit is shown when earlier ones have ended', () => {
   )
 })
 
-test('many failures of one task do not hide those of another', () => {
+test('many failures of one task do not hide the failures of another task', () => {
   const { health, logger } = observed()
   for (let i = 0; i < 2 * FAILURES_MAX; i++) logger.error('Cannot compact', taskFields('uncleanable-log', `t-${i}`))
   logger.warn('Cannot write', taskFields('journal'))

@@ -1,7 +1,7 @@
 /**
- * Owns the list of a broker's background tasks, and which of them are failing. A task reports through its logger: a warning or error
- * with the fields of `taskFields` is a failure, and a line of a lower level with the same fields is its recovery. So the log, the
- * metric, `ottla top` and the console show the same failures.
+ * Tracks a broker's background tasks, and which of them are failing. A task reports through its logger: a warning or error with the fields
+ * from `taskFields` marks it as failing, and an entry at a lower level with the same fields marks it as recovered. As a result, the log,
+ * the metric, `ottla top` and the console all show the same failures.
  */
 
 import type { Clock } from '../time/clock.ts'
@@ -10,7 +10,9 @@ import type { LogFields, Logger } from './logger.ts'
 const MINUTE_MS = 60_000
 const UNTIL_RECOVERY = Number.POSITIVE_INFINITY
 
-/** How long a failure is shown after its last report, in ms. A task that logs each failed retry needs no report of its recovery. */
+/**
+ * How long a failure stays listed after it was last reported, in ms. So a task that logs each failed retry need not report its recovery.
+ */
 const SHOWN_MS = {
   'certificate-reload': UNTIL_RECOVERY,
   'coordinator-load': 15 * MINUTE_MS,
@@ -60,7 +62,10 @@ export function taskFields(task: TaskName, subject = ''): LogFields {
 
 export class TaskHealth {
   readonly #clock: Clock
-  /** A subject is something that the broker holds or copies, such as a partition or a group. That bounds their number. */
+  /**
+   * The current failures by task and subject. The map is bounded, because each subject is a resource that the broker holds or mirrors, such
+   * as a partition or a group.
+   */
   readonly #failing = new Map<string, Map<string, Reported>>(TASK_NAMES.map((task) => [task, new Map()]))
 
   constructor(clock: Clock) {

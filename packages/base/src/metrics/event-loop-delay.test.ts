@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { FakeTime } from '../testing/fake-time.ts'
 import { EventLoopDelay } from './event-loop-delay.ts'
 
-/** Timers fire on time, while the clock simulates their lateness. */
+/** The timers fire on time, and the test advances the clock to simulate a delay. */
 function stallable() {
   const time = new FakeTime()
   const stall = { ms: 0 }
@@ -11,7 +11,7 @@ function stallable() {
   return { time, stall, delay: new EventLoopDelay({ clock, timers: time }) }
 }
 
-test('a loop that is on time has no delay, and is measured a hundred times per second', () => {
+test('samples 100 times per second, and records no delay if the event loop is not blocked', () => {
   const { time, delay } = stallable()
   time.advance(1000)
   assert.equal(delay.delayMs.count, 100)
@@ -37,7 +37,7 @@ test('a very long stall is recorded for at most a thousand ticks', () => {
   assert.equal(delay.delayMs.count, 1000)
 })
 
-test('dispose leaves no timer', () => {
+test('dispose cancels the timer', () => {
   const { time, delay } = stallable()
   time.advance(25)
   delay[Symbol.dispose]()

@@ -14,14 +14,14 @@ const INTERVAL_MS = 10
 const DELAYED_TICKS_MAX = 1000
 
 export class EventLoopDelay implements Disposable {
-  /** In milliseconds. */
+  /** The measured delays, in milliseconds. */
   readonly delayMs = new Histogram()
   readonly #clock: Clock
   readonly #timers: Timers
   #timer: Timer
   #dueMs = 0
 
-  /** Measures until it is disposed. */
+  /** Starts measuring, and continues until the object is disposed. */
   constructor(ports: { readonly clock: Clock; readonly timers: Timers }) {
     this.#clock = ports.clock
     this.#timers = ports.timers

@@ -4,7 +4,7 @@
  */
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 
-/** The types of Node do not have this option yet. */
+/** Node's type definitions do not include this option yet. */
 const watchTurns = monitorEventLoopDelay as (options: {
   readonly samplePerIteration: boolean
 }) => ReturnType<typeof monitorEventLoopDelay>
@@ -12,7 +12,7 @@ const watchTurns = monitorEventLoopDelay as (options: {
 export class LongestTurn implements Disposable {
   readonly #turns = watchTurns({ samplePerIteration: true })
 
-  /** Measures until it is disposed. */
+  /** Starts measuring, and continues until the object is disposed. */
   constructor() {
     this.#turns.enable()
   }

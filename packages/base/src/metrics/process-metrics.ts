@@ -5,9 +5,9 @@ import { systemClock } from '../time/clock.ts'
 
 export interface ProcessStats {
   readonly cpuSeconds: number
-  /** Seconds since the Unix epoch. */
+  /** The start time of the process, in seconds since the Unix epoch. */
   readonly startSeconds: number
-  /** -1 if the system does not report it. */
+  /** The number of open files, or -1 if the system does not report it. */
   readonly openFiles: number
   readonly openFilesMax: number
 }

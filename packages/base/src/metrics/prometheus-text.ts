@@ -4,13 +4,13 @@ import type { Histogram } from '../counters.ts'
 export type Labels = Readonly<Record<string, string>>
 export type Sample = readonly [labels: Labels, value: number]
 
-/** One value, or one for each combination of labels. */
+/** A single value, or one sample for each combination of labels. */
 export type Values = number | readonly Sample[]
 
 export interface MetricDefinition {
   readonly type: 'counter' | 'gauge' | 'histogram' | 'summary'
   readonly help: string
-  /** For the reference: each label with its values or meaning, or an empty string if its name is self-explanatory. */
+  /** Documents each label for the metrics reference: its values or meaning, or an empty string if its name is self-explanatory. */
   readonly labels?: Labels
   /** A former name, under which `family` writes the metric a second time. */
   readonly deprecatedName?: string
@@ -55,7 +55,7 @@ function countUpTo(histogram: Histogram, bound: number): number {
   return sum
 }
 
-/** Group names may contain any character. */
+/** Escapes a label value. Label values such as group names may contain any character. */
 export function escaped(text: string): string {
   return /["\\\n]/.test(text) ? text.replace(/[\\"]/g, '\\$&').replaceAll('\n', '\\n') : text
 }

@@ -60,7 +60,7 @@ export class ConnectionStream extends Duplex {
     return this
   }
 
-  /** Closes when everything is written. */
+  /** Closes the connection once all pending data is written. */
   destroySoon(): void {
     if (this.writableFinished) this.destroy()
     else this.once('finish', () => this.destroy()).end()
@@ -88,7 +88,7 @@ export class ConnectionStream extends Duplex {
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
     clearTimeout(this.#timeout)
-    // After `end` the connection closes by itself, when the peer has its last bytes.
+    // After `end`, the connection closes by itself once the peer has received the last bytes.
     if (!this.writableFinished) this.#connection.destroy()
     done(error)
   }

@@ -1,7 +1,7 @@
 /**
- * Keeps some file descriptors of the process free, because logs need some. The system uses the lowest free number, so an accepted
- * connection with a high descriptor number shows that nearly all are in use. If no descriptor were free, libuv would close new connections
- * without an error.
+ * Reserves some of the process's file descriptors for log files. The kernel always assigns the lowest free descriptor, so an accepted
+ * connection with a high descriptor number shows that nearly all descriptors are in use. If no descriptor were free, libuv would close new
+ * connections without reporting an error.
  */
 import type { Socket } from 'node:net'
 import { openFilesMax, presentOpenFilesMax } from '../process/process-limits.ts'

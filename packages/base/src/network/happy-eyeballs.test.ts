@@ -5,7 +5,7 @@ import { mock, test } from 'node:test'
 import { deferred } from '../deferred.ts'
 import { NodeNetwork } from './node-network.ts'
 
-/** A server on 127.0.0.1 only, and a host name that resolves to these addresses. */
+/** Starts a server on 127.0.0.1 only, and makes a host name resolve to the given addresses. */
 async function withName(addresses: readonly string[], run: (port: number) => Promise<void>): Promise<void> {
   const server = net.createServer((socket) => socket.on('error', () => {}))
   const listening = deferred<void>()
@@ -24,7 +24,7 @@ async function withName(addresses: readonly string[], run: (port: number) => Pro
   }
 }
 
-test('a host with two addresses is reached through the working one, whatever their order', async () => {
+test('connects to the reachable address of a host with two addresses, in either order', async () => {
   for (const addresses of [
     ['127.0.0.1', '::1'],
     ['::1', '127.0.0.1'],
@@ -39,7 +39,7 @@ test('a host with two addresses is reached through the working one, whatever the
   }
 })
 
-test('if all addresses of a host fail, the error is immediate and names the host', async () => {
+test('fails immediately with an error that names the host if all of its addresses fail', async () => {
   await withName(['::1', '::1'], async (port) => {
     const connecting = new NodeNetwork().connect({ host: 'broker.test', port, timeoutMs: 1_000_000 })
     await assert.rejects(connecting, { name: 'NetworkError', message: /broker\.test/ })

@@ -1,4 +1,4 @@
-/** The network port, with its implementations on sockets and in memory. */
+/** The Network interface, with its implementations on sockets and in memory. */
 export { listenAddress } from './listen-address.ts'
 export { MemoryNetwork } from './memory-network.ts'
 export {

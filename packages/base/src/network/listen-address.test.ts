@@ -21,6 +21,6 @@ test('an IP address and the empty string are returned unchanged', async () => {
   for (const host of ['', '::1', '::', '0.0.0.0', '127.0.0.1']) assert.equal(await listenAddress(host), host)
 })
 
-test('an unknown name rejects with the system’s error', async () => {
+test('rejects with the DNS error if the host name cannot be resolved', async () => {
   await assert.rejects(listenAddress('no host has blanks'), { syscall: 'getaddrinfo' })
 })

@@ -26,7 +26,7 @@ export interface ConnectionPair {
   readonly closed: (connection: MemoryConnection) => void
 }
 
-/** Writes that arrive together. They arrive after their delay, and after all earlier writes. */
+/** A group of writes that arrive together, after their delay and after all earlier writes. */
 interface Journey {
   /** The index of the last write in this group, counted from the start of the connection. */
   writes: number
@@ -114,12 +114,12 @@ export class MemoryConnection implements Connection {
 
   end(): void {
     this.#isEnded = true
-    // From now on read and drop the bytes of the peer, so that its end is noticed.
+    // From now on, read and discard the peer's bytes, so that this end notices when the peer closes.
     this.resume()
     this.schedule()
   }
 
-  /** Bytes in flight still arrive. Writes that wait for space are lost. */
+  /** Closes this end. Bytes in flight still arrive, but writes that are waiting for buffer space are lost. */
   destroy(): void {
     if (this.#isClosed) return
     if (this.#journeys.some(({ isLong }) => isLong)) this.#sendWhatFits()
@@ -128,7 +128,7 @@ export class MemoryConnection implements Connection {
     this.schedule()
   }
 
-  /** Only this end sees the connection fail. Bytes that it has written still arrive. */
+  /** Fails the connection with a timeout on this end only. Bytes that this end has written still arrive. */
   giveUp(): void {
     if (this.#isClosed) return
     this.#sendWhatFits()
@@ -151,7 +151,7 @@ export class MemoryConnection implements Connection {
     this.#peer.schedule()
   }
 
-  /** A fault of the network: both ends see a reset. Bytes in flight are lost. */
+  /** Simulates a network fault in which both ends see a reset and bytes in flight are lost. */
   resetBoth(): void {
     for (const end of [this, this.#peer]) {
       end.#inFlight.length = 0
@@ -160,7 +160,7 @@ export class MemoryConnection implements Connection {
     }
   }
 
-  /** After `heal`: delivers what both ends have sent, even if one has closed meanwhile. */
+  /** Delivers what both ends have sent, even if one end has closed in the meantime. Called after a network partition heals. */
   scheduleBoth(): void {
     this.schedule()
     this.#peer.schedule()
@@ -198,7 +198,7 @@ export class MemoryConnection implements Connection {
     this.#sendWhatFits(this.#writesMade - this.#writesDue)
     this.#deliver()
     if (this.#writes.length > 0 && this.#inFlightBytes < IN_FLIGHT_BYTES_MAX) this.schedule()
-    // A paused peer notices the end when it resumes.
+    // A paused peer notices that this end has closed only when it resumes.
     const isNoticed = this.#peer.#isClosed || !this.#peer.#isPaused
     if (this.#isEnded && isNoticed && this.#writes.length === 0 && this.#inFlight.length === 0) this.#finish()
   }

@@ -27,7 +27,7 @@ function end(connection: Connection): End {
   return self
 }
 
-/** Two hosts, `one` connected to port 9092 of `two`. */
+/** Creates two hosts, and connects host `one` to port 9092 of host `two`. */
 async function twoHosts() {
   const time = new FakeTime()
   const network = new MemoryNetwork({ timers: time })
@@ -40,7 +40,7 @@ async function twoHosts() {
 }
 
 describe('MemoryNetwork', () => {
-  test('cut stops bytes, and heal delivers them in order', async () => {
+  test('a network partition holds back bytes, and healing it delivers them in order', async () => {
     const { time, network, client, server } = await twoHosts()
     network.cut('one', 'two')
     client.connection.write([Buffer.from('a')])
@@ -53,7 +53,7 @@ describe('MemoryNetwork', () => {
     assert.deepEqual(server.received, ['a', 'b'])
   })
 
-  test('slow delays bytes in one direction and keeps their order', async () => {
+  test('slow() delays bytes in one direction and preserves their order', async () => {
     const { time, network, client, server } = await twoHosts()
     network.slow('one', 'two', 50)
     client.connection.write([Buffer.from('a')])
@@ -69,7 +69,7 @@ describe('MemoryNetwork', () => {
     assert.equal(server.received.join(''), 'abc')
   })
 
-  test('between distant hosts each write has the delay, and connecting takes one round trip', async () => {
+  test('latency between hosts delays each write, and connecting takes one round trip', async () => {
     const time = new FakeTime()
     const network = new MemoryNetwork({ timers: time, distanceMs: () => 10 })
     const accepted: End[] = []
@@ -130,7 +130,7 @@ describe('MemoryNetwork', () => {
     assert.equal(network.openEnds, 0)
   })
 
-  test('a close during a partition reaches the peer after heal', async () => {
+  test('a peer sees a close that happened during a network partition once the partition heals', async () => {
     const { time, network, client, server } = await twoHosts()
     network.cut('two')
     client.connection.destroy()
@@ -166,7 +166,7 @@ describe('MemoryNetwork', () => {
     end(await connecting)
   })
 
-  test('after a crash no callback runs, the peers see a reset, and the port is free', async () => {
+  test('after a host crashes, none of its callbacks run, its peers see a reset, and its port is free', async () => {
     const { time, network, client, server } = await twoHosts()
     client.connection.write([Buffer.from('lost')])
     network.crash('two')
@@ -181,7 +181,7 @@ describe('MemoryNetwork', () => {
     await network.join('two').listen({ host: 'two', port: 9092, accept: end })
   })
 
-  test('bytes that a handler keeps after its call are overwritten', async () => {
+  test('overwrites the read buffer after the handler returns, to expose handlers that retain it', async () => {
     const { time, client, server } = await twoHosts()
     let kept: Buffer = Buffer.alloc(0)
     server.connection.handlers.onData = (bytes) => {
@@ -192,7 +192,7 @@ describe('MemoryNetwork', () => {
     assert.deepEqual([...kept], [0xdd, 0xdd])
   })
 
-  test('with a paused reader the writer waits after 256 KiB', async () => {
+  test('applies backpressure to the writer after 256 KiB if the reader is paused', async () => {
     const { time, client, server } = await twoHosts()
     server.connection.pause()
     const written: number[] = []
@@ -207,7 +207,7 @@ describe('MemoryNetwork', () => {
     assert.deepEqual(written, [0, 1, 2, 3, 4, 5])
   })
 
-  test('a host can listen only on its own names', async () => {
+  test('a host can listen only on its own host names', async () => {
     const network = new MemoryNetwork({ timers: new FakeTime() })
     await assert.rejects(network.join('one').listen({ host: 'two', port: 1, accept: end }), { code: 'EADDRNOTAVAIL' })
   })

@@ -44,10 +44,10 @@ export class MemoryNetwork {
   readonly #distanceMs: (from: string, to: string) => number
   readonly #listeners = new Map<string, Listener>()
   readonly #connections = new Set<MemoryConnection>()
-  /** Connection attempts that wait, for example for `heal`. */
+  /** The pending connection attempts, such as those that wait for a network partition to heal. */
   readonly #attempts = new Set<() => void>()
   readonly #cuts = new Set<string>()
-  /** The next delay in each direction, in ms. */
+  /** For each direction, a function that returns the next delay in ms. */
   readonly #delays = new Map<string, () => number>()
   #portNext = EPHEMERAL_PORT_FIRST
 
@@ -57,7 +57,7 @@ export class MemoryNetwork {
     this.#distanceMs = options.distanceMs ?? (() => 0)
   }
 
-  /** The network as the host of this name sees it. */
+  /** Returns the Network that the host with this name uses. */
   join(host: string): Network {
     return {
       listen: async (options) => this.#listen(host, options),
@@ -123,7 +123,7 @@ export class MemoryNetwork {
     return between.reduce((sum, { takenBytes }) => sum + takenBytes, 0)
   }
 
-  /** The number of open ends, two for each connection. For tests that look for leaks. */
+  /** The number of open connection ends, two for each connection. Tests use it to detect leaks. */
   get openEnds(): number {
     return this.#connections.size
   }

@@ -1,10 +1,10 @@
 /**
- * The port to network connections. node-network.ts uses TCP. memory-network.ts connects parts of one process, for tests and the
- * simulator.
+ * The network interface. node-network.ts implements it with TCP. memory-network.ts connects components within one process, for tests and
+ * the simulator.
  *
- * `onData` gets a view of a buffer that is reused after the call. To keep the bytes, the handler must copy them, or offer its own
- * memory before. A write has a list of parts, which are sent together. The caller must not change the parts until `written` is
- * called; then it may reuse them.
+ * `onData` receives a view of a buffer that is reused after the call. To keep the bytes, the handler must copy them, or provide its own
+ * buffer in advance with `readInto`. A write takes a list of parts, which are sent together. The caller must not modify or reuse the parts
+ * until `written` is called.
  */
 import type { ClientTls, ServerTls } from './tls/tls-settings.ts'
 
@@ -23,8 +23,8 @@ export interface ListenOptions {
   /** Called if a connection could not be accepted (EMFILE …). Listening continues. */
   readonly failed?: (error: NetworkError) => void
   /**
-   * For a listener with TLS. Called for each connection; new settings are a new object. A connection whose handshake fails is
-   * closed with HandshakeError.
+   * Returns the settings of a TLS listener. It is called for each connection, and must return a new object when the settings change. A
+   * connection whose handshake fails is closed with HandshakeError.
    */
   readonly tls?: () => ServerTls
 }
@@ -48,7 +48,7 @@ export interface ConnectOptions {
 export interface Connection {
   readonly remoteAddress: string
   readonly remotePort: number
-  /** The callbacks of the owner. Set once, before the current turn of the event loop ends. */
+  /** The owner's callbacks. The owner must set them once, before the current event loop turn ends. */
   handlers: ConnectionHandlers
   /**
    * Sends the parts in order, with one system call if possible. Calls `written` once, when the kernel has accepted all bytes or the
@@ -62,12 +62,12 @@ export interface Connection {
    * shows the progress of a large write. Not for hot paths.
    */
   readonly takenBytes: number
-  /** No more `onData` until `resume`. TCP flow control then slows the peer down. */
+  /** Stops calls to `onData` until `resume` is called. TCP flow control then slows the peer down. */
   pause(): void
   resume(): void
   /** Closes after all written bytes are sent. */
   end(): void
-  /** Closes immediately. Bytes that the kernel has not accepted are lost; it still sends the others. Idempotent. */
+  /** Closes immediately. The kernel still sends the bytes that it has accepted, and all other bytes are lost. Idempotent. */
   destroy(): void
   /**
    * Closes immediately with a TCP reset. The kernel does not retransmit, so bytes that the peer has not received cannot arrive later.

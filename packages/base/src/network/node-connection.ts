@@ -14,15 +14,15 @@ import { reuseReadBuffers, takenBytesOf } from './socket-internals.ts'
 import { handshakeProblem } from './tls/handshake-problem.ts'
 
 /**
- * How long an ended connection waits until its peer closes. If a socket is closed with unread bytes, the kernel sends a reset, and
- * the peer may lose the last response.
+ * How long a connection waits after `end` for its peer to close. If a socket is closed with unread bytes, the kernel sends a reset, and the
+ * peer may lose the last response.
  */
 const LINGER_MS_MAX = 1_000
-/** An ended connection is closed if the kernel has accepted none of its written bytes for this long. */
+/** After `end`, a connection is closed if the kernel accepts none of its pending bytes for this long. */
 const UNSENT_MS_MAX = 10_000
 
 export interface ConnectionOnSocketOptions {
-  /** Null if each read allocates its memory. */
+  /** The shared read buffers, or null if each read allocates its own buffer. */
   readonly buffers: ReadBuffers | null
   /** The TCP socket below a TLS socket. */
   readonly carrier?: Socket
@@ -39,13 +39,13 @@ export class ConnectionOnSocket implements Connection {
   #error: Error | null = null
   #isEnding = false
   #isPaused = false
-  /** Set if the peer has closed its direction while this connection is paused. */
+  /** The deferred close, which is set if the peer half-closes while this connection is paused. */
   #closeOnResume: (() => void) | null = null
 
   constructor(socket: Socket, { buffers, carrier = socket }: ConnectionOnSocketOptions) {
     this.#socket = socket
     this.#carrier = carrier
-    // Read them now, because Node forgets them when the connection closes.
+    // Read the peer's address now, because Node clears it when the connection closes.
     this.remoteAddress = plainAddress(socket.remoteAddress ?? '')
     this.remotePort = socket.remotePort ?? 0
     socket.on('error', (error: NodeJS.ErrnoException) => {
@@ -84,8 +84,9 @@ export class ConnectionOnSocket implements Connection {
   }
 
   /**
-   * An owner that offers its own memory must copy what is read elsewhere, so its other reads are small. Its offer is not used while the
-   * stream holds earlier bytes, because the owner will copy those to the same place.
+   * Chooses the buffer for the next read. An owner that provides its own buffers must copy any bytes that are read elsewhere, so such reads
+   * are kept small. The owner's buffer is not used while the stream holds earlier bytes, because the owner will copy those bytes into the
+   * same buffer.
    */
   #nextBuffer({ small }: ReadBuffers): Buffer {
     const { handlers } = this
@@ -93,7 +94,10 @@ export class ConnectionOnSocket implements Connection {
     return this.#socket.readableLength > 0 ? small : (handlers.readInto() ?? small)
   }
 
-  /** Returns whether Node should continue to read. Otherwise it would, even after a pause, while the kernel has more bytes. */
+  /**
+   * Returns whether Node should continue to read. Unless this returns false, Node reads as long as the kernel has bytes, even after a
+   * pause.
+   */
   #onRead(bytes: Buffer): boolean {
     const socket = this.#socket
     if (this.handlers.readInto === undefined) this.#reader?.hasRead(bytes.length)
@@ -175,7 +179,7 @@ export class ConnectionOnSocket implements Connection {
 
   reset(): void {
     const [socket, carrier] = [this.#socket, this.#carrier]
-    // Node first waits until the kernel has taken all bytes.
+    // Reset only if no write is pending, because Node would first wait until the kernel has accepted all bytes.
     if (!socket.destroyed && socket.writableLength === 0) carrier.resetAndDestroy()
     else socket.destroy()
   }
@@ -197,7 +201,7 @@ const UNOWNED: ConnectionHandlers = {
   onClose: () => {},
 }
 
-/** A socket that listens on both families shows IPv4 peers as IPv6: `::ffff:10.0.0.1`. */
+/** Strips the prefix of an IPv4-mapped address. A dual-stack socket reports IPv4 peers in the form `::ffff:10.0.0.1`. */
 export function plainAddress(address: string): string {
   return address.startsWith('::ffff:') && address.includes('.') ? address.slice('::ffff:'.length) : address
 }

@@ -39,7 +39,7 @@ async function withPlainClient(
 }
 
 describe('NodeNetwork', () => {
-  test('a socket without the needed internals stays unchanged', () => {
+  test('leaves a socket unchanged if it lacks the required Node internals', () => {
     const socket = new net.Socket()
     reuseReadBuffers(socket, { nextBuffer: () => assert.fail('The buffer is not needed'), onRead: () => true })
     assert.equal(socket.destroyed, false)
@@ -54,7 +54,7 @@ describe('NodeNetwork', () => {
       assert.equal(error.code, 'ECONNRESET')
     }))
 
-  test('the peer sees a reset as a reset, so the kernel sends nothing after it', () =>
+  test('resetting a connection is seen by the peer as a reset, not as a graceful close', () =>
     withPlainClient({}, async ({ connection, client, closed }) => {
       const failed = deferred<NodeJS.ErrnoException>()
       client.on('error', failed.resolve)
@@ -76,13 +76,13 @@ describe('NodeNetwork', () => {
       assert.match(((await closed) as NodeJS.ErrnoException).code ?? '', /EPIPE|ECONNRESET/)
     }))
 
-  test('an ended connection closes even if its peer never does', () =>
+  test('after end(), the connection closes even if the peer never closes its side', () =>
     withPlainClient({ client: { allowHalfOpen: true } }, async ({ connection, closed }) => {
       connection.end()
       assert.equal(await closed, null)
     }))
 
-  test('an ended connection stays open until a slow peer has read what was written', (context) =>
+  test('after end(), the connection stays open until a slow peer has read all written bytes', (context) =>
     withPlainClient({}, async ({ connection, client, closed }) => {
       context.mock.timers.enable({ apis: ['setTimeout', 'setInterval'] })
       client.pause()
@@ -101,18 +101,18 @@ describe('NodeNetwork', () => {
       assert.equal(await closed, null)
     }))
 
-  test('an ended connection closes if its peer reads nothing', (context) =>
+  test('after end(), the connection closes if the peer stops reading', (context) =>
     withPlainClient({}, async ({ connection, client, closed }) => {
       context.mock.timers.enable({ apis: ['setTimeout', 'setInterval'] })
       client.pause()
       connection.write([Buffer.alloc(32 * 1_048_576)])
       connection.end()
-      // The kernel accepts some bytes at first.
+      // The kernel accepts some bytes at first, although the peer is not reading.
       for (let i = 0; i < 2; i++) context.mock.timers.tick(10_000)
       assert.equal(await closed, null)
     }))
 
-  test('a client that has reset its connection before it was accepted is not handed over', async () => {
+  test('drops a connection that the client reset before it was accepted', async () => {
     const addresses: string[] = []
     const accepted = deferred<void>()
     const accept = (connection: Connection) => {
@@ -121,7 +121,7 @@ describe('NodeNetwork', () => {
       accepted.resolve()
     }
     const { port, stop } = await new NodeNetwork().listen({ host: '127.0.0.1', port: 0, accept })
-    // This process accepts nothing while it waits for the other one.
+    // This process cannot accept the connection while it is blocked on the child process.
     const program = `net.connect(${port}, '127.0.0.1', function () { this.resetAndDestroy() })`
     assert.equal(spawnSync(process.execPath, ['-e', program]).status, 0)
     const client = net.connect(port, '127.0.0.1')
@@ -131,7 +131,7 @@ describe('NodeNetwork', () => {
     assert.deepEqual(addresses, ['127.0.0.1'])
   })
 
-  test('bytes that a client sends together with its close are read', async () => {
+  test('reads the bytes that a client sends immediately before it closes', async () => {
     const received: Buffer[] = []
     const closed = deferred<Error | null>()
     const accept = (connection: Connection) => {
@@ -144,7 +144,7 @@ describe('NodeNetwork', () => {
     await listening.stop()
   })
 
-  test('an IPv4 peer of a socket for both families has its IPv4 address', (context) =>
+  test('reports the IPv4 address of an IPv4 peer on a dual-stack socket', (context) =>
     withPlainClient({ host: '::' }, async ({ connection }) => {
       assert.equal(connection.remoteAddress, '127.0.0.1')
     }).catch((error) => {
@@ -152,12 +152,12 @@ describe('NodeNetwork', () => {
       context.skip('this machine has no IPv6')
     }))
 
-  test('an unknown name is a NetworkError', async () => {
+  test('connecting to an unknown host name fails with a NetworkError', async () => {
     const options = { host: 'no-such-host.invalid', port: 1, timeoutMs: 60_000 }
     await assert.rejects(new NodeNetwork().connect(options), { name: 'NetworkError', code: /ENOTFOUND|EAI_AGAIN/ })
   })
 
-  test('connections share one read buffer and still keep their bytes apart', async () => {
+  test('connections that share a read buffer each receive only their own bytes', async () => {
     const network = new NodeNetwork()
     const texts = new Map<number, string>()
     const done = deferred<void>()
@@ -176,7 +176,7 @@ describe('NodeNetwork', () => {
     await listening.stop()
   })
 
-  test('a connection that would take one of the last file descriptors is closed, and reported', async () => {
+  test('closes and reports a new connection when few file descriptors are left', async () => {
     let filesMax = 20
     const network = new NodeNetwork({ filesMax: () => filesMax })
     const [told, accepted] = [deferred<NetworkError>(), deferred<void>()]

@@ -48,9 +48,9 @@ export interface NodeNetworkOptions {
    * of several connections at the same time.
    */
   readonly reuseReadBuffer?: boolean
-  /** The open file limit of the process. For tests. */
+  /** Overrides the open file limit of the process, for tests. */
   readonly filesMax?: () => number
-  /** Timeout of the TLS handshake on a listener. For tests. */
+  /** Overrides the timeout of the TLS handshake on a listener, for tests. */
   readonly handshakeMsMax?: number
 }
 
@@ -106,13 +106,13 @@ export class NodeNetwork implements Network {
 
   #accepted(socket: net.Socket): ConnectionOnSocket {
     const connection = new ConnectionOnSocket(socket, { buffers: this.#readBuffers })
-    // Node itself would close all connections of one turn at once.
+    // Spread the closes over several event loop turns. Node itself would close all these connections in a single turn.
     connection.closeAfterPeer(() => this.#closings.add(() => socket.end()))
     return connection
   }
 }
 
-/** The system does not know the address any more if the client has reset the connection before it was accepted. */
+/** Drops a connection that the client reset before it was accepted. The kernel no longer reports a peer address for such a connection. */
 function dropLeft(connection: Connection): void {
   connection.handlers = { onData: () => {}, onClose: () => {} }
   connection.destroy()

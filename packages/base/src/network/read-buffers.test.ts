@@ -9,7 +9,7 @@ import { LARGE_READERS_MAX, ReadBuffers, Reader, SMALL_READ_BYTES, SMALL_READS_M
 const CLIENTS = LARGE_READERS_MAX + 10
 const SENT_BYTES = 200_000
 
-test('many clients that send at once get small reads until their owner has memory', async () => {
+test('limits reads to a small size when many clients send at once, until the reader has allocated memory', async () => {
   const network = new NodeNetwork()
   const firstReads: number[] = []
   const allRead = deferred<void>()
@@ -38,20 +38,20 @@ test('many clients that send at once get small reads until their owner has memor
   await listening.stop()
 })
 
-test('a connection uses large reads while it has much data, up to a limited number of connections', () => {
+test('uses large reads for connections with much pending data, but only for a limited number of connections', () => {
   const buffers = new ReadBuffers(512 * 1024)
   const readers = Array.from({ length: LARGE_READERS_MAX + 1 }, () => new Reader(buffers))
   const [first, last] = [readers[0]!, readers.at(-1)!]
   for (const reader of readers) reader.hasRead(SMALL_READ_BYTES)
   assert.equal(first.buffer.length, 512 * 1024)
-  assert.equal(last.buffer.length, SMALL_READ_BYTES, 'all others continue with small reads')
+  assert.equal(last.buffer.length, SMALL_READ_BYTES, 'connections beyond the limit continue with small reads')
   for (let i = 0; i < 3 * SMALL_READS_MAX; i++) first.hasRead(i % 5 === 0 ? 100_000 : 100)
   assert.equal(first.buffer.length, 512 * 1024)
   for (let i = 0; i < SMALL_READS_MAX; i++) first.hasRead(100)
   assert.equal(first.buffer.length, SMALL_READ_BYTES)
   last.hasRead(SMALL_READ_BYTES)
-  assert.equal(last.buffer.length, 512 * 1024, 'one connection has released its slot')
+  assert.equal(last.buffer.length, 512 * 1024, 'a connection gets large reads once another releases its slot')
   last.release()
   last.release()
-  assert.equal(buffers.largeReaders, LARGE_READERS_MAX - 1, 'one connection has closed')
+  assert.equal(buffers.largeReaders, LARGE_READERS_MAX - 1, 'a closed connection releases its slot')
 })

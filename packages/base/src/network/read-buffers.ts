@@ -10,7 +10,10 @@ import { allocateForReads } from '../read-memory.ts'
 
 export const SMALL_READ_BYTES = 16 * 1024
 export const LARGE_READERS_MAX = 32
-/** After this many consecutive small reads, a connection releases its slot for large reads. Large requests end with a small read, too. */
+/**
+ * After this many consecutive small reads, a connection releases its slot for large reads. One small read is not enough, because large
+ * requests also end with a small read.
+ */
 export const SMALL_READS_MAX = 16
 
 export class ReadBuffers {
@@ -24,7 +27,7 @@ export class ReadBuffers {
   }
 }
 
-/** The reads of one connection. */
+/** Chooses the read size of one connection. */
 export class Reader {
   readonly #buffers: ReadBuffers
   #smallReads = 0

@@ -7,7 +7,7 @@ import { type Deferred, deferred } from '../deferred.ts'
 import type { BackgroundThread, BackgroundThreads } from '../threads/background-thread.ts'
 
 export interface Replacement {
-  /** The directory with the lock. */
+  /** The directory that contains the lock file. */
   readonly locked: string
   readonly path: string
   /** The expected `fileVersion` of the file at `path`. */
@@ -61,7 +61,7 @@ export class DirectoryReplacement implements AsyncDisposable {
     else replaced?.reject(Object.assign(new Error(answer.message), { code: answer.code }))
   }
 
-  /** The next call starts another thread. */
+  /** Fails all pending replacements after the thread has exited. The next call starts a new thread. */
   #failed(cause: Error): void {
     this.#thread = null
     const error = new Error(`the file replacement thread exited: ${cause.message}`, { cause })
@@ -72,7 +72,7 @@ export class DirectoryReplacement implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     const ended = this.#thread?.[Symbol.asyncDispose]()
     this.#thread = null
-    // A thread that hangs in the file system ends with the process.
+    // Wait for the thread only if it is idle. A thread that hangs in a file system call is left to end with the process.
     if (this.#waiting.size === 0) await ended
   }
 }

@@ -31,7 +31,7 @@ describe('DirectoryObjectStore', () => {
     await assert.rejects(store.removeUploads({ beganBeforeMs: 0 }), failure)
   })
 
-  test('deleted objects leave no directories, and uploads no files', async () => {
+  test('leaves no empty directories after a delete, and no temporary files after an upload', async () => {
     const root = newRoot()
     const store = new DirectoryObjectStore(root)
     await store.put('a/b/c', bytesSource(Buffer.from('x')))
@@ -44,7 +44,7 @@ describe('DirectoryObjectStore', () => {
     assert.deepEqual(readdirSync(root), ['~uploads'])
   })
 
-  test('removes the remains of an interrupted upload once they are old', async () => {
+  test('removes the temporary files of an interrupted upload once they are old enough', async () => {
     const root = newRoot()
     const store = new DirectoryObjectStore(root)
     await store.put('a', bytesSource(Buffer.from('x')))
@@ -72,7 +72,7 @@ describe('DirectoryObjectStore', () => {
     }
   })
 
-  test('while the file server’s lock hangs, other calls complete and the store can be closed', async () => {
+  test('other calls complete and the store can be closed while a lock on the file server hangs', async () => {
     const posted: unknown[] = []
     const hanging: BackgroundThread = {
       post: (message) => posted.push(message),

@@ -32,11 +32,11 @@ import {
 } from './object-store.ts'
 
 const UPLOADS = '~uploads'
-/** Another process may remove a new, empty directory before the file is created in it. */
+/** Creating a file is retried, because another process may remove the new, empty directory before the file is created in it. */
 const ATTEMPTS_MAX = 10
 
 const CHUNK_BYTES = 1_048_576
-/** NFS gives such a name to a deleted file for as long as a client has it open. */
+/** Matches the temporary name that NFS gives to a deleted file while a client still has it open. */
 const DELETED = /^\.nfs[\da-f]{8,}$/
 
 const { link, mkdir, open, readdir, rename, rmdir, stat } = fs.promises
@@ -99,7 +99,8 @@ export class DirectoryObjectStore implements ObjectStore {
       try {
         return await (onlyIfAbsent ? link(upload, path) : rename(upload, path))
       } catch (error) {
-        // If its first response was lost, a file server reports that the name exists or that the upload is missing.
+        // If an NFS response was lost, the retransmitted request fails because the name exists or the upload is missing. So check whether
+        // the object is in fact this upload.
         if ((await statIfPresent(path))?.ino === stats.ino) return
         if (codeOf(error) === 'EEXIST') throw unfit(object.key, 'it exists')
         if (codeOf(error) !== 'ENOENT' || attempt === ATTEMPTS_MAX) throw error
@@ -121,7 +122,7 @@ export class DirectoryObjectStore implements ObjectStore {
           const stats = await file.stat()
           const content = Buffer.allocUnsafeSlow(Math.max(0, Math.min(bytesMax, stats.size - position)))
           const count = await readFully(file, content, position)
-          assert(count === content.length, `Object "${key}" has changed`)
+          assert(count === content.length, `Object "${key}" changed while it was being read`)
           return { content, size: stats.size, version: fileVersion(stats) }
         } finally {
           await file.close()
@@ -288,7 +289,7 @@ async function collect(root: string, above: string, search: Search, found: Objec
     .filter(({ name }) => !name.includes('~') && !DELETED.test(name))
     .map((entry) => (entry.isDirectory() ? `${above}${entry.name}/` : `${above}${entry.name}`))
     .filter((path) => mayHold(path, search))
-    // With a trailing `/` on directories, this is also the order of all paths below them.
+    // Because directory names end with `/`, this order is also the bytewise order of all paths below them.
     .toSorted((left, right) => (left < right ? -1 : 1))
   for (const path of paths) {
     if (found.length === search.lengthMax) return

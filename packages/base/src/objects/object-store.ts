@@ -1,6 +1,7 @@
 /**
- * The port to an object store. s3-store.ts uses S3 and compatible stores, directory-store.ts a directory, and memory-object-store.ts
- * memory. All pass the tests of object-contract.ts. faulty-store.ts adds the faults of real stores, for the simulator.
+ * The object store interface. s3-store.ts implements it for S3 and compatible stores, directory-store.ts for a directory, and
+ * memory-object-store.ts in memory. All pass the tests of object-contract.ts. faulty-store.ts adds the faults of real stores, for the
+ * simulator.
  *
  * - Once `put` has resolved, the object is complete, durable and visible to every later call. A partial object is never visible.
  * - A change that fails with `unavailable` may have been applied, or may still be applied later, because a duplicate of its request can be
@@ -70,7 +71,7 @@ export interface PutOptions {
 
 export interface ObjectRange {
   readonly position: number
-  /** At least 1. */
+  /** The maximum number of bytes to read. It must be at least 1. */
   readonly bytesMax: number
   readonly signal?: AbortSignal
 }
@@ -82,18 +83,18 @@ export interface ListOptions {
 }
 
 export interface ObjectPart {
-  /** Belongs to the caller. */
+  /** The bytes that were read. The caller owns the buffer. */
   readonly content: Buffer
   /** The size of the whole object. */
   readonly size: number
-  /** An object with other content under the same key has another version. */
+  /** The version of the object, which changes whenever different content is stored under the key. */
   readonly version: string
 }
 
 export interface ObjectEntry {
   readonly key: string
   readonly size: number
-  /** When it was stored, by the clock of the store. */
+  /** The time at which the object was stored, according to the store's clock. */
   readonly modifiedMs: number
 }
 
@@ -115,7 +116,7 @@ export class ObjectStoreError extends Error {
   }
 }
 
-/** Whether the call has failed in this way. */
+/** Whether the error is an ObjectStoreError of the given kind. */
 export function hasFailed(error: unknown, failure: ObjectFailure): boolean {
   return error instanceof ObjectStoreError && error.failure === failure
 }
@@ -145,7 +146,7 @@ export async function readSource(source: ObjectSource, into: Uint8Array, positio
   if (count !== into.length) throw new ObjectSourceError(`${what}: only ${count} bytes were read`)
 }
 
-/** For stores in memory. Rejects with the signal's reason. */
+/** Reads the whole source into one buffer, for in-memory stores. Rejects with the signal's reason if the signal aborts. */
 export async function readWhole(source: ObjectSource, signal?: AbortSignal): Promise<Buffer> {
   signal?.throwIfAborted()
   const content = Buffer.alloc(source.size)
@@ -156,7 +157,7 @@ export async function readWhole(source: ObjectSource, signal?: AbortSignal): Pro
   return content
 }
 
-/** Every store accepts these names. A directory store cannot accept longer ones. */
+/** The key components that every store accepts. The length limit comes from the directory store. */
 const NAME = /^(?!\.{1,2}$)[\w.=-]{1,200}$/
 /** S3 allows 1,024 bytes, including the store's prefix. */
 const KEY_LENGTH_MAX = 800

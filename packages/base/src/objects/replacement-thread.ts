@@ -1,4 +1,4 @@
-/** The thread of directory-replacement.ts. */
+/** The worker thread that performs the replacements for directory-replacement.ts. */
 import { lockDirectory } from '../disk/directory-lock.ts'
 import type { DirectoryLock } from '../disk/disk.ts'
 import { fs } from '../node-modules.ts'

@@ -1,15 +1,15 @@
 /**
- * The port through which the simulator observes and steers the inside of a broker. A production broker has no such port, so a call site
+ * The hooks through which the simulator observes and steers a broker's internals. A production broker has no probes, so a call site
  * (`probes?.reach('…')`) costs one comparison with `undefined`, and no file of this folder is loaded.
  *
- * Each area has a table of its probes in this folder. docs/internals/fault-testing.md explains how the search uses them.
+ * Each area has a table of its probes in this folder. docs/internals/fault-testing.md explains how the simulator's fault search uses them.
  */
 import type { CORE_PROBES } from './core-probes.ts'
 import type { REMOTE_PROBES } from './remote-probes.ts'
 import type { SHARE_PROBES } from './share-probes.ts'
 
 export interface ProbeTable {
-  /** Internal events. The search counts them, and starts faults within milliseconds after them. */
+  /** Internal events. The simulator's fault search counts them, and injects faults within milliseconds after they occur. */
   readonly states: readonly string[]
   /** Rare branches that are always safe to take: they may cost time, but never data. */
   readonly branches: readonly string[]

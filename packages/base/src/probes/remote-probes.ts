@@ -35,9 +35,9 @@ export const REMOTE_PROBES = {
     'diskless.merge-reads-max': [4, 16],
     'diskless.quarantine-ms': [2000, 5000],
     'remote.object-request-timeout-ms': [3000, 3000, 8000],
-    /** Also the quarantine period, and the interval between checks of the manifest. */
+    /** This value is also used as the quarantine period and as the interval between checks of the manifest. */
     'remote.orphan-scan-interval-ms': [2000, 6000],
-    /** Both the interval of the controller's scan, and the time for which it keeps the objects of an unknown topic. */
+    /** This value is both the interval of the controller's scan and the time for which it retains the objects of an unknown topic. */
     'remote.deleted-topic-delay-ms': [2000, 5000],
     'remote.follower-manifest-age-ms': [0, 1000],
   },

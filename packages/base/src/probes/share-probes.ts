@@ -24,6 +24,6 @@ export const SHARE_PROBES = {
     'share.dead-letter-written',
   ],
   branches: ['share.write-delayed', 'share.write-lost', 'share.write-reply-lost', 'share.fetch-one-batch'],
-  // With the low bound, a short run has states that need several snapshots.
+  // The low value lets even a short simulation reach states that need several snapshots.
   knobs: { 'share.snapshot-runs-max': [30_000, 4] },
 } as const

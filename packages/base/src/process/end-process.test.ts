@@ -6,7 +6,7 @@ const END_PROCESS = new URL('./end-process.ts', import.meta.url).href
 /** Timeout for a process that never exits, in ms. */
 const HANGS_MS = 30_000
 
-test('a process whose work is done ends without process.exit, which may hang', () => {
+test('an idle process exits without calling process.exit, which can hang', () => {
   const { status, stdout } = ended(`endProcess(3)`)
   assert.deepEqual([status, stdout], [3, ''])
 })

@@ -1,12 +1,12 @@
 /**
- * Owns the end of a process whose work is done.
+ * Ends a process whose work is done.
  *
- * `process.exit` may hang: Node then waits for V8's compiler threads, and one of these may wait for a garbage collection on the
- * main thread (nodejs/node issue 54918). `ottla log dump` hung in 3 of 100 runs. A process whose event loop runs empty ends
- * safely. If something keeps the event loop alive, the compiler threads have finished by the time `process.exit` is called.
+ * `process.exit` can hang: Node waits for V8's compiler threads, which may in turn wait for a garbage collection on the main thread
+ * (nodejs/node issue 54918). `ottla log dump` hung in 3 of 100 runs. So the process preferably exits by letting its event loop drain, which
+ * is safe. If something keeps the event loop alive, `process.exit` is called after a delay, when the compiler threads have finished.
  */
 
-/** The time for the last handles to close, in ms. */
+/** How long to wait for the remaining handles to close, in ms. */
 const LAST_HANDLES_MS = 500
 
 /**

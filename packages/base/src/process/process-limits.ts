@@ -1,7 +1,7 @@
 /** Reads the limits that the system sets for this process. */
 import { fs, os } from '../node-modules.ts'
 
-/** Used if the limit is unknown. Every system that runs Node allows a server this many files. */
+/** The open file limit that is assumed if the real limit is unknown. Every system that runs Node allows a server this many files. */
 const OPEN_FILES_UNKNOWN = 4096
 
 /** How much memory this process may use: the limit of its container, or all that the machine has. */
@@ -26,7 +26,7 @@ export function presentOpenFilesMax(): number | null {
   }
 }
 
-/** For systems without /proc, such as macOS. Takes some milliseconds. */
+/** The fallback for reading the open file limit on systems without /proc, such as macOS. It takes a few milliseconds. */
 export function reportedOpenFilesMax(): number {
   const { userLimits } = process.report.getReport() as { userLimits?: { open_files?: { soft?: unknown } } }
   return numberOf(userLimits?.open_files?.soft)

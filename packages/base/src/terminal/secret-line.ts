@@ -1,7 +1,7 @@
 /** Reads a line from the terminal without echoing it, for example a password. */
 import { aborted } from '../deferred.ts'
 
-/** What the keys send in raw mode. */
+/** The characters that these keys send in raw mode. */
 const ENTER = ['\r', '\n']
 const BACKSPACE = ['\x7f', '\b']
 const INTERRUPT = '\x03'

@@ -3,9 +3,9 @@ import { stat } from 'node:fs/promises'
 import { test } from 'node:test'
 import { processStdio } from './stdio.ts'
 
-test('an unreadable file rejects its reader, even one that starts late', async () => {
+test('reading an unreadable file rejects, even if the caller starts to read only later', async () => {
   const chunks = processStdio().file('/nowhere/lines.txt')
-  // By then the earlier call has completed, because the system completes them in order.
+  // When this call returns, the earlier call has completed too, because the system completes them in order.
   await assert.rejects(stat('/nowhere/lines.txt'), { code: 'ENOENT' })
   await assert.rejects(stat('/nowhere/lines.txt'), { code: 'ENOENT' })
   await assert.rejects(async () => {

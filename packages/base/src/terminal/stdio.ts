@@ -10,9 +10,9 @@ import { createReadStream } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 
 export interface Stdio {
-  /** The chunks of standard input. Each chunk belongs to the reader. */
+  /** Yields the chunks of standard input. The caller owns each chunk. */
   input(): AsyncIterable<Buffer>
-  /** The chunks of a file. The first one rejects with the system's error if the file cannot be read (ENOENT, EACCES, EISDIR …). */
+  /** Yields the chunks of a file. The first read rejects with the system's error if the file cannot be read (ENOENT, EACCES, EISDIR …). */
   file(path: string): AsyncIterable<Buffer>
   /** The content of a small file. Rejects like `file`. */
   wholeFile(path: string): Promise<Buffer>
@@ -74,8 +74,8 @@ export function outputFailure({ outputClosed }: Pick<Stdio, 'outputClosed'>): Er
 }
 
 /**
- * Keeps the process alive until `release`. Timers of `Timers.after` do not keep it alive. So a command that only waits for its
- * next attempt to connect would end too early.
+ * Keeps the process alive until `release` is called. Timers from `Timers.after` do not keep the process alive, so a command that is only
+ * waiting to reconnect would otherwise exit early.
  */
 export function holdProcess(): { release(): void } {
   const timer = setInterval(() => {}, HOLD_INTERVAL_MS)

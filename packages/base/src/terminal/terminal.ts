@@ -10,7 +10,7 @@ export interface TerminalSize {
 }
 
 export interface TerminalListener {
-  /** `up`, `pagedown`, `enter`, `escape`, `ctrl-c` …, or the character that was typed. */
+  /** Called with the name of a special key (`up`, `pagedown`, `enter`, `escape`, `ctrl-c` …), or with the character that was typed. */
   readonly onKey: (key: string) => void
   /** Called when the screen must be redrawn: after a resize, or when the process resumes from suspension. */
   readonly onLost: () => void
@@ -56,12 +56,12 @@ export function openTerminal({ onKey, onLost }: TerminalListener): Terminal {
   }
   const hangUp = (): void => onKey('ctrl-c')
   const goOn = (): void => {
-    // The shell has changed the mode since.
+    // The shell has changed the terminal mode while the process was suspended.
     stdin.setRawMode(false)
     take()
     onLost()
   }
-  // Node reads only this member of an Interface.
+  // The cast is safe, because Node reads only this member of the Interface.
   emitKeypressEvents(stdin, { escapeCodeTimeout: ESCAPE_MS } as unknown as Interface)
   stdin.on('keypress', press).on('end', hangUp).on('error', hangUp)
   stdout.on('resize', onLost)
@@ -77,9 +77,9 @@ export function openTerminal({ onKey, onLost }: TerminalListener): Terminal {
     write: (text) => void stdout.write(text),
     suspend: () => {
       giveBack()
-      // The shell waits for all processes of the job.
+      // Suspend the whole process group, because the shell waits for all processes of the job.
       process.kill(0, 'SIGTSTP')
-      // Without a job-control shell, the process was not stopped. With one, SIGCONT arrives too.
+      // Without a job-control shell the process was not suspended, so resume here. With such a shell, SIGCONT triggers the resume as well.
       setImmediate(() => isOpen && goOn())
     },
     [Symbol.dispose]: () => {

@@ -23,7 +23,7 @@ const TAG = {
   extensions: 0xa3,
 } as const
 
-/** DER-encoded. */
+/** The DER-encoded object identifiers. */
 const OBJECT_IDS = {
   O: '55040a',
   CN: '550403',
@@ -43,14 +43,17 @@ const X509_V3 = 2
 
 interface CertificateOptions {
   readonly subject: { readonly O?: string; readonly CN: string }
-  /** Default: a new pair on the curve P-256. */
+  /** The key pair. By default a new pair is generated on the curve P-256. */
   readonly keys?: { readonly publicKey: KeyObject; readonly privateKey: KeyObject }
-  /** Default: 2. */
+  /** The validity period in days. Default: 2. */
   readonly days?: number
   readonly extensions?: readonly Buffer[]
 }
 
-/** Valid for a server and a client. `hosts` has the form of openssl's subjectAltName; the only IPv6 address is `::1`. */
+/**
+ * Returns an identity that is valid for both a server and a client. `hosts` has the form of openssl's subjectAltName, and `::1` is the only
+ * supported IPv6 address.
+ */
 export function selfSigned(name: string, hosts = 'IP:127.0.0.1,DNS:localhost'): TlsIdentity {
   const extensions = [extension('subjectAltName', hosts.split(',').map(hostName))]
   return identityWith({ subject: { O: 'Tests', CN: name }, extensions })
@@ -116,7 +119,7 @@ function extension(type: ObjectName, values: readonly Buffer[]): Buffer {
   return sequence(objectId(type), der(TAG.octetString, sequence(...values)))
 }
 
-/** YYMMDDhhmmssZ. */
+/** Encodes a time in the form YYMMDDhhmmssZ. */
 function utcTime(ms: number): Buffer {
   return der(TAG.utcTime, Buffer.from(`${new Date(ms).toISOString().replaceAll(/\D/g, '').slice(2, 14)}Z`))
 }
@@ -129,7 +132,7 @@ function sequence(...parts: readonly Buffer[]): Buffer {
   return der(TAG.sequence, ...parts)
 }
 
-/** A tag, the length in its shortest form, and less than 64 KiB of content. */
+/** Encodes a DER value: the tag, the length in its shortest form, and the content, which must be smaller than 64 KiB. */
 function der(tag: number, ...parts: readonly Buffer[]): Buffer {
   const content = Buffer.concat(parts)
   const size = content.length

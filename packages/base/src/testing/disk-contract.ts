@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { type BlockingDisk, DiskError } from '../disk/disk.ts'
 
-/** A disk and an empty directory on it. */
+/** A disk together with an empty directory on that disk. */
 export interface DiskUnderTest {
   readonly disk: BlockingDisk
   readonly root: string
@@ -19,7 +19,7 @@ export function diskContract(name: string, makeDisk: () => DiskUnderTest): void 
 }
 
 function files(makeDisk: () => DiskUnderTest): void {
-  test('written bytes are read back, whatever their position and size', async () => {
+  test('reads return the written bytes at any position and size', async () => {
     const { disk, root } = makeDisk()
     const file = disk.open(`${root}/a`, { create: true })
     const big = Buffer.alloc(1_000_003, 'abcdefg')
@@ -56,7 +56,7 @@ function files(makeDisk: () => DiskUnderTest): void {
     file.close()
   })
 
-  test('truncate shortens a file, and a longer file has zeros, not the old bytes', () => {
+  test('truncate shortens a file, and extending it again yields zeros instead of the old bytes', () => {
     const { disk, root } = makeDisk()
     const file = disk.open(`${root}/a`, { create: true })
     file.write(Buffer.alloc(200_000, 'a'), 0)
@@ -75,7 +75,7 @@ function files(makeDisk: () => DiskUnderTest): void {
     file.close()
   })
 
-  test('syncs of both kinds succeed on files with and without content', async () => {
+  test('synchronous and asynchronous fsyncs succeed on empty and non-empty files', async () => {
     const { disk, root } = makeDisk()
     const file = disk.open(`${root}/a`, { create: true })
     await file.sync()
@@ -160,7 +160,7 @@ function names(makeDisk: () => DiskUnderTest): void {
     assert.throws(() => disk.rename(`${root}/x`, `${root}/z`), isError('ENOTEMPTY'))
   })
 
-  test('remove deletes one file, removeTree a whole directory', async () => {
+  test('remove deletes a file, and removeTree deletes a whole directory', async () => {
     const { disk, root } = makeDisk()
     disk.makeDirectory(`${root}/a/b`)
     disk.replaceFile(`${root}/a/b/f`, Buffer.from('x'))
@@ -190,7 +190,7 @@ function names(makeDisk: () => DiskUnderTest): void {
 }
 
 function wholeFiles(makeDisk: () => DiskUnderTest): void {
-  test('replaceFile creates and replaces a file, and leaves no other file', () => {
+  test('replaceFile creates and replaces a file, and leaves no temporary file', () => {
     const { disk, root } = makeDisk()
     disk.replaceFile(`${root}/a`, Buffer.alloc(100_000, 'a'))
     disk.replaceFile(`${root}/a`, Buffer.from('short'))
@@ -199,7 +199,7 @@ function wholeFiles(makeDisk: () => DiskUnderTest): void {
     assert.throws(() => disk.readFile(`${root}/none`), isError('ENOENT'))
   })
 
-  test('replaceFile ignores a temporary file of an earlier crash', () => {
+  test('replaceFile ignores a temporary file that an earlier crash left', () => {
     const { disk, root } = makeDisk()
     const left = disk.open(`${root}/a.tmp`, { create: true })
     left.write(Buffer.alloc(1_000, 'x'), 0)
@@ -221,7 +221,7 @@ function locks(makeDisk: () => DiskUnderTest): void {
     second.release()
   })
 
-  test('a lock leaves one empty file', () => {
+  test('locking a directory creates only one empty lock file', () => {
     const { disk, root } = makeDisk()
     const lock = disk.lockDirectory(root)
     assert.deepEqual(disk.list(root), [{ name: '.lock', isDirectory: false }])

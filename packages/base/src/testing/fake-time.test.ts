@@ -18,7 +18,7 @@ describe('FakeTime', () => {
     assert.deepEqual([time.wallMs(), time.monotonicMs()], [500, 0])
   })
 
-  test('timers that become due in a stall fire late', () => {
+  test('timers that become due during a stall fire after the stall', () => {
     const time = new FakeTime()
     const fired: number[] = []
     for (const dueMs of [10, 20, 40]) time.after(dueMs, () => fired.push(time.monotonicMs()))
@@ -28,7 +28,7 @@ describe('FakeTime', () => {
     assert.deepEqual(fired, [30, 30, 40])
   })
 
-  test('timers fire by due time, then in the order of the calls, each at its own time', () => {
+  test('timers fire at their due time, and timers with the same due time fire in creation order', () => {
     const time = new FakeTime()
     const random = seededRandom(7)
     const fired: { dueMs: number; call: number; atMs: number }[] = []
@@ -67,7 +67,7 @@ describe('FakeTime', () => {
     time.advance(10)
   })
 
-  test('turn runs the waiting callbacks, and leaves those that are added meanwhile', () => {
+  test('turn() runs the queued callbacks, and defers those that are added while it runs', () => {
     const time = new FakeTime()
     const order: string[] = []
     time.endOfTurn(() => {
@@ -82,7 +82,7 @@ describe('FakeTime', () => {
     assert.deepEqual(order, ['a', 'b', 'c'])
   })
 
-  test('run runs promise reactions and turns between two timers', async () => {
+  test('run() processes promise callbacks and event loop turns between two timers', async () => {
     const time = new FakeTime()
     const order: string[] = []
     const work = async () => {
@@ -97,7 +97,7 @@ describe('FakeTime', () => {
     assert.deepEqual(order, ['slept 10', 'turn', 'slept 20'])
   })
 
-  test('with isAlone, run also waits for all promise reactions and callbacks of soon', async () => {
+  test('with isAlone, run() also waits for all promise callbacks and soon() callbacks', async () => {
     const time = new FakeTime({ isAlone: true })
     const chain = async (links: number): Promise<void> => {
       for (let link = 0; link < links; link++) {
@@ -119,7 +119,7 @@ describe('FakeTime', () => {
     }
   })
 
-  test('until advances only as far as the promise needs, and returns its outcome', async () => {
+  test('until() advances time only until the promise settles, and returns its outcome', async () => {
     const time = new FakeTime()
     const answer = async (): Promise<string> => {
       await time.sleep(250)
@@ -134,7 +134,7 @@ describe('FakeTime', () => {
     assert.equal(time.monotonicMs(), 300)
   })
 
-  test('until ends with an error if the promise hangs, or when the check throws', async () => {
+  test('until() rejects if the promise never settles or the check throws', async () => {
     const time = new FakeTime({ isAlone: true })
     const never = deferred<void>().promise
     await assert.rejects(time.until(never, { withinMs: 500 }), /Still pending after 500 simulated ms/)

@@ -1,10 +1,10 @@
 /**
- * Time for tests and the simulator. It moves only when the test moves it. Owns both clocks, the timers and the end of the turn.
- * Callbacks run in a fixed order: by due time, then by the order of the calls.
+ * Simulated time for tests and the simulator, which advances only when the test advances it. It provides both clocks, the timers and the
+ * end-of-turn callbacks. Callbacks run in a deterministic order: by due time, then in the order in which they were scheduled.
  *
- * `advance` and `turn` are synchronous and run no promise reactions. The other functions also run promise reactions. For this they
- * wait for a turn of the real event loop, so that real files and threads can continue. With `isAlone` there are no real files
- * and threads, and only the promise and tick queues run, which is faster.
+ * `advance` and `turn` are synchronous and run no promise callbacks. The other methods also run promise callbacks. To do so they wait for a
+ * turn of the real event loop, so that real file operations and threads can make progress. With `isAlone`, the test uses no real files or
+ * threads, so only the promise and tick queues are drained, which is faster.
  */
 import { assert } from '../assert.ts'
 import { deferred } from '../deferred.ts'
@@ -48,7 +48,7 @@ export class FakeTime implements Clock, Timers {
     this.#wallOffsetMs += byMs
   }
 
-  /** Moves both clocks but runs no timers, as if the process had been stopped. Due timers fire late, at the next move. */
+  /** Advances both clocks but runs no timers, as if the process had been suspended. Timers that became due fire when time next advances. */
   stall(forMs: number): void {
     this.#nowMs += forMs
   }

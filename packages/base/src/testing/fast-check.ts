@@ -1,4 +1,4 @@
-/** fast-check with the seeds of `seeds.ts`, for tests. The variables `TEST_SEED`, `TEST_SEEDS` and `TEST_SEEDS_FROM` apply as there. */
+/** Wraps fast-check so that it uses the seeds of `seeds.ts`, including the variables `TEST_SEED`, `TEST_SEEDS` and `TEST_SEEDS_FROM`. */
 import {
   assert as assertWithOneSeed,
   defaultReportMessage,

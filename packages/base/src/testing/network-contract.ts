@@ -4,10 +4,10 @@ import { describe, test } from 'node:test'
 import { deferred } from '../deferred.ts'
 import type { Connection, Network, NetworkError } from '../network/network.ts'
 
-/** Fails a test whose connection never opens. Much longer than any of these tests takes. */
+/** This timeout fails a test whose connection never opens. It is much longer than any of these tests takes. */
 const CONNECT_TIMEOUT_MS = 10_000
 
-/** One end of a connection. Keeps what it reads, and lets a test wait for it. */
+/** One end of a connection. It collects the bytes that it reads, and lets a test wait for them. */
 class Peer {
   readonly connection: Connection
   receivedBytes = 0
@@ -132,7 +132,7 @@ function connecting(makeNetwork: () => Network): void {
     await assert.rejects(connecting, reason)
   })
 
-  test('open connections stay open when listening stops', async () => {
+  test('established connections stay open after the listener closes', async () => {
     const network = makeNetwork()
     const accepted = deferred<Peer>()
     const accept = (connection: Connection) => accepted.resolve(new Peer(connection))
@@ -150,7 +150,7 @@ function connecting(makeNetwork: () => Network): void {
 }
 
 function sending(makeNetwork: () => Network): void {
-  test('all parts arrive once and in order, whatever their number and size', () =>
+  test('delivers all written buffers exactly once and in order, regardless of their number and size', () =>
     joined(makeNetwork(), async ({ client, server }) => {
       const big = Buffer.alloc(3_000_000, 'abcdefghij')
       await Promise.all([
@@ -164,7 +164,7 @@ function sending(makeNetwork: () => Network): void {
       assert.ok(server.received.equals(expected))
     }))
 
-  test('reads go either all into the buffer that the reader offers, or not into it at all', () =>
+  test('a read goes either entirely into the buffer that the reader provides, or entirely elsewhere', () =>
     joined(makeNetwork(), async ({ client, server }) => {
       const big = Buffer.alloc(3_000_000, 'mnopq')
       const memory = Buffer.alloc(big.length)
@@ -188,7 +188,7 @@ function sending(makeNetwork: () => Network): void {
       assert.ok(memory.equals(big) && client.received.equals(big))
     }))
 
-  test('both directions carry bytes at the same time', () =>
+  test('transfers bytes in both directions at the same time', () =>
     joined(makeNetwork(), async ({ client, server }) => {
       const big = Buffer.alloc(1_000_000, 'klmnopqrs')
       void client.write(big)
@@ -197,7 +197,7 @@ function sending(makeNetwork: () => Network): void {
       assert.ok(client.received.equals(big) && server.received.equals(big))
     }))
 
-  test('a write is reported as written once, and never within the call', () =>
+  test('reports the completion of a write exactly once, and never synchronously', () =>
     joined(makeNetwork(), async ({ client, server }) => {
       let reports = 0
       client.connection.write([Buffer.from('x'), Buffer.from('y')], () => reports++)
@@ -209,16 +209,16 @@ function sending(makeNetwork: () => Network): void {
 }
 
 function backPressure(makeNetwork: () => Network): void {
-  test('a paused connection reads nothing, and then everything', () =>
+  test('a paused connection receives nothing, and receives all bytes after it resumes', () =>
     joined(makeNetwork(), async ({ client, server }) => {
       server.connection.pause()
       const big = Buffer.alloc(24_000_000, 'tuvwxyz')
       const written = client.write(big)
       await roundTrips(server, client)
       assert.equal(server.receivedBytes, 0)
-      assert.ok(client.connection.bufferedBytes > 0, 'the writer sees the buffered bytes')
+      assert.ok(client.connection.bufferedBytes > 0, 'bufferedBytes includes the unsent bytes')
       const { takenBytes } = client.connection
-      assert.ok(takenBytes > 0 && takenBytes < big.length, 'the writer sees the accepted bytes')
+      assert.ok(takenBytes > 0 && takenBytes < big.length, 'takenBytes includes only the bytes that the network has accepted')
       server.connection.resume()
       await Promise.all([written, server.reads(big.length)])
       assert.ok(server.received.equals(big))
@@ -249,7 +249,7 @@ function backPressure(makeNetwork: () => Network): void {
 }
 
 function closing(makeNetwork: () => Network): void {
-  test('a connection that pauses at the last byte of its peer closes only when it resumes', () =>
+  test('a connection that pauses on the last byte from its peer reports the close only after it resumes', () =>
     joined(makeNetwork(), async ({ client, server }) => {
       const { onData } = server.connection.handlers
       server.connection.handlers.onData = (bytes) => {
@@ -269,7 +269,7 @@ function closing(makeNetwork: () => Network): void {
       await server.closed()
     }))
 
-  test('end sends what was written, then both ends close without an error, once', () =>
+  test('end() flushes the written bytes, and both ends then close exactly once without an error', () =>
     joined(makeNetwork(), async ({ client, server }) => {
       const big = Buffer.alloc(2_000_000, 'd')
       void client.write(big)
@@ -281,7 +281,7 @@ function closing(makeNetwork: () => Network): void {
       assert.deepEqual([client.closes, server.closes], [1, 1])
     }))
 
-  test('a response that was written before the peer closed its direction is still sent', () =>
+  test('still sends a response that was written before the peer half-closed the connection', () =>
     joined(makeNetwork(), async ({ client, server }) => {
       const reply = Buffer.alloc(500_000, 'e')
       server.connection.handlers.onData = () => {
@@ -293,7 +293,7 @@ function closing(makeNetwork: () => Network): void {
       assert.ok(client.received.equals(reply))
     }))
 
-  test('destroy closes both ends, releases unsent parts and is idempotent', () =>
+  test('destroy() closes both ends, releases unsent buffers and is idempotent', () =>
     joined(makeNetwork(), async ({ client, server }) => {
       server.connection.pause()
       const written = client.write(Buffer.alloc(24_000_000))
@@ -314,7 +314,7 @@ function closing(makeNetwork: () => Network): void {
       assert.deepEqual([client.closes, server.closes, client.closedWith], [1, 1, null])
     }))
 
-  test('a write after end is dropped and its parts are released', () =>
+  test('drops a write after end() and releases its buffers', () =>
     joined(makeNetwork(), async ({ client, server }) => {
       client.connection.end()
       await client.write('late')
@@ -335,7 +335,7 @@ function closing(makeNetwork: () => Network): void {
       assert.equal(calls, 1)
     }))
 
-  test('nothing is read after end', () =>
+  test('delivers no more bytes to the reader after end()', () =>
     joined(makeNetwork(), async ({ client, server }) => {
       server.connection.end()
       void client.write('late')
@@ -356,7 +356,7 @@ function isError(code: string): (error: NetworkError) => boolean {
   return (error) => error.name === 'NetworkError' && error.code === code
 }
 
-/** The tests for a network that allocates no memory for reads. They fail if Node changes the internals that this needs. */
+/** The tests for a network that allocates no memory for reads. They fail if Node changes the internals that buffer reuse depends on. */
 export function reusedMemoryContract(name: string, makeNetwork: () => Network): void {
   const big = Buffer.alloc(2_000_000, 'abcdefg')
 
@@ -376,7 +376,7 @@ export function reusedMemoryContract(name: string, makeNetwork: () => Network): 
       assert.equal(memories.size, 1)
     }))
 
-  test(`${name}: the bytes of a read do not change when the reader uses another connection`, () =>
+  test(`${name}: received bytes stay intact while the reader uses another connection`, () =>
     joined(makeNetwork(), async ({ client, server }) => {
       const { onData } = client.connection.handlers
       client.connection.handlers.onData = (bytes) => {
@@ -395,7 +395,7 @@ export function reusedMemoryContract(name: string, makeNetwork: () => Network): 
       assert.ok(client.received.subarray(0, big.length).equals(big))
     }))
 
-  test(`${name}: a reader that offers its memory and pauses receives all bytes in order, some of them in place`, () =>
+  test(`${name}: a reader that provides a buffer and pauses receives all bytes in order, some without a copy`, () =>
     joined(makeNetwork(), async ({ client, server }) => {
       const memory = Buffer.alloc(big.length)
       const { connection } = client

@@ -4,7 +4,7 @@ import { describe, type TestContext, test } from 'node:test'
 import { DiskError } from '../disk/disk.ts'
 import { bytesSource, LIST_LENGTH_MAX, type ObjectFailure, type ObjectStore } from '../objects/object-store.ts'
 
-/** An empty store. */
+/** Creates an empty store. */
 export type MakeStore = (t: TestContext) => Promise<ObjectStore>
 
 export interface ContractOptions {
@@ -37,7 +37,7 @@ async function failsWith(promise: Promise<unknown>, failure: ObjectFailure): Pro
 }
 
 function contents(makeStore: MakeStore): void {
-  test('an object is read back, whole and in parts', async (t) => {
+  test('reads a stored object completely and by range', async (t) => {
     const store = await makeStore(t)
     const version = await put(store, 'a/b=1/c_d-e.log', '0123456789')
     assert.deepEqual(await store.get('a/b=1/c_d-e.log', { position: 2, bytesMax: 3 }), {
@@ -58,13 +58,13 @@ function contents(makeStore: MakeStore): void {
     }
   })
 
-  test('an object may be empty', async (t) => {
+  test('stores and reads an empty object', async (t) => {
     const store = await makeStore(t)
     const version = await put(store, 'a', '')
     assert.deepEqual(await store.get('a', WHOLE), { content: Buffer.alloc(0), size: 0, version })
   })
 
-  test('a large object is never in memory as a whole', async (t) => {
+  test('streams a large object without holding all of it in memory', async (t) => {
     const store = await makeStore(t)
     const size = 11_000_003
     const byteAt = (position: number) => (position * 7 + (position >>> 16)) & 0xff
@@ -83,7 +83,7 @@ function contents(makeStore: MakeStore): void {
     }
   })
 
-  test('a source that fails, or is too short, leaves no object', async (t) => {
+  test('stores no object if the source fails or ends too early', async (t) => {
     const store = await makeStore(t)
     const size = 11_000_000
     const broken = async (into: Uint8Array, position: number): Promise<number> => {
@@ -99,7 +99,7 @@ function contents(makeStore: MakeStore): void {
     assert.deepEqual(await store.list(''), [])
   })
 
-  test('an upload that is aborted leaves no object', async (t) => {
+  test('stores no object if the upload is aborted', async (t) => {
     const store = await makeStore(t)
     const end = new AbortController()
     const read = async (into: Uint8Array, position: number): Promise<number> => {
@@ -164,7 +164,7 @@ function conditions(makeStore: MakeStore): void {
     assert.equal((await store.get('x/y', WHOLE)).version, version)
   })
 
-  test('the version of a deleted object does not match', async (t) => {
+  test('an ifMatch put with the version of a deleted object fails', async (t) => {
     const store = await makeStore(t)
     const version = await put(store, 'a', 'a')
     await store.delete(['a'])

@@ -106,7 +106,7 @@ export class S3Server implements AsyncDisposable {
     return server
   }
 
-  /** Resolves with the first request. */
+  /** Resolves when the first request arrives. */
   get asked(): Promise<void> {
     return this.#asked.promise
   }

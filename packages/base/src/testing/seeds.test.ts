@@ -15,17 +15,17 @@ async function seedsWith(variables: Record<string, string>): Promise<[seeds: num
   return [seeds, await running]
 }
 
-test('a suite runs fixed seeds, and those that have failed once', async () => {
+test('runs the fixed seeds and the recorded regression seeds', async () => {
   assert.deepEqual(await seedsWith({}), [[1, 2, 3, LISTED], true])
 })
 
-test('variables choose other seeds, over which no sum may be asserted', async () => {
+test('environment variables select other seeds, and aggregate assertions are then disabled', async () => {
   assert.deepEqual(await seedsWith({ TEST_SEED: '7' }), [[7], false])
   assert.deepEqual(await seedsWith({ TEST_SEEDS: '2', TEST_SEEDS_FROM: '50' }), [[50, 51, LISTED], false])
   await assert.rejects(seedsWith({ TEST_SEED: 'x' }), { message: 'TEST_SEED must be a whole number, not "x"' })
 })
 
-test('the list of regressions may have a byte order mark, CRLF and empty lines', () => {
+test('parses a regression list with a byte order mark, CRLF and empty lines', () => {
   const text = '\uFEFF{"focus":"a","seed":1}\r\n\r\n{"focus":"b","seed":2}\r\n'
   assert.deepEqual(regressions(text), [
     { focus: 'a', seed: 1 },
@@ -46,7 +46,7 @@ test('a failure names its seed, and the command that replays it', async () => {
   assert.deepEqual(ran, [1, 2])
 })
 
-test('a property gets the same values in each run, also those of listed seeds, and a failure names its seed', () => {
+test('a property test generates the same values in each run, includes regression seeds, and reports a failing seed', () => {
   const values = (): number[] => {
     const seen: number[] = []
     fc.assert(

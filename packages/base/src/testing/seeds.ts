@@ -11,10 +11,10 @@ import { join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 export const REPOSITORY_ROOT = join(import.meta.dirname, '../../../..')
-/** One JSON object on each line. */
+/** The file of regression seeds, with one JSON object per line. */
 export const REGRESSIONS_PATH = join(REPOSITORY_ROOT, 'regression-seeds.jsonl')
 
-/** A seed that has failed once. Those of the simulator have more fields. */
+/** A seed that has caused a failure in the past. The simulator's entries have additional fields. */
 export interface Regression {
   /** A scenario of the simulator, or the path of a test file in the repository. */
   readonly focus: string

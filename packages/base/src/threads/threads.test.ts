@@ -1,4 +1,4 @@
-/** The contract of both Threads implementations, and the specifics of each. */
+/** Tests the contract that both implementations of Threads share, and the specifics of each. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -66,7 +66,7 @@ for (const [kind, start] of Object.entries(KINDS)) {
       assert.deepEqual(reports, [1, 2, 3, 4, 5])
     }))
 
-  test(`${kind}: jobs run one after another, on the disk`, () =>
+  test(`${kind}: jobs run sequentially and can access the disk`, () =>
     withThreads(async ({ threads, disk, directory }) => {
       const path = `${directory}/count`
       const results = await Promise.all([run(threads, { path, to: 3 }), run(threads, { path, to: 2 })])
@@ -130,7 +130,7 @@ test('the worker starts with the first job, and ends after it has been idle', as
   await threads[Symbol.asyncDispose]()
 })
 
-test('on the event loop, one step runs at the end of each turn, or later if the rate limit requires it', async () => {
+test('on the event loop, a job runs one step at the end of each turn, or later if it is rate-limited', async () => {
   const time = new FakeTime()
   const threads = new EventLoopThreads({ disk: new MemoryDisk(), clock: time, timers: time })
   const reports: number[] = []

@@ -2,18 +2,18 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { formatIsoTime, parseIsoTime } from './iso-time.ts'
 
-test('a time without a zone is UTC, wherever the machine is', () => {
+test('parses a time without a zone as UTC, regardless of the local time zone', () => {
   assert.equal(parseIsoTime('2023-11-14'), 1_699_920_000_000)
   assert.equal(parseIsoTime('2023-11-14T22:13:20'), 1_700_000_000_000)
   assert.equal(parseIsoTime('2023-11-14 22:13:20.5'), 1_700_000_000_500)
 })
 
-test('a time zone is applied', () => {
+test('applies the time zone offset in the text', () => {
   assert.equal(parseIsoTime('2023-11-14T22:13:20Z'), 1_700_000_000_000)
   assert.equal(parseIsoTime('2023-11-15T00:13:20+02:00'), 1_700_000_000_000)
 })
 
-test('text that is not a time gives null', () => {
+test('returns null for text that is not a time', () => {
   for (const text of ['', '17', 'yesterday', '2023-13-01', '2023-11-14T99:00', '2023-11-14x']) {
     assert.equal(parseIsoTime(text), null, text)
   }
@@ -23,7 +23,7 @@ test('text that is not a time gives null', () => {
   assert.equal(parseIsoTime('2024-02-29'), 1_709_164_800_000)
 })
 
-test('a written time is read back unchanged', () => {
+test('formatting and parsing a time returns the original value', () => {
   assert.equal(formatIsoTime(1_700_000_000_000), '2023-11-14T22:13:20.000Z')
   assert.equal(formatIsoTime(9e15), '9000000000000000')
 })

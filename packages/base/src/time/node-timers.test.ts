@@ -11,7 +11,7 @@ function turns(): Promise<void> {
 }
 
 describe('systemTimers', () => {
-  test('end-of-turn callbacks run in order, after the promises of the turn, and not within the call', async () => {
+  test('end-of-turn callbacks run in order, after the promise callbacks of the turn, and never synchronously', async () => {
     const order: string[] = []
     systemTimers.endOfTurn(() => order.push('first'))
     systemTimers.endOfTurn(() => order.push('second'))
@@ -49,7 +49,7 @@ describe('systemTimers', () => {
     await behind.promise
   })
 
-  test('soon runs after the reactions of all settled promises', async () => {
+  test('a soon() callback runs after the callbacks of all settled promises', async () => {
     const order: string[] = []
     await turns()
     systemTimers.soon(() => order.push('soon'))
@@ -60,7 +60,7 @@ describe('systemTimers', () => {
     assert.deepEqual(order, ['one', 'two', 'soon'])
   })
 
-  test('a timer fires once, and a cancelled one never', async () => {
+  test('a timer fires exactly once, and a cancelled timer never fires', async () => {
     const fired = deferred<void>()
     let cancelledFired = false
     const cancelled = systemTimers.after(0, () => {
@@ -89,7 +89,7 @@ describe('systemTimers', () => {
     assert.equal(fired, 1)
   })
 
-  test('timers fire while a test has faked the global ones', async (context) => {
+  test('timers still fire while a test mocks the global timer functions', async (context) => {
     context.mock.timers.enable({ apis: ['setTimeout', 'setImmediate'] })
     await systemTimers.sleep(1)
     await new Promise<void>((resolve) => systemTimers.endOfTurn(resolve))

@@ -18,7 +18,7 @@ test('a pause resolves after its delay, or early when the signal aborts', async 
   await pause(1000, { timers, signal: stop.signal })
 })
 
-test('an attempt is retried after its backoff, until one succeeds', async () => {
+test('retries with backoff until an attempt succeeds', async () => {
   const timers = new FakeTime()
   const attemptsAtMs: number[] = []
   const attempt = async (): Promise<string> => {

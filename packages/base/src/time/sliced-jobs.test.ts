@@ -20,7 +20,7 @@ function fixture() {
   return { time, jobs, ran, work, end }
 }
 
-test('jobs run in rotation, for a few milliseconds in each turn of the event loop', () => {
+test('runs jobs round-robin for a few milliseconds in each event loop turn', () => {
   const { time, jobs, ran, work, end } = fixture()
   jobs.run(work('a', 4), end)
   jobs.run(work('b', 2), end)

@@ -7,7 +7,10 @@ import type { BalancedPartition, ClusterState } from './cluster-state.ts'
 import { type BrokerLoad, planBalance } from './plan.ts'
 
 const RUNS = 200
-/** With replication factor 1 only moves can balance, and the largest partition must be small relative to a broker's total. */
+/**
+ * With replication factor 1, only moving replicas can balance the cluster, so the largest partition must be small relative to a broker's
+ * total size.
+ */
 const PARTITIONS_PER_BROKER = { one: 96, several: 48 }
 
 type Sizes = (random: Random, index: number) => number
@@ -40,7 +43,7 @@ const growths: fc.Arbitrary<Growth> = fc
   })
   .map(({ more, factor, from, racks, sizes, seed }) => {
     const to = from + more
-    // Racks of equal size: otherwise one replica per rack makes an even balance impossible.
+    // The racks have equal size, because otherwise the rule of one replica per rack makes an even balance impossible.
     return { from, to, factor: Math.min(factor, from), sizes, seed, racks: to % racks === 0 ? racks : 1 }
   })
 
@@ -77,7 +80,7 @@ function carriedOut(state: ClusterState, plan: ReturnType<typeof planBalance>): 
   return { ...state, partitions }
 }
 
-test('after new brokers join, bytes and leaders are balanced with few copies, and the next plan is empty', () => {
+test('after new brokers join, the plan balances bytes and leaders with little data movement, and the next plan is empty', () => {
   fc.assert(
     fc.property(growths, (growth) => {
       const state = grown(growth)
@@ -87,14 +90,15 @@ test('after new brokers join, bytes and leaders are balanced with few copies, an
       assert.deepEqual(planBalance(carriedOut(state, plan)).moves, [])
       const sum = (values: readonly { readonly bytes: number }[]) => values.reduce((all, { bytes }) => all + bytes, 0)
       const added = sum(plan.after.filter(({ broker }) => broker > growth.from))
-      // In addition to what the new brokers receive: moves that balance the old brokers, and exchanges for leaders.
+      // Besides the data that the new brokers receive, the plan may move data to balance the old brokers and swap replicas to balance
+      // leaders.
       assert.ok(sum(plan.moves) <= added + sum(plan.after) / 2, `${sum(plan.moves)} copied for ${added}`)
     }),
     { numRuns: RUNS },
   )
 })
 
-test('new brokers with few large replicas also get small replicas to lead', () => {
+test('new brokers that receive a few large replicas also receive small ones, so that leadership is balanced', () => {
   const partitions = ['filled', 'light', 'lighter'].flatMap((topic, at) =>
     Array.from({ length: 24 }, (_, partition): BalancedPartition => {
       const replicas = partition % 2 === 0 ? [1, 2] : [2, 1]

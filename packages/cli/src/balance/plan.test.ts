@@ -18,7 +18,7 @@ function stateOf(racks: Racks, partitions: readonly Partial<BalancedPartition>[]
   }
 }
 
-/** The state when all moves are done and the preferred leaders lead. */
+/** Returns the cluster state after all moves have completed and the preferred leaders are elected. */
 function after(state: ClusterState, { moves }: BalancePlan): ClusterState {
   const to = new Map(moves.map((move) => [`${move.topic}-${move.partition}`, move.to]))
   const partitions = state.partitions.map((partition) => {
@@ -38,7 +38,7 @@ function spread(values: readonly number[]): { mean: number; most: number; least:
   return { mean, most: Math.max(...values), least: Math.min(...values) }
 }
 
-/** Within 10 %, or as close as whole partitions allow. */
+/** A cluster is balanced if it is within 10 %, or as close as whole partitions allow. */
 function assertEven(values: readonly number[], grain: number): void {
   const { mean, most, least } = spread(values)
   const slack = Math.max(mean / 10, grain)
@@ -72,7 +72,7 @@ const clusters = fc
     )
   })
 
-test('for any cluster the plan keeps the number of replicas, uses different running brokers, and loses no rack', () => {
+test('every plan preserves the replication factor and rack coverage, and uses distinct live brokers', () => {
   fc.assert(
     fc.property(clusters, (state) => {
       const there = new Set(state.brokers.map(({ id }) => id))
@@ -98,13 +98,13 @@ test('the plan for a balanced cluster is empty', () => {
   )
 })
 
-test('no broker gets further from the mean, and the moves lead to the announced result', () => {
+test('no broker ends up further from the mean, and applying the moves gives the predicted result', () => {
   fc.assert(
     fc.property(clusters, (state) => {
       const plan = planBalance(state)
       const here = (rows: BalancePlan['before']) => rows.filter(({ broker }) => broker <= state.brokers.length)
       const [was, is] = [plan.before, plan.after].map((rows) => spread(here(rows).map(({ bytes }) => bytes)))
-      // Two brokers may change by the tolerance, for the balance of leaders.
+      // To balance leaders, the plan may change the load of two brokers by up to the tolerance.
       const slack = 30 + 2 * TOLERANCE * was!.mean
       // Rack awareness takes precedence, and may cost some balance.
       if (new Set(state.brokers.map(({ rack }) => rack)).size === 1)
@@ -115,7 +115,7 @@ test('no broker gets further from the mean, and the moves lead to the announced 
   )
 })
 
-test('a drained broker has no replicas, and draining fails if no other broker can take them', () => {
+test('draining removes all replicas from a broker, and fails if no other broker can take them', () => {
   fc.assert(
     fc.property(clusters, (state) => {
       try {
@@ -137,7 +137,7 @@ test('a drained broker has no replicas, and draining fails if no other broker ca
   )
 })
 
-test('finds a move that a replica on a third broker had blocked', () => {
+test('finds a move that becomes possible only after a replica on a third broker has moved', () => {
   const racks = ['a', 'c', 'c', 'a', null, null, 'a']
   const held = [
     [7, 34],
@@ -155,7 +155,7 @@ test('finds a move that a replica on a third broker had blocked', () => {
   assert.deepEqual(planBalance(after(state, plan), { drain: 1 }).moves, [])
 })
 
-test('a new broker gets its share of bytes and leaders, and only that much is copied', () => {
+test('a new broker receives its share of bytes and leaders, and no more data than that is moved', () => {
   const partitions = Array.from({ length: 60 }, (_, i) => ({ replicas: i % 2 === 0 ? [1, 2] : [2, 1] }))
   const plan = planBalance(stateOf([null, null, null], partitions))
   for (const { bytes } of plan.after) assertEven([bytes, 4000], 100)
@@ -167,7 +167,7 @@ test('a new broker gets its share of bytes and leaders, and only that much is co
   assert.ok(copied <= 4000 && copied >= 3600, `${copied}`)
 })
 
-test('if only the leaders are uneven, nothing is copied', () => {
+test('moves no data if only leadership is unbalanced', () => {
   const state = stateOf(
     [null, null, null],
     [
@@ -194,7 +194,7 @@ test('if only the leaders are uneven, nothing is copied', () => {
   )
 })
 
-test('without racks, replicas on the same host are spread to a host without one', () => {
+test('without racks, moves one of two replicas on the same host to a host that has no replica', () => {
   const brokers = ['m1', 'm1', 'm2', 'm2'].map((host, i) => ({ id: i + 1, rack: null, host }))
   const partitions = stateOf([null, null], [{ replicas: [1, 2] }]).partitions
   const { moves } = planBalance({ brokers, partitions })
@@ -204,13 +204,13 @@ test('without racks, replicas on the same host are spread to a host without one'
   )
 })
 
-test('replicas in the same rack are spread to a rack without one', () => {
+test('moves one of two replicas in the same rack to a rack that has no replica', () => {
   const state = stateOf(['a', 'a', 'b', 'b'], [{ replicas: [1, 2] }, { replicas: [3, 4] }])
   for (const { to } of planBalance(state).moves) assert.equal(racksOf(state, to), 2)
   assert.equal(planBalance(state).moves.length, 2)
 })
 
-test('empty partitions are spread too, and the partitions of a topic over all brokers', () => {
+test('also balances empty partitions, and spreads the partitions of each topic over all brokers', () => {
   const partitions = ['a', 'b'].flatMap((topic) =>
     Array.from({ length: 12 }, (_, partition) => ({ topic, partition, replicas: [1], bytes: 0 })),
   )
@@ -223,7 +223,7 @@ test('empty partitions are spread too, and the partitions of a topic over all br
     }
 })
 
-test('a replica on a missing broker stays there, and a missing broker can be drained', () => {
+test('leaves a replica on an offline broker in place, unless that broker is drained', () => {
   const state = stateOf([null, null], [{ replicas: [9, 1] }, { replicas: [2, 1] }])
   assert.ok(planBalance(state).moves.every(({ to, from }) => to.includes(9) === from.includes(9)))
   const drained = after(state, planBalance(state, { drain: 9 }))
@@ -243,7 +243,7 @@ test('a replica of an internal topic may stay on a drained broker if another rep
   assert.throws(() => planBalance(stateWith([1]), { drain: 1 }), TooFewBrokersError)
 })
 
-test('no replica moves if the move would wait for a missing broker', () => {
+test('does not plan a move that would have to wait for an offline broker', () => {
   const away = Array.from({ length: 8 }, () => ({ replicas: [1, 9] }))
   const state = stateOf(['a', 'a', 'b'], [...away, ...Array.from({ length: 8 }, () => ({ replicas: [1, 2] }))])
   const { moves } = planBalance(state)
@@ -274,7 +274,7 @@ test('no broker receives more than its free space, and an impossible drain fails
   )
 })
 
-test('for any cluster no broker receives more bytes than its free space', () => {
+test('no plan assigns a broker more bytes than it has free space', () => {
   const rooms = fc.array(fc.nat(2000), { minLength: 7, maxLength: 7 })
   fc.assert(
     fc.property(clusters, rooms, (state, freeBytes) => {
@@ -290,14 +290,16 @@ test('for any cluster no broker receives more bytes than its free space', () => 
   )
 })
 
-test('a partition without a leader stays, and is reported if its broker is drained', () => {
+test('does not move a leaderless partition, and reports it if its broker is being drained', () => {
   const state = stateOf([null, null], [...Array.from({ length: 4 }, () => ({ leader: -1 })), { replicas: [1] }])
   assert.ok(planBalance(state).moves.every(({ partition }) => partition === 4))
   const { moves, leaderless, kept } = planBalance(state, { drain: 1 })
   assert.deepEqual([moves.map(({ partition }) => partition), leaderless.length, kept], [[4], 4, 0])
 })
 
-/** Three replicas each on 18 brokers in four racks, sizes from nothing to a hundred times the mean; two are new. */
+/**
+ * Each partition has three replicas on 18 brokers in four racks, and a size between zero and 100 times the mean. Two more brokers are new.
+ */
 function large(): ClusterState {
   const random = seededRandom('large')
   const racks = Array.from({ length: 20 }, (_, i) => 'abcd'[i % 4]!)

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { checkedAcl } from './acl.ts'
 
-test('a principal with an asterisk gets a note, because the ACL matches only that literal name', () => {
+test('prints a note for a principal that contains an asterisk, because the ACL matches only that literal name', () => {
   const noteFor = (principal: string): string | null =>
     checkedAcl({
       ...{ principal, host: '*', permission: 'deny', operation: 'all' },

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { electionText } from './cluster-changes.ts'
 
-test('an unclean election prints what each replica had', () => {
+test('prints the offset range of each replica after an unclean election', () => {
   const replicas = 'broker 1 has no records; broker 2 (elected) has offsets 0 to 9'
   const clean = { topic: 'u', partition: 3 }
   assert.equal(electionText([clean]), '1 partitions have a new leader.\n')

@@ -38,7 +38,7 @@ test('new replicas go to the brokers with the fewest bytes, and existing replica
   assert.deepEqual(planned(brokers, [[2, 1]], { count: 3 }), [[2, 1, 3]])
 })
 
-test('new replicas go to other hosts and racks if there are any', () => {
+test('places new replicas on different hosts and racks where possible', () => {
   const onHosts = ['a', 'a', 'b', 'b'].map((host, i) => broker(i + 1, { host }))
   assert.deepEqual(planned(onHosts, [[1]], { count: 2 }), [[1, 3]])
   const inRacks = ['a', 'a', 'b'].map((rack, i) => broker(i + 1, { rack }))
@@ -53,7 +53,7 @@ test('reducing the replication factor keeps the preferred leader, distinct hosts
   assert.deepEqual(planned(brokers.slice(1), [[1, 2, 3]], { count: 2 }), [[2, 3]], 'broker 1 is stopped')
 })
 
-test('a broker without free space gets no replica, and too few brokers are an error', () => {
+test('skips a broker without free space, and fails if too few brokers remain', () => {
   const brokers = [broker(1), broker(2, { freeBytes: 150 }), broker(3)]
   assert.deepEqual(planned(brokers, [[1], [1]], { count: 2 }), [
     [1, 2],

@@ -11,7 +11,7 @@ const CODES = '\x1b[2J\x1b]0;owned\x07\r\n\u009b31m\u202e'
 /** The codes that `ottla top` itself writes. */
 const ESCAPE = '\x1b'
 const OWN_CODES = new RegExp(`${ESCAPE}\\[(?:\\?2026[hl]|\\d+;1H|2K|2J|[\\d;]*m)`, 'g')
-/** The number of a line, and what is written there. */
+/** Matches a line number and the text that is written to that line. */
 const PLACED_LINE = new RegExp(`${ESCAPE}\\[(\\d+);1H((?:(?!${ESCAPE}\\[\\d+;1H)[\\s\\S])*)`, 'g')
 
 function textOf(text: string): Content {
@@ -27,7 +27,7 @@ function groupOf(name: string): GroupSummary {
   return { name, state: 'Stable', protocol: 'classic', members: 1, lag: 7, lagSeconds: 90, verdict: 'behind' }
 }
 
-/** A cluster with these topics and groups. It responds immediately, except while it is unavailable. */
+/** A fake cluster with the given topics and groups. It responds immediately unless it is unavailable. */
 class FakeCluster implements ClusterReader {
   readonly asked: { readonly place: Place; readonly shown: Shown | 'all' }[] = []
   topics: readonly string[]
@@ -71,7 +71,7 @@ function figuresOf(name: string): TopicFigures {
   return { name, partitions: 1, bytes: 1, bytesIn: 2, recordsIn: 3 }
 }
 
-/** Remembers what a terminal of this size would show, line by line. */
+/** A fake terminal of the given size that records the content of each line. */
 class FakeTerminal {
   size: TerminalSize = { columns: 80, rows: 24 }
   lines: string[] = []
@@ -165,7 +165,7 @@ test('escapes terminal codes in user data, on every page and at every size', asy
   }
 })
 
-test('the whole screen of 80×24 is used: problems first, then topics, groups and brokers', async () => {
+test('fills an 80×24 screen with problems first, then topics, groups and brokers', async () => {
   const { terminal } = await open(new FakeCluster(['orders'], ['billing']))
   const places = ['PROBLEM: Broker 2', 'TOPIC', 'orders', 'GROUP', 'billing', 'BROKER'].map((text) =>
     terminal.text.indexOf(text),
@@ -187,7 +187,7 @@ test('many problems leave space for the topics and groups, and the brokers page 
   assert.equal(terminal.text.match(/PROBLEM/g)?.length, 9)
 })
 
-test('Enter opens, Escape goes back, and a filter shows the matching rows', async () => {
+test('Enter opens the selected row, Escape goes back, and a filter shows only matching rows', async () => {
   const { terminal, press } = await open(new FakeCluster(['orders', 'payments', 'payouts'], ['billing']))
   await press('2', '/', 'p', 'a', 'y', 'o', 'enter')
   assert.doesNotMatch(terminal.text, /orders|payments/)
@@ -229,7 +229,7 @@ test('the selected row stays selected when the rows are reordered', async () => 
   assert.match(terminal.text, /Topic b-topic/)
 })
 
-test('reports an unavailable cluster with the last known values, and resumes when it returns', async () => {
+test('shows the last known values while the cluster is unavailable, and resumes when it recovers', async () => {
   const cluster = new FakeCluster(['orders'])
   const { terminal, time } = await open(cluster)
   cluster.away = new Error('Cannot reach any broker (h:1)')
@@ -252,7 +252,7 @@ test('reports a denied request as an error, not as a missing response', async ()
   assert.doesNotMatch(terminal.text, /no response|last known values/)
 })
 
-test('redraws the whole screen after a resize and after Ctrl-Z, and writes nothing if it is unchanged', async () => {
+test('redraws the whole screen after a resize and after Ctrl-Z, and writes nothing if the screen is unchanged', async () => {
   const { terminal, press, time } = await open(new FakeCluster(['orders']))
   await time.run(3_000)
   const { writes } = terminal
@@ -267,7 +267,7 @@ test('redraws the whole screen after a resize and after Ctrl-Z, and writes nothi
   assert.match(terminal.text, /orders/)
 })
 
-test('while it is paused nothing is read, and every page still opens', async () => {
+test('sends no requests while the view is paused, but still opens every page', async () => {
   const cluster = new FakeCluster(['orders'])
   const { terminal, press, time } = await open(cluster)
   await press(' ')

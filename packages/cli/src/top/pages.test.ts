@@ -17,7 +17,7 @@ function linesOf(value: Pick<Content, 'as' | 'text'>, columns = 80): string[] {
   return recordPage({ page: 'record', topic: 'orders', record }, columns).sections[0]!.rows.map(({ name }) => name)
 }
 
-test('JSON gets a line for each field, and keeps its digits and texts as they were written', () => {
+test('prints JSON with one field per line, and preserves its numbers and strings exactly', () => {
   const text = '{"id":9223372036854775807, "price":1.10,"tags":[ ],"note":"a \\"b\\": {[, c","list":[1,{}]}'
   assert.deepEqual(linesOf({ as: 'json', text }), [
     '{',
@@ -54,14 +54,14 @@ test('reports a healthy cluster only if the state of every group is known', () =
   )
 })
 
-test('formats durations with a single number', () => {
+test('formats a duration in a single unit', () => {
   assert.deepEqual(
     [59_999, 100_000, 7_200_000, 200_000_000].map((ms) => spanText(ms)),
     ['59 s', '2 min', '2.0 h', '2 days'],
   )
 })
 
-test('marks a record of an aborted transaction, in the list and on its own page', () => {
+test('marks a record of an aborted transaction in the list and on the detail page', () => {
   const content = { as: 'text', text: 'paid', bytes: 4, cut: false } as const
   const place = { type: 'record', partition: 0, offset: 0, timestampMs: 0 } as const
   const record = { ...place, key: content, value: content, headers: [], transaction: 'aborted' } as const

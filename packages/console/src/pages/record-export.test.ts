@@ -32,7 +32,7 @@ test('escapes text that a spreadsheet would evaluate as a formula', () => {
   assert.equal(csvCell('=A1,"b"'), '"\'=A1,""b"""')
 })
 
-test('null, an empty string and the string "null" differ in CSV', () => {
+test('CSV export distinguishes null, an empty string and the string "null"', () => {
   const cells = [content(null), content(''), content('null')].map((value) => {
     const [, line] = csvOf([{ ...ROW, value, headers: [] }], () => 'now').split('\r\n')
     return line
@@ -75,7 +75,7 @@ test('a resent record stays in its partition, unless its topic or key has change
   assert.equal(own('orders', 'customer-18'), null)
 })
 
-test('bytes are shown sixteen in a row', () => {
+test('a hex dump shows 16 bytes per row', () => {
   const lines = hexDump(bytesOfHex(`${'00'.repeat(16)}4f74746c61`), 100).split('\n')
   assert.equal(lines.length, 2)
   assert.match(lines[1]!, /^000010 {2}4f 74 74 6c 61 +Ottla$/)

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { diffLines, schemaLines } from './schema-diff.ts'
 
-test('JSON is indented with its digits, order and strings unchanged', () => {
+test('indents JSON without changing its numbers, key order or strings', () => {
   const schema = '{"b":9223372036854775807,"1":[1.0,{}],"doc":"a,\\"{:"}'
   assert.deepEqual(schemaLines({ type: 'AVRO', schema }), [
     ...['{', '  "b": 9223372036854775807,', '  "1": [', '    1.0,', '    {}', '  ],'],
@@ -18,7 +18,7 @@ test('a diff marks the fewest lines, and ignores a trailing comma', () => {
   )
 })
 
-test('the diff of large unrelated schemas is complete', () => {
+test('the diff of two large unrelated schemas contains every line', () => {
   const [before, after] = ['a', 'b'].map((name) => Array.from({ length: 30_000 }, (_, i) => name + i))
   assert.deepEqual(
     diffLines(before!, after!).map(({ text }) => text),

@@ -18,7 +18,7 @@ const SETTINGS = {
 
 const as = (text: string) => ({ headers: { authorization: `Basic ${Buffer.from(text).toString('base64')}` } })
 
-test('each user has their own permissions, even immediately after another user', async () => {
+test('applies each user’s own permissions, even immediately after a request from another user', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0, settings: SETTINGS })
   await using console = new TestConsole(broker.bootstrap, { mechanisms: ['SCRAM-SHA-256', 'PLAIN'] })
   await console.get('/topics', { ...as('admin:one'), body: { name: 'secret' } })
@@ -79,7 +79,7 @@ test('the log does not report a wrong password for a user who has credentials fo
   ])
 })
 
-test('a wrong password gets a new challenge, and appears in no response', async () => {
+test('responds to a wrong password with a new challenge, and never echoes the password', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0, settings: SETTINGS })
   await using console = new TestConsole(broker.bootstrap, { mechanisms: ['PLAIN'] })
   const { status, headers, text } = await console.ask('/api/v1/cluster', as('admin:wrong-one'))
@@ -105,7 +105,7 @@ test('a certificate mismatch does not prompt for a password', async () => {
   assert.match(JSON.parse(text).message, /peer's certificate is not trusted/)
 })
 
-test('read-only mode rejects changes, but allows previews', async () => {
+test('read-only mode rejects changes, but allows previews of changes', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0 })
   await using console = new TestConsole(broker.bootstrap, { settings: { 'read.only': 'true' } })
   assert.equal((await console.ask('/api/v1/topics', { body: { name: 'a' } })).status, 403)

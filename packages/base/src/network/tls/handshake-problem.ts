@@ -9,7 +9,7 @@ const NO_TLS = [
   'ERR_SSL_UNEXPECTED_MESSAGE',
 ]
 
-/** Matched by the end of OpenSSL's code, because its prefix names the TLS version. */
+/** The patterns match only the end of OpenSSL's error code, because its prefix depends on the TLS version. */
 const ALERTS: readonly (readonly [RegExp, string])[] = [
   [/ALERT_(UNKNOWN_CA|BAD_CERTIFICATE|CERTIFICATE_UNKNOWN)$/, 'the peer does not trust our certificate'],
   [/ALERT_CERTIFICATE_REQUIRED$/, 'the peer requires a client certificate: configure a keystore'],

@@ -15,7 +15,7 @@ test('starts a few handshakes per turn in a connection burst, and disconnected c
     inTurn = 0
   }
   const begin = (): void => {
-    // Nothing else runs between two handshakes of a turn.
+    // No other code runs between two handshakes in the same event loop turn.
     if (inTurn++ === 0) queueMicrotask(endTurn)
     assert.ok(inTurn <= HANDSHAKES_PER_TURN_MAX)
     if (++begun === CLIENTS) all.resolve()
@@ -59,7 +59,7 @@ function neededOf(sent: Buffer): number {
   )
 }
 
-test('the ClientHello is complete with its last byte, even if it spans several records', () => {
+test('detects the end of a ClientHello at its last byte, even if it spans several TLS records', () => {
   const whole = record(MESSAGE)
   const parted = Buffer.concat(
     [
@@ -73,6 +73,6 @@ test('the ClientHello is complete with its last byte, even if it spans several r
   assert.equal(neededOf(whole.subarray(0, -1)), 0)
 })
 
-test('non-TLS data is complete immediately', () => {
+test('does not wait for more bytes if the data is not TLS', () => {
   assert.equal(neededOf(Buffer.from('GET / HTTP/1.1')), 1)
 })

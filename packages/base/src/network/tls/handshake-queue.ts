@@ -33,7 +33,7 @@ export class HandshakeQueue {
     this.#idleTimeoutMs = options.idleTimeoutMs
   }
 
-  /** `socket` is paused, and nothing was read from it. */
+  /** Queues the handshake of a socket. The socket must be paused, and nothing may have been read from it. */
   add(socket: Socket, { begin, failed }: AwaitedHandshake): void {
     // A client may reset the connection, which also emits 'close'.
     socket.on('error', () => {})
@@ -94,7 +94,7 @@ export class ClientHello {
     this.#bytes = Buffer.concat([this.#bytes, bytes])
   }
 
-  /** Whether the server can respond, if only with an error because the data is not TLS. */
+  /** Whether the server has enough bytes to respond. This includes data that is not TLS, to which the server responds with an error. */
   isComplete(): boolean {
     for (;;) {
       const begin = this.#next + RECORD_HEADER_BYTES

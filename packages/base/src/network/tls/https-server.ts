@@ -16,7 +16,7 @@ export function createHttpsServer(
 ): Server {
   let current = tls()
   const server = createServer({ ...options, ...tlsOptions(current), handshakeTimeout: handshakeMsMax }, serve)
-  // Runs before the listener that starts the handshake.
+  // This listener is prepended so that it runs before the listener that starts the handshake.
   server.prependListener('connection', () => {
     const newest = tls()
     if (newest === current) return

@@ -1,4 +1,4 @@
-/** TLS on the network port, and Kafka's `ssl.*` settings. */
+/** TLS support for the Network interface, and Kafka's `ssl.*` settings. */
 export { type DerValue, derValues, objectIdentifier } from './der.ts'
 export { clientTls, refusalOfItself, serverTls, TlsSettingsError, type TlsSources } from './kafka-tls.ts'
 export { refusalOf } from './secure-context.ts'

@@ -11,7 +11,7 @@ import { refusalOf } from './secure-context.ts'
 import type { ClientTls, ServerTls, TlsIdentity, TlsSettings, TlsVersion } from './tls-settings.ts'
 
 export interface TlsSources {
-  /** The value of a setting such as `ssl.keystore.type`. Null if it has none, and no default. */
+  /** Returns the value of a setting such as `ssl.keystore.type`, or null if the setting is unset and has no default. */
   readonly setting: (name: string) => string | null
   /** Throws if the file cannot be read. */
   readonly readFile: (path: string) => Buffer
@@ -33,7 +33,7 @@ const CLIENT_PURPOSE = '1.3.6.1.5.5.7.3.2'
 /** A JKS file begins with these bytes. */
 const JKS_MAGIC = 0xfeedfeed
 
-/** For a listener. Throws TlsSettingsError. */
+/** Builds the TLS settings of a listener. Throws TlsSettingsError. */
 export function serverTls(sources: TlsSources): ServerTls {
   const settings = tlsSettings(sources)
   if (settings.identity === null) {
@@ -45,7 +45,7 @@ export function serverTls(sources: TlsSources): ServerTls {
   return { ...settings, clientCertificate: wanted as ServerTls['clientCertificate'] }
 }
 
-/** For a client. Throws TlsSettingsError. */
+/** Builds the TLS settings of a client. Throws TlsSettingsError. */
 export function clientTls(sources: TlsSources): ClientTls {
   const algorithm = sources.setting('ssl.endpoint.identification.algorithm') ?? 'https'
   if (!['', 'https'].includes(algorithm.trim().toLowerCase())) {
@@ -66,7 +66,7 @@ export function refusalOfItself({ identity, trusted, clientCertificate }: Server
   if (!chain.some((own) => authorities.some((authority) => signs(authority, own)))) {
     return 'ssl.truststore lacks the CA that signed the certificate'
   }
-  // Node's name for the extended key usage. A certificate without one is valid for all purposes.
+  // Node exposes the extended key usage as `keyUsage`. A certificate without this extension is valid for all purposes.
   const purposes = chain[0]!.keyUsage
   const isFor = (purpose: string): boolean => purposes === undefined || purposes.includes(purpose)
   if (!isFor(SERVER_PURPOSE)) return 'the certificate is not valid for servers: its extendedKeyUsage lacks serverAuth'
@@ -74,7 +74,10 @@ export function refusalOfItself({ identity, trusted, clientCertificate }: Server
   return `the certificate is not valid for clients, as ssl.client.auth=${clientCertificate} requires: its extendedKeyUsage lacks clientAuth`
 }
 
-/** Without a truststore, every public CA is trusted. An incomplete or empty truststore configuration shows that this was not intended. */
+/**
+ * Rejects an incomplete or empty truststore configuration. Without a truststore every public CA is trusted, which an operator who has
+ * configured part of one cannot have intended.
+ */
 function checkNoneMeant(sources: TlsSources): void {
   const why = 'so client certificates from any public CA would be accepted'
   for (const name of ['ssl.truststore.location', 'ssl.truststore.certificates']) {
@@ -137,8 +140,8 @@ function versions(sources: TlsSources): { versionMin: TlsVersion; versionMax: Tl
 }
 
 /**
- * OpenSSL falls back to its default ciphers for a version that has none listed, so clients could get ciphers that the operator has
- * excluded. In Java such a version is unusable.
+ * Returns only the TLS versions for which a cipher suite is listed, as Java does. For any other version OpenSSL would fall back to its
+ * default ciphers, so clients could negotiate ciphers that the operator has excluded.
  */
 function versionsWith(ciphers: readonly string[] | null, sources: TlsSources): ReturnType<typeof versions> {
   const enabled = versions(sources)
@@ -220,7 +223,7 @@ function trustedOf(sources: TlsSources): string | null {
   return pemCertificates(text, 'ssl.truststore.location').map(String).join('')
 }
 
-/** Kafka's default is JKS, and Java reads PKCS#12 files under that name too. */
+/** Treats JKS, which is Kafka's default type, as PKCS12, because Java also reads PKCS#12 files under that type. */
 function storeType(sources: TlsSources, name: string): 'PEM' | 'PKCS12' {
   const type = (textOf(sources, name) ?? 'JKS').toUpperCase()
   if (type === 'PEM') return 'PEM'

@@ -1,9 +1,9 @@
 /**
- * Reads PKCS#12 files (RFC 7292), as `keytool` and `openssl pkcs12` write them. Node's own option `pfx` is not used: it would
- * also trust the certificates that only prove a server's identity. Nor is `node-forge` or `pkijs`: only the operator's own files
- * are parsed here, Node does all the cryptography, and either library is many times the size of this file and `der.ts`.
+ * Reads PKCS#12 files (RFC 7292), as `keytool` and `openssl pkcs12` write them. Node's `pfx` option is not used, because it would also
+ * trust the certificates that only prove a server's identity. `node-forge` and `pkijs` are not used either: this file parses only the
+ * operator's own files, Node does all the cryptography, and each library is many times the size of this file and `der.ts`.
  *
- * The checksum of the file is not checked. A wrong password shows when the content is decrypted.
+ * The checksum of the file is not verified. A wrong password is detected when the content is decrypted.
  */
 import { createDecipheriv, createPrivateKey, pbkdf2Sync, X509Certificate } from 'node:crypto'
 import { DerError, derValues, objectIdentifier } from './der.ts'
@@ -52,7 +52,7 @@ const HASHES: Readonly<Record<string, string>> = {
   '1.2.840.113549.2.11': 'sha512',
 }
 
-/** Real files use a few thousand iterations. Many more would only block the process. */
+/** The limit on key derivation iterations. Real files use a few thousand, and a much higher count would only block the process. */
 const ITERATIONS_MAX = 10_000_000
 
 const OLD_CIPHER =
@@ -84,7 +84,7 @@ function contentOf(file: Buffer, password: string): Pkcs12Content {
   return { keys, certificates: entries.map(certificateOf), trusted: trusted.map(certificateOf) }
 }
 
-/** The contents of the values in the first value. */
+/** Returns the contents of the DER values that are nested in the first value of `bytes`. */
 function inside(bytes: Buffer | undefined): Buffer[] {
   const [outer] = derValues(bytes ?? Buffer.alloc(0))
   if (outer === undefined) throw new DerError('A value is missing')
@@ -125,7 +125,7 @@ function keyOf(der: Buffer, passphrase: string | null): string {
   }
 }
 
-/** EncryptedData, with PBES2 of RFC 8018. */
+/** Decrypts an EncryptedData structure that uses PBES2 (RFC 8018). */
 function decrypted(data: Buffer, password: string): Buffer {
   const [, info] = derValues(data)
   const [, method, encrypted] = derValues(info!.content)

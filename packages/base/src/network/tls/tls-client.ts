@@ -45,12 +45,12 @@ export async function securedSocket(socket: Socket, handshake: Handshake): Promi
     realTime.clearTimeout(timer)
     signal?.removeEventListener('abort', abort)
     secured.off('close', closed)
-    // An error after a failure must not end the process.
+    // A further error after a failed handshake must not crash the process.
     if (!secured.destroyed) secured.off('error', failed)
   }
 }
 
-/** For `tls.connect` and `https.request`. */
+/** Returns the options for `tls.connect` and `https.request`. */
 export function tlsOptions(tls: ClientTls, host: string): ConnectionOptions {
   return {
     ...contextOptions(tls),

@@ -40,12 +40,13 @@ export class TlsAcceptor {
   }
 
   /**
-   * The caller sets the handlers of the result before this turn ends, and then calls `start`. If the owner has paused the connection
-   * before, the handshake, which is the expensive part, begins when the owner resumes it.
+   * The caller must set the handlers of the returned connection in the same event loop turn, and then call `start`. If the owner has
+   * already paused the connection, the expensive handshake is deferred until the owner resumes it.
    */
   accept(socket: Socket): TlsConnection {
     socket.on('error', () => {})
-    // The TLS socket inherits this. Otherwise a disconnect during the handshake would be detected only by the timeout.
+    // The TLS socket inherits this option. With a half-open socket, a disconnect during the handshake would be detected only by the
+    // timeout.
     socket.allowHalfOpen = false
     const connection = new TlsConnection(socket, () =>
       this.#handshakes.add(socket, {
@@ -100,7 +101,7 @@ function problemOf(error: Error | null, refused?: Error | string): NetworkError 
 
 export function tlsOptions(settings: ServerTls): TlsOptions {
   const { identity, ciphers, clientCertificate } = settings
-  assert(identity !== null, 'A TLS server has a certificate')
+  assert(identity !== null, 'A TLS server must have a certificate')
   return {
     ...contextOptions(settings),
     ...(ciphers === null ? {} : { honorCipherOrder: true }),
@@ -170,7 +171,7 @@ export class TlsConnection implements Connection {
   }
 
   secured(socket: TLSSocket, buffers: ReadBuffers | null): void {
-    // Otherwise it would read as soon as it has a listener.
+    // Pause the socket, which would otherwise start reading as soon as it has a listener.
     socket.pause()
     const secured = new ConnectionOnSocket(socket, { buffers, carrier: this.#accepted })
     secured.handlers = this.handlers

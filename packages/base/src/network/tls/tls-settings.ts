@@ -13,7 +13,7 @@ export interface TlsSettings {
   readonly trusted: string | null
   readonly versionMin: TlsVersion
   readonly versionMax: TlsVersion
-  /** In OpenSSL's form. Null for Node's default. */
+  /** The cipher suites in OpenSSL's notation, or null for Node's default. */
   readonly ciphers: string | null
 }
 

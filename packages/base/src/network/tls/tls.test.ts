@@ -31,7 +31,7 @@ reusedMemoryContract('NodeNetwork with TLS', securedNetwork)
 interface Ends {
   readonly port: number
   readonly connect: (tls?: ClientTls, more?: Partial<ConnectOptions>) => Promise<Connection>
-  /** The first bytes of the next accepted connection, and the error with which it closes. */
+  /** Returns the first bytes of the next accepted connection, and the error with which it closes. */
   readonly received: Promise<string>
   readonly closed: Promise<Error | null>
 }
@@ -142,7 +142,7 @@ test('a server that requires certificates rejects a client without one, and serv
   }
 })
 
-test('a requested certificate may be missing, but not be untrusted', async () => {
+test('a server that only requests a client certificate accepts a missing one but rejects an untrusted one', async () => {
   const tls = testServerTls(server, { clientCertificate: 'requested', trusted: known.chain })
   await withServer(
     () => tls,
@@ -157,7 +157,7 @@ test('a requested certificate may be missing, but not be untrusted', async () =>
   )
 })
 
-test('a reloaded certificate applies to new connections, and open ones stay open', async () => {
+test('a reloaded certificate applies to new connections, and existing connections stay open', async () => {
   let tls = testServerTls(server)
   await withServer(
     () => tls,
@@ -188,7 +188,7 @@ test('the handshake of a paused connection starts when the server resumes it', a
     return connection
   })
   const connection = await accepted.promise
-  // Another client needs a whole handshake.
+  // A complete handshake of another client gives the paused handshake enough time to proceed if it could.
   await assert.rejects(network.connect({ ...address, timeoutMs: 200, tls: testClientTls(server) }))
   assert.equal(isSecured, false)
   connection.resume()
@@ -230,7 +230,7 @@ test('a client gets a descriptive error from a plaintext server', async () => {
   }
 })
 
-/** Larger than what follows it. */
+/** The header of a TLS record that announces more bytes than the client will send. */
 const RECORD_HEADER = Buffer.from([0x16, 3, 1, 0x10, 0])
 
 for (const [what, everyMs] of [

@@ -1,3 +1,3 @@
-/** The object store port on Amazon's S3 API. */
+/** The ObjectStore implementation for the Amazon S3 API. */
 export type { S3Place } from './s3-client.ts'
 export { S3ObjectStore } from './s3-store.ts'

@@ -17,9 +17,9 @@ export interface S3Place {
   readonly endpoint: string | null
   /** Whether the bucket is in the URL's path instead of the host name. */
   readonly pathStyle: boolean
-  /** Null uses the bucket's default. `key` is an AWS KMS key. */
+  /** The server-side encryption, or null for the bucket's default. `key` is an AWS KMS key. */
   readonly encryption: { readonly algorithm: 'AES256' | 'aws:kms'; readonly key: string | null } | null
-  /** Trusted certificates as a PEM text. Null for those that Node trusts. */
+  /** The trusted CA certificates as PEM text, or null for Node's default CAs. */
   readonly authorities: string | null
   /** A request fails and is retried after this much time without any data. */
   readonly idleTimeoutMs: number
@@ -42,7 +42,7 @@ export function makeClient(library: S3Library, place: S3Place): S3Client {
     forcePathStyle: pathStyle,
     maxAttempts: ATTEMPTS_MAX,
     retryMode: 'standard',
-    // The signature covers the content. Several S3-compatible stores reject the newer checksums.
+    // Checksums are unnecessary because the signature covers the content, and several S3-compatible stores reject the newer checksums.
     requestChecksumCalculation: 'WHEN_REQUIRED',
     responseChecksumValidation: 'WHEN_REQUIRED',
     // `Expect: 100-continue` would need a new connection for each large request.

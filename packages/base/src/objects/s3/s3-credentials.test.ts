@@ -1,4 +1,4 @@
-/** The sources of a bucket's credentials. All AWS services are stubbed by small servers on 127.0.0.1. */
+/** Tests the sources of S3 credentials. All AWS services are stubbed by small servers on 127.0.0.1. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -96,7 +96,7 @@ test('loads credentials from an instance role', async (t) => {
   assert.equal(await keyUsed(), 'of-role')
 })
 
-test('region and endpoint may come from the environment, too', async () => {
+test('reads the region and the endpoint from the environment', async () => {
   await using server = await S3Server.start()
   const keys = { AWS_ACCESS_KEY_ID: 'key', AWS_SECRET_ACCESS_KEY: 'secret', AWS_ENDPOINT_URL_S3: server.endpoint }
   useVariables({ ...keys, AWS_REGION: 'eu-west-1' })
@@ -108,7 +108,7 @@ test('region and endpoint may come from the environment, too', async () => {
   })
 })
 
-test('with an endpoint, the region is that of the option, of AWS_REGION, or us-east-1', async () => {
+test('with a custom endpoint, takes the region from the option, then from AWS_REGION, and defaults to us-east-1', async () => {
   const keys = { AWS_ACCESS_KEY_ID: 'key', AWS_SECRET_ACCESS_KEY: 'secret' }
   for (const [region, variables, expected] of [
     ['garage', { AWS_REGION: 'eu-west-1' }, 'garage'],

@@ -8,7 +8,7 @@ import type { S3Library } from './s3-client.ts'
 import { failureOf, isNamed } from './s3-failure.ts'
 import { versionOf } from './s3-upload.ts'
 
-/** Attempts after truncated responses. The SDK client itself retries failed requests. */
+/** The maximum number of attempts if responses are truncated. The SDK client itself retries failed requests. */
 const ATTEMPTS_MAX = 5
 const PAUSE_MS_MAX = 200
 
@@ -41,7 +41,7 @@ export class S3Download {
       } catch (error) {
         const isBehindEnd = isNamed(error, 'InvalidRange')
         if (isBehindEnd && this.#progress === null) return await this.#behindEnd()
-        // The next request starts over with the new version.
+        // If the object was replaced, the next request restarts the download with the new version.
         const isReplaced = this.#progress !== null && (isBehindEnd || failureOf(error) === 'precondition-failed')
         if (isReplaced) this.#progress = null
         const isCut = isReplaced || error instanceof CutAnswer
@@ -96,7 +96,7 @@ async function fill(progress: Progress, { Body }: GetObjectCommandOutput): Promi
     for await (const chunk of Body as AsyncIterable<Buffer>) {
       content.set(chunk.subarray(0, content.length - progress.readBytes), progress.readBytes)
       progress.readBytes = Math.min(content.length, progress.readBytes + chunk.length)
-      // In that case nothing else has a view of the memory.
+      // If the chunk spans its whole ArrayBuffer, nothing else refers to that memory, so it can be freed.
       if (chunk.length === chunk.buffer.byteLength) freeBuffer(chunk)
     }
   } catch (error) {

@@ -8,20 +8,20 @@ interface S3Error {
   readonly $metadata?: { readonly httpStatusCode?: number; readonly attempts?: number }
 }
 
-/** Transient errors, although their HTTP status suggests a configuration problem. */
+/** Errors that are transient, although their HTTP status suggests a configuration problem. */
 const PASSING = new Set([
   ...['RequestTimeout', 'RequestTimeTooSkewed', 'ExpiredToken', 'TokenRefreshRequired', 'OperationAborted'],
   ...['ConditionalRequestConflict', 'NoSuchUpload', 'InvalidPart'],
 ])
 
-/** Error codes of Ceph, MinIO and others. S3 itself is never full. */
+/** The error codes with which Ceph, MinIO and other stores report that they are full. S3 itself is never full. */
 const FULL = /(?:QuotaExceeded|StorageFull)$/
 const INSUFFICIENT_STORAGE = 507
 
 export function failureOf(error: unknown): ObjectFailure {
   const { name, $metadata } = error as S3Error
   const status = $metadata?.httpStatusCode ?? 0
-  // A status alone can come from a proxy.
+  // Check the error name and not the HTTP status, because a proxy can return the same status.
   if (name === 'NoSuchKey') return 'absent'
   if (name === 'PreconditionFailed' || status === 412) return 'precondition-failed'
   if (FULL.test(name) || status === INSUFFICIENT_STORAGE) return 'full'

@@ -55,7 +55,7 @@ describe('S3ObjectStore', () => {
     ['large', LARGE],
   ] as const) {
     for (const condition of ['none', 'onlyIfAbsent', 'ifMatch'] as const) {
-      test(`a ${size} object with the condition ${condition} is stored although the response is lost`, async (t) => {
+      test(`a put of a ${size} object with the condition ${condition} succeeds even if the response is lost`, async (t) => {
         const { server, store } = await fixture(t)
         const before = condition === 'ifMatch' ? await store.put('a', bytesSource(Buffer.from('old'))) : ''
         server.failNext({ request: size === 'small' ? /^PUT.*\/a\?/ : /^POST.*uploadId/, kind: 'lose' })
@@ -104,7 +104,7 @@ describe('S3ObjectStore', () => {
     ['rejects every ETag', { matches: 'none' }, /rejects If-Match with the current ETag/],
     ['requires encryption', { requiresEncryption: true }, /AccessDenied.*add the option "encryption"/],
   ] as const) {
-    test(`a store that ${what} fails the probe, and gets no object until it is repaired`, async (t) => {
+    test(`a store that ${what} fails the probe, and no object is written to it until it is repaired`, async (t) => {
       const { server, store } = await unprobedFixture(t)
       Object.assign(server, quirk)
       await assert.rejects(store.probe(), { failure: 'denied', message })
@@ -140,7 +140,7 @@ describe('S3ObjectStore', () => {
     await copies
   })
 
-  test('uploads take turns part by part', async (t) => {
+  test('concurrent uploads alternate after each part', async (t) => {
     const { store } = await fixture(t)
     const order: string[] = []
     const put = (key: string, parts: number) => {
@@ -154,7 +154,7 @@ describe('S3ObjectStore', () => {
     assert.ok(order.lastIndexOf('c') < 10, order.join())
   })
 
-  test('a directory bucket fails the probe', async (t) => {
+  test('rejects an S3 directory bucket during the probe', async (t) => {
     const { store } = await unprobedFixture(t, { bucket: 'logs--usw2-az1--x-s3' })
     await assert.rejects(store.probe(), { failure: 'denied', message: /directory bucket/ })
   })
@@ -173,7 +173,7 @@ describe('S3ObjectStore', () => {
     server.failNext({ request: /^GET/, kind: 'cut', afterwards: () => server.fill(['cluster-1/a'], 'new') })
     assert.equal((await store.get('a', WHOLE)).content.toString(), 'new')
 
-    // Some stores check the range first.
+    // Some stores validate the range before they check the version.
     await store.put('b', LARGE)
     server.failNext({ request: /^GET/, kind: 'cut', afterwards: () => server.fill(['cluster-1/b'], 'new') })
     server.failNext({ request: /^GET/, kind: 'refuse', status: 416, code: 'InvalidRange' })
@@ -189,13 +189,13 @@ describe('S3ObjectStore', () => {
     assert.equal(server.connections, 1)
   })
 
-  test('an unresponsive store is unavailable', async (t) => {
+  test('reports an unresponsive store as unavailable', async (t) => {
     const { server, store } = await unprobedFixture(t, { idleTimeoutMs: 30 })
     server.failNext(...Array.from({ length: 5 }, (): Fault => ({ request: /^GET/, kind: 'hang' })))
     await assert.rejects(store.get('a', WHOLE), { failure: 'unavailable', message: /after 30 ms/ })
   })
 
-  test('a store that refuses connections is unavailable', async (t) => {
+  test('reports a store that refuses connections as unavailable', async (t) => {
     const { server, store } = await fixture(t)
     await server[Symbol.asyncDispose]()
     await assert.rejects(store.list(''), { failure: 'unavailable', message: /ECONNREFUSED/ })
@@ -234,7 +234,7 @@ describe('S3ObjectStore', () => {
     assert.equal(server.objects.size, 2)
   })
 
-  test('a failed upload leaves no parts, even when the store is closed', async (t) => {
+  test('a failed multipart upload leaves no parts in the bucket, even if the store is being closed', async (t) => {
     const { server, store } = await fixture(t)
     const reached = Promise.withResolvers<void>()
     server.failNext({ ...refusal(400, 'InvalidArgument'), request: /partNumber=3/ })
@@ -248,7 +248,7 @@ describe('S3ObjectStore', () => {
     assert.equal(server.uploads.size, 0)
   })
 
-  test('parts that a crash has left are removed when they are old, and only those of this prefix', async (t) => {
+  test('removes old multipart uploads left by a crash, but only under the store’s own prefix', async (t) => {
     const { server, store } = await fixture(t)
     const upload = (key: string, at: number) => ({ key, headers: {}, initiated: new Date(at), parts: new Map() })
     server.uploads.set('old', upload('cluster-1/a', 1_000_000))

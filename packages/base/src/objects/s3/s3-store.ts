@@ -44,7 +44,7 @@ export class S3ObjectStore implements ObjectStore {
   readonly #buffers = new PartBuffers()
   readonly #ending = new AbortController()
   readonly #probeKey = `${PROBE_PREFIX}probe-${randomUuid(systemRandom)}`
-  /** Null before the first probe, and after one that has failed. */
+  /** The result of the probe. Null before the first probe and after a failed probe. */
   #probed: Promise<MatchFormat> | null = null
   readonly #calls = new Map<AbortController, Promise<unknown>>()
 
@@ -72,7 +72,8 @@ export class S3ObjectStore implements ObjectStore {
       try {
         return await probeWrites({ place: this.#place, put })
       } finally {
-        // Uploads work without the permission to delete, and deletions report their own errors.
+        // Ignore a failure to delete the probe object: uploads do not need the delete permission, and later deletes report their own
+        // errors.
         await this.#delete([this.#probeKey], signal).catch(() => undefined)
       }
     }

@@ -100,14 +100,14 @@ export class Upload {
       const { ETag } = await client.send(new library.CompleteMultipartUploadCommand(end), { abortSignal: signal })
       return versionOf(ETag)
     } catch (error) {
-      // If this fails too, `removeUploads` does it later.
+      // If the abort fails too, `removeUploads` removes the parts later.
       const command = new library.AbortMultipartUploadCommand(upload)
       await client.send(command, { abortSignal: AbortSignal.timeout(END_MS_MAX) }).catch(() => {})
       throw error
     }
   }
 
-  /** On failure, rejects only when no part is in flight. */
+  /** Uploads all parts. If a part fails, rejects only after the other parts in flight have completed. */
   async #sendParts(upload: UploadInProgress): Promise<Part[]> {
     const { source, signal, buffers } = this.#options
     const failed = new AbortController()
@@ -157,8 +157,8 @@ export class Upload {
   }
 
   /**
-   * After a retry, the first attempt may have stored the object and another client may have replaced it since. In that case the store
-   * cannot be assumed to be unchanged.
+   * Translates the error of a failed condition. After a retry the outcome is unknown, because the first attempt may have stored the object
+   * and another client may have replaced it since.
    */
   #meant(error: unknown): unknown {
     const { IfMatch } = this.#conditions

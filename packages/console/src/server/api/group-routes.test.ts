@@ -12,7 +12,7 @@ import { TestConsole } from '../../testing/console-fixture.ts'
 
 const HOUR_MS = 3_600_000
 
-/** Two partitions with five records each, the oldest an hour old. */
+/** Creates two partitions with five records each. The oldest record is an hour old. */
 async function open() {
   const stack = new AsyncDisposableStack()
   const { bootstrap } = stack.use(await Broker.start({ storage: 'memory', port: 0 }))
@@ -31,7 +31,7 @@ async function open() {
 
 const at = (partition: number, offset: number) => ({ topic: 'orders', partition, offset })
 
-test('a group shows its lag in records and seconds', async () => {
+test('reports the lag of a group in records and in seconds', async () => {
   await using opened = await open()
   const { client, console } = opened
   await alterGroupOffsets(client, 'billing', { offsets: [at(0, 2), at(1, 5)] })
@@ -52,7 +52,7 @@ test('a group shows its lag in records and seconds', async () => {
   assert.deepEqual(await console.get<TopicGroup[]>('/topics/orders/groups'), [{ name: 'billing', lag: 3 }])
 })
 
-test('finds the group with the highest lag among many, a hundred at a time', async () => {
+test('finds the group with the highest lag by querying groups in batches of 100', async () => {
   await using opened = await open()
   const { client, console } = opened
   const names = Array.from({ length: 150 }, (_, i) => `g${String(i).padStart(3, '0')}`)
@@ -68,7 +68,7 @@ test('finds the group with the highest lag among many, a hundred at a time', asy
   assert.deepEqual([known.total, known.behind], [150, 100])
 })
 
-test('a group that has consumed everything is fine, although transaction markers and aborted records follow', async () => {
+test('reports a group as healthy if only transaction markers and aborted records follow its committed offset', async () => {
   await using opened = await open()
   const { client, console } = opened
   await createTopics(client, [{ name: 'paid', partitions: 1 }])
@@ -101,7 +101,7 @@ test('the lag history is available on the first request', async () => {
   assert.deepEqual(partitions[0]!.lag, [null, null, null, null, null, 3])
 })
 
-test('resets offsets only after a plan with old and new offsets, and not while the group has members', async () => {
+test('resets offsets only after a preview of the old and new offsets, and only if the group has no members', async () => {
   await using opened = await open()
   const { client, console, nowMs } = opened
   await alterGroupOffsets(client, 'billing', { offsets: [at(0, 2)] })
@@ -154,7 +154,7 @@ test('applies exactly the previewed plan, or nothing if the group has committed 
   }
 })
 
-test('rejects a reset without a target', async () => {
+test('rejects an offset reset without a target position', async () => {
   await using opened = await open()
   for (const body of [{}, { to: {} }, { to: { offset: 1.5 } }, { partition: 1, to: { at: 'end' } }]) {
     assert.equal((await opened.console.ask('/api/v1/groups/billing/offsets/plan', { body })).status, 400)

@@ -79,7 +79,7 @@ function merged(parts: readonly Schema[], schemas: Schemas): Schema {
   }
 }
 
-test('the description contains every route, and every type that it refers to', () => {
+test('the OpenAPI document contains every route and every referenced type', () => {
   const text = JSON.stringify(openApi(ROUTES))
   const { paths, components } = JSON.parse(text) as Description
   for (const { method, path } of ROUTES) assert.ok(paths[path]?.[method.toLowerCase()], `${method} ${path}`)
@@ -90,7 +90,7 @@ test('the description contains every route, and every type that it refers to', (
     assert.ok(name! in components.schemas, `${name}`)
 })
 
-test('the responses match the description', async () => {
+test('the responses match the schemas of the OpenAPI document', async () => {
   await using broker = await Broker.start({
     storage: 'memory',
     port: 0,
@@ -119,7 +119,7 @@ test('the responses match the description', async () => {
   const checked: string[] = []
   for (const { method, path, gives } of ROUTES) {
     if (method !== 'GET' || gives === undefined) continue
-    // A queue has the name of its topic.
+    // A queue has the same name as its topic.
     const named = path.startsWith('/groups/') && !path.endsWith('/jobs') ? path.replace('{name}', 'billing') : path
     const place = named.replace(/\{\w+\}/g, (part) => examples[part] ?? part)
     const { status, text } = await console.ask(`/api/v1${place}?name=orders&name=billing&before=0`)

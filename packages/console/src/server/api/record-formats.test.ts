@@ -28,11 +28,11 @@ const SCHEMAS: Readonly<Record<string, object>> = {
   },
   '/schemas/ids/3': { schemaType: 'JSON', schema: '{"type":"object"}' },
 }
-/** User 9223372036854775807, a@b.c */
+/** These bytes encode the user with the id 9223372036854775807 and the email address a@b.c. */
 const USER_BYTES = Buffer.concat([Buffer.from('0000000001feffffffffffffffff010a', 'hex'), Buffer.from('a@b.c')])
 const KEY_BYTES = Buffer.concat([Buffer.from('00000000020a', 'hex'), Buffer.from('alice')])
 
-/** A broker, a schema registry, and a console that knows both. */
+/** Starts a broker, a schema registry, and a console that is connected to both. */
 async function open(records: readonly ProducerRecord[], masks: MaskRules = { hidden: [], shown: [] }) {
   const stack = new AsyncDisposableStack()
   const registry = stack.use(
@@ -61,7 +61,7 @@ async function open(records: readonly ProducerRecord[], masks: MaskRules = { hid
     const lines = await console.lines<RecordLine>(`/topics/t/records?from=oldest&${query}`)
     return lines.filter((line): line is RecordRow => line.type === 'record')
   }
-  /** The offsets of what a search finds. */
+  /** Returns the offsets of the records that a search finds. */
   const found = async (query: string) => (await search(query)).map(({ offset }) => offset)
   return { console, search, found, [Symbol.asyncDispose]: () => stack.disposeAsync() }
 }
@@ -113,7 +113,7 @@ test('shows and finds Java integer keys as numbers, even if they begin like a sc
   assert.deepEqual(await opened.found('exactKey=42'), [0])
 })
 
-test('the reason why a masked value does not match its schema contains no part of the value', async () => {
+test('the decoding error for a masked value does not leak any part of the value', async () => {
   const value = Buffer.concat([Buffer.from([0, 0, 0, 0, 3]), Buffer.from('hunter2')])
   await using opened = await open([{ value }], { hidden: ['password'], shown: [] })
   const [row] = await opened.search('')
@@ -174,7 +174,7 @@ test('decodes an unprefixed value with the schema that a header specifies', asyn
   assert.equal((await one.found('value=9223372036854775807')).length, 2)
 })
 
-test('a list contains a few of thousands of headers, and the number of omitted ones', async () => {
+test('lists only the first few headers of a record with thousands, and reports how many were omitted', async () => {
   const reader = new RecordReader(new Schemas(null), null)
   const rowOf = async (headers: ProducerRecord['headers'], options = {}): Promise<RecordRow> => {
     const bytes = headers!.map(({ key, value }) => ({ key, value: Buffer.from(value ?? '') }))

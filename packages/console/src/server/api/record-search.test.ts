@@ -165,7 +165,7 @@ test('a stopped search resumes from its last reported progress', async () => {
   assert.deepEqual([...shown, ...rest.values], valuesOf(lines))
 })
 
-test('the key, value, header, field and exact key filters each match only their part', async () => {
+test('the key, value, header, field and exact key filters each match only their own part of a record', async () => {
   await using opened = await open(4)
   await send(opened.client, [
     { key: 'red', value: '{"id":9223372036854775807}', headers: [{ key: 'trace', value: 'blue' }] },
@@ -183,7 +183,7 @@ test('the key, value, header, field and exact key filters each match only their 
   assert.deepEqual([rows.length, end.reason], [1, 'key'])
   const others = await opened.search(`exactKey=red&cursor=${end.cursor}`)
   assert.deepEqual([others.rows.length, others.end.reason], [0, 'complete'])
-  // Another client may have put the key elsewhere.
+  // Another client may have produced the same key to a different partition.
   const elsewhere = { partition: (partitionForKey(Buffer.from('blue'), 4) + 1) % 4, key: 'blue', value: '' }
   await send(opened.client, [elsewhere])
   const found = await opened.search('exactKey=blue')
@@ -205,7 +205,7 @@ test('a search starts at a timestamp or an offset', async () => {
   )
 })
 
-test('a search terminates after transaction markers, and in an empty topic', async () => {
+test('a search terminates if the log ends with transaction markers or the topic is empty', async () => {
   await using opened = await open(1)
   assert.equal((await opened.search('')).end.reason, 'complete')
   await using producer = new Producer(opened.client, { transactionalId: 'x' })
@@ -219,7 +219,7 @@ test('a search terminates after transaction markers, and in an empty topic', asy
 })
 
 for (const newerBefore of [0, 3_000]) {
-  test(`the newest records come first, though ${newerBefore + 1} of their partition are older than those before them`, async () => {
+  test(`returns the newest records first, even if ${newerBefore + 1} records of their partition have out-of-order timestamps`, async () => {
     await using opened = await open(2)
     const late = Array.from({ length: newerBefore + 1 }, (_, i) => ({ value: `late ${i}`, timestampMs: START_MS + i }))
     const newest = Array.from({ length: 5 }, (_, i) => ({ value: `new ${i}`, timestampMs: START_MS + 3_600_000 + i }))
@@ -312,7 +312,7 @@ test('a search continues past deleted records, and stops at its initial end offs
   assert.deepEqual([values.length, values[0], values.at(-1), end.reason], [50, '250', '299', 'complete'])
 })
 
-test('a cursor from a formerly longer topic stops at the current end offset', { timeout: 20_000 }, async () => {
+test('a search stops at the current end offset if its cursor points beyond the end of the topic', { timeout: 20_000 }, async () => {
   await using opened = await open(1)
   await send(opened.client, spread(10, 1))
   for (const order of ['o', 'n']) {
@@ -327,7 +327,7 @@ test('a partition that is named twice is searched once', async () => {
   assert.deepEqual((await opened.search('partition=0&partition=0')).values, ['2', '1', '0'])
 })
 
-test('a stopped search by key can still continue with the other partitions', async () => {
+test('resuming a stopped search by key can still cover the other partitions', async () => {
   await using opened = await open(4)
   const own = partitionForKey(Buffer.from('red'), 4)
   await send(opened.client, [
@@ -369,7 +369,7 @@ test('a failed search resumes where it failed', async () => {
   assert.deepEqual([...values, ...rest.values], all.map(({ value }) => value).reverse())
 })
 
-test('browsing creates no group and commits no offset', async () => {
+test('browsing records creates no consumer group and commits no offsets', async () => {
   await using opened = await open(2)
   await send(opened.client, spread(10, 2))
   await opened.search('search=1')
@@ -387,7 +387,7 @@ test('returns a single record untruncated, and 404 for a missing one', async () 
   assert.equal((await opened.console.ask('/api/v1/topics/t/records/0/1')).status, 404)
 })
 
-test('serves every one of many concurrently opened records, even after requests for missing ones', async () => {
+test('serves many concurrent requests for single records, even after requests for missing records', async () => {
   await using opened = await open()
   await send(opened.client, spread(20, 1))
   const statusOf = async (offset: number) => (await opened.console.ask(`/api/v1/topics/t/records/0/${offset}`)).status
