@@ -51,10 +51,14 @@ export async function compareAcls({ source, own, bounds, differences }: Compared
       ? (['different', 'Set authorizer.class.name on the brokers of this cluster'] as const)
       : (['pending', WAIT] as const)
   for (const acl of without(theirs, ours ?? [])) {
-    differences.add('acls', { status, reason: `An ACL is missing here: ${aclText(acl)}`, remedy })
+    differences.add('acls', {
+      status,
+      reason: `An ACL of the source is missing in this cluster: ${aclText(acl)}`,
+      remedy,
+    })
   }
   for (const acl of without(ours ?? [], theirs)) {
-    const reason = `An ACL exists only here: ${aclText(acl)}`
+    const reason = `An ACL exists only in this cluster: ${aclText(acl)}`
     differences.add('acls', {
       status: 'note',
       reason,
@@ -83,9 +87,11 @@ export async function copyQuotas(clusters: Clusters): Promise<void> {
 export async function compareQuotas(clusters: ComparedClusters): Promise<void> {
   for (const { text, values, here } of await pairedQuotas(clusters)) {
     for (const [name, value] of values.entries().filter(([key, limit]) => here?.get(key) !== limit)) {
-      const reason = `${name} of ${text} is ${value} in the source and ${here?.get(name) ?? 'not set'} here`
+      const reason = `${name} of ${text} is ${value} in the source and ${here?.get(name) ?? 'not set'} in this cluster`
       const [status, remedy] =
-        here === undefined ? (['pending', WAIT] as const) : (['different', 'Set it here (ottla quota)'] as const)
+        here === undefined
+          ? (['pending', WAIT] as const)
+          : (['different', 'Set the quota in this cluster (ottla quota)'] as const)
       clusters.differences.add('quotas', { status, reason, remedy })
     }
   }

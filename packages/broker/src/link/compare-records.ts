@@ -33,7 +33,7 @@ export interface ComparedLog {
   readonly ours: OffsetRange
 }
 
-export const COPY_AGAIN = 'Delete the topic here, and the link copies it again'
+export const COPY_AGAIN = 'Delete the topic in this cluster so that the link copies it again'
 
 /** Size limit of each fetch in a full comparison. */
 const FETCH_BYTES_MAX = 1024 * 1024
@@ -50,7 +50,7 @@ export async function compareLogs(clusters: ComparedClusters, topic: SharedTopic
   })
   // A promotion appends a batch to each log, so a topic whose logs are all empty was never promoted.
   if (!topic.isMirror && ours.every(({ end }) => end === 0)) {
-    const reason = 'A topic of this name was created here, so the link does not copy it'
+    const reason = 'A topic with this name was created in this cluster, so the link does not copy it'
     differences.add(`topic:${topic.name}`, { status: 'different', reason, remedy: COPY_AGAIN })
     return []
   }
@@ -68,8 +68,8 @@ async function noteOpenTransactions({ own, bounds, differences }: ComparedCluste
   const queries = logs.map(({ topic, partition }) => ({ topic, partition, at: 'end' as const }))
   const stable = await listOffsets(own, queries, { ...bounds, isolation: 'read_committed' })
   for (const { topic, partition } of logs.filter(({ ours }, i) => stable[i]!.offset < ours.end)) {
-    const reason = `${topic}-${partition} has an open transaction, which a promotion aborts here`
-    const remedy = 'Make sure that its producer has stopped and does not commit it in the source'
+    const reason = `${topic}-${partition} has an open transaction, which a promotion will abort in this cluster`
+    const remedy = 'Make sure that the producer has stopped and does not commit the transaction in the source'
     differences.add(`records:${topic}`, { status: 'note', reason, remedy })
   }
 }
@@ -92,7 +92,7 @@ async function ofMirror(
   const place = `${log.topic}-${log.partition}`
   const lag = Math.max(0, theirs.end - Math.max(ours.end, theirs.start))
   if (copy?.state === 'failed') {
-    const reason = `Cannot copy ${place}, which lacks ${lag} records: ${copy.error}`
+    const reason = `Cannot copy ${place}, which is ${lag} records behind the source: ${copy.error}`
     return {
       status: 'different',
       reason,
@@ -105,18 +105,18 @@ async function ofMirror(
     return { status: 'different', reason, remedy: COPY_AGAIN }
   }
   if (ours.end < theirs.end) {
-    const reason = `${place} ends at ${ours.end} here and at ${theirs.end} in the source`
-    return { status: 'pending', reason, remedy: 'Stop its producers, and wait for the link', lag }
+    const reason = `${place} ends at offset ${ours.end} in this cluster and at ${theirs.end} in the source`
+    return { status: 'pending', reason, remedy: "Stop the topic's producers, and wait for the link to catch up", lag }
   }
   if (ours.end > theirs.end) {
-    const reason = `${place} ends at ${ours.end} here, and ended at ${theirs.end} in the source a moment before`
-    return { status: 'pending', reason, remedy: 'Stop its producers' }
+    const reason = `${place} ends at offset ${ours.end} in this cluster, but ended at ${theirs.end} in the source a moment earlier`
+    return { status: 'pending', reason, remedy: "Stop the topic's producers" }
   }
   if (ours.start === theirs.start) return null
-  const reason = `${place} starts at ${ours.start} here and at ${theirs.start} in the source`
+  const reason = `${place} starts at offset ${ours.start} in this cluster and at ${theirs.start} in the source`
   // Checked last, so that an operator who accepts this difference still gets the mirror's last records.
   if (ours.start > theirs.start && ours.start > (await sourceStart(clusters, log))) {
-    return { status: 'different', reason: `${reason}: records were deleted here`, remedy: COPY_AGAIN }
+    return { status: 'different', reason: `${reason}: records were deleted in this cluster`, remedy: COPY_AGAIN }
   }
   return { status: 'pending', reason, remedy: WAIT }
 }
@@ -132,14 +132,14 @@ async function ofWritable(clusters: ComparedClusters, log: ComparedLog, topic: S
   const { theirs, ours } = log
   if (theirs.start === theirs.end) return null
   if (ours.start >= theirs.end && ours.end > theirs.end) {
-    const reason = `The offsets of ${log.topic}-${log.partition} that the source has are deleted here, and cannot be compared`
+    const reason = `Cannot compare ${log.topic}-${log.partition}: this cluster has deleted all offsets that the source still has`
     if (topic.wasCopied) return { status: 'note', reason, remedy: NO_ACTION }
     return { status: 'unknown', reason, remedy: `If the topic was not promoted: ${COPY_AGAIN.toLowerCase()}` }
   }
   // The control record that ends mirroring takes one offset.
   if (ours.end > theirs.end && !(await haveDiverged(clusters, log))) return null
-  const reason = `The source has records of ${log.topic}-${log.partition} that are missing here, where the topic is not a mirror`
-  const remedy = `If it was promoted, stop its producers in the source and send their last records again. If not: ${COPY_AGAIN.toLowerCase()}`
+  const reason = `The source has records of ${log.topic}-${log.partition} that are missing in this cluster, where the topic is not a mirror`
+  const remedy = `If it was promoted, stop its source producers and resend their last records. Otherwise, ${COPY_AGAIN.toLowerCase()}`
   return { status: 'different', reason, remedy }
 }
 

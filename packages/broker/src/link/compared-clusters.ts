@@ -16,7 +16,7 @@ export interface ComparedClusters {
 /** A difference and its remedy. */
 export type Finding = Pick<LinkDifference, 'status' | 'reason' | 'remedy'> & { readonly lag?: number }
 
-export const WAIT = 'Wait for the link'
+export const WAIT = 'Wait for the link to catch up'
 export const NO_ACTION = 'No action is needed'
 
 export class Differences {

@@ -28,7 +28,7 @@ import { isSameTopic, mirrorSettings, newMirror, settingChanges } from './mirror
 import { committedIn, placeOf } from './mirrored-offsets.ts'
 import type { BatchPosition } from './stored-batches.ts'
 
-const SET_OFFSETS = 'set the offsets here (ottla group reset-offsets)'
+const SET_OFFSETS = 'set the offsets in this cluster (ottla group reset-offsets)'
 
 export type VerifyRequest = RequestOf<typeof VerifyLink>
 
@@ -116,11 +116,19 @@ export class Comparison {
     const present = new Set(topics.map(({ name }) => name))
     for (const name of mirrors.filter((mirror) => !present.has(mirror) && !denied.has(`topic:${mirror}`))) {
       const reason = 'The source no longer has this topic'
-      this.#differences.add(`topic:${name}`, { status: 'different', reason, remedy: 'Delete the topic here' })
+      this.#differences.add(`topic:${name}`, {
+        status: 'different',
+        reason,
+        remedy: 'Delete the topic in this cluster',
+      })
     }
     const idle = patterns.filter((pattern) => !topics.some(({ name }) => matchesWildcards(pattern, name)))
     if (this.#request.topics !== null) {
-      const finding = { status: 'different', reason: 'The source has no such topic', remedy: 'Check the name' } as const
+      const finding = {
+        status: 'different',
+        reason: 'The source has no such topic',
+        remedy: 'Check the topic name',
+      } as const
       for (const name of idle.filter((one) => !this.#isMirror(one) && !denied.has(`topic:${one}`))) {
         this.#differences.add(`topic:${name}`, finding)
       }
@@ -143,7 +151,10 @@ export class Comparison {
       const { name } = topic
       if (topic.error !== null) throw topic.error
       if (!this.#isMirror(name) && !matchesAny(this.#settings.topics, name)) {
-        const [reason, remedy] = ['The link does not cover this topic', 'Add it: ottla link alter --topics']
+        const [reason, remedy] = [
+          'The link does not cover this topic',
+          'Add the topic to the link: ottla link alter --topics',
+        ]
         return this.#differences.add(`topic:${name}`, { status: 'different', reason, remedy })
       }
       const ours = this.#image().topicsByName.get(name)
@@ -173,9 +184,11 @@ export class Comparison {
       return false
     }
     if (there === here || (!isMirror && here > there)) return true
-    const reason = `The topic has ${there} partitions in the source and ${here} here`
+    const reason = `The topic has ${there} partitions in the source and ${here} in this cluster`
     const isPending = isMirror && there > here && !ours.configs.has('mirror.promote')
-    const remedy = isMirror ? COPY_AGAIN : 'Add the partitions here, or delete the topic so that the link copies it'
+    const remedy = isMirror
+      ? COPY_AGAIN
+      : 'Add the partitions in this cluster, or delete the topic so that the link copies it'
     this.#differences.add(
       name,
       isPending ? { status: 'pending', reason, remedy: WAIT } : { status: 'different', reason, remedy },
@@ -205,7 +218,7 @@ export class Comparison {
     const name = `settings:${mirror.name}`
     const { values, adjustments } = await this.#sourceSettings(mirror.name)
     for (const { name: setting, value } of settingChanges(mirror.configs, values)) {
-      const reason = `${setting} is ${value ?? 'not set'} in the source and ${mirror.configs.get(setting) ?? 'not set'} here`
+      const reason = `${setting} is ${value ?? 'not set'} in the source and ${mirror.configs.get(setting) ?? 'not set'} in this cluster`
       this.#differences.add(name, { status: 'pending', reason, remedy: WAIT })
     }
     if (adjustments.length === 0) return
@@ -262,7 +275,7 @@ async function compareGroups(clusters: ComparedClusters, compared: ComparedGroup
       ours.delete(place)
     }
     for (const { topic, partition } of ours.values().filter((row) => compared.isMirror(row.topic))) {
-      const reason = `The group has an offset of ${topic}-${partition} only here`
+      const reason = `The group has an offset for ${topic}-${partition} in this cluster, but not in the source`
       differences.add(name, { status: 'note', reason, remedy: NO_ACTION })
     }
   }
@@ -281,15 +294,20 @@ function findingOf({ isMirror, ownGroups }: ComparedGroups, { groupId, log, ther
   // The link clamps a copied offset to the end of the log.
   const wanted = Math.min(there, log.theirs.end)
   if (here === wanted || here === there) return null
-  const reason = `The offset of ${log.topic}-${log.partition} is ${there} in the source and ${here ?? 'missing'} here`
+  const reason = `The offset of ${log.topic}-${log.partition} is ${there} in the source and ${here ?? 'missing'} in this cluster`
   if (!isMirror(log.topic)) {
     // A higher offset is expected after a promotion, because the group continues consuming in this cluster.
     if (here !== undefined && here > wanted) return null
-    return { status: 'different', reason, remedy: `Stop its consumers in the source, and ${SET_OFFSETS}` }
+    return { status: 'different', reason, remedy: `Stop the group's consumers in the source, and ${SET_OFFSETS}` }
   }
-  const follow = 'To follow the source, stop its consumers here and delete its offsets (ottla group delete-offsets)'
+  const follow =
+    "To copy the source's offsets again, stop the group's consumers in this cluster and delete its offsets (ottla group delete-offsets)"
   if (ownGroups.has(groupId, log.topic)) {
     return { status: 'different', reason: `${reason}, where the group has consumed the topic`, remedy: follow }
   }
-  return { status: 'pending', reason, remedy: `Stop its consumers, and wait for the link. ${follow}` }
+  return {
+    status: 'pending',
+    reason,
+    remedy: `Stop the group's consumers, and wait for the link to catch up. ${follow}`,
+  }
 }

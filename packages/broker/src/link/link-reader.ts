@@ -53,7 +53,7 @@ const BUFFER_BYTES_MAX = 16 * 1024 * 1024
 /** The reader waits for an fsync after appending this many bytes, because the source may be much faster than the disk. */
 const UNSYNCED_BYTES_MAX = 16 * 1024 * 1024
 
-const COPY_AGAIN = 'delete the mirror here to copy the topic again, or promote it with --now'
+const COPY_AGAIN = 'delete the mirror in this cluster to copy the topic again, or promote it with --now'
 
 export class LinkReader implements AsyncDisposable {
   readonly #options: LinkReaderOptions

@@ -173,7 +173,10 @@ export class LinkReconciler implements AsyncDisposable {
   async #checkPromoted(topic: string): Promise<void> {
     const query = { topic, partition: 0, at: 'end' } as const
     const [end] = await listOffsets(this.#options.own, [query], { signal: this.#stop.signal })
-    if (end!.offset === 0) throw new Error('A topic of this name was created here. Delete it, and the link copies it')
+    if (end!.offset === 0)
+      throw new Error(
+        'A topic with this name was created in this cluster. Delete it so that the link can copy the source topic',
+      )
   }
 
   async #reconcile(topic: TopicDescription, mirror: TopicImage | undefined): Promise<void> {

@@ -32,7 +32,7 @@ test('a source setting that this cluster would reject is clamped or omitted, and
   assert.deepEqual(mirrorSettings(entries), {
     values: { 'segment.bytes': '1048576' },
     adjustments: [
-      'segment.bytes=100000 is out of range, and is 1048576 here',
+      'segment.bytes=100000 is out of range, so the mirror uses 1048576',
       'message.format.version=2.1 is not copied',
       'compression.type=x is not copied',
     ],

@@ -40,7 +40,8 @@ export function mirrorSettings(entries: readonly ConfigEntry[]): MirrorSettings 
     const valid = key === undefined ? null : nearestValid(key, value)
     if (valid !== null) values[name] = valid
     if (valid === null) adjustments.push(`${name}=${value} is not copied`)
-    else if (violation(key!, value) !== null) adjustments.push(`${name}=${value} is out of range, and is ${valid} here`)
+    else if (violation(key!, value) !== null)
+      adjustments.push(`${name}=${value} is out of range, so the mirror uses ${valid}`)
   }
   return { values, adjustments }
 }
