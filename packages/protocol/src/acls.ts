@@ -70,7 +70,10 @@ export function nameOfCode<Name extends string>(
   return (Object.keys(table) as Name[]).find((name) => table[name] === code)
 }
 
-/** Whether a client can have this principal, or it is the wildcard. Only custom Java classes give clients another principal type. */
+/**
+ * Whether the principal is the wildcard or one that a client can have. In Kafka, only custom Java classes give clients another principal
+ * type.
+ */
 export function isOfClients(principal: string): boolean {
   return /^User:./s.test(principal)
 }

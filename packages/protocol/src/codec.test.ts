@@ -40,14 +40,14 @@ function hex(version: number, value: Parameters<ReturnType<(typeof Sample)['at']
   return encode(Sample.at(version), value).toString('hex')
 }
 
-test('each version writes its own fields in the order of the table', () => {
+test('encodes only the fields of the requested version, in schema order', () => {
   assert.equal(hex(0, { id: 1, old: 'a' }), '00000001000161')
   assert.equal(hex(1, { id: 1, list: [2, 3], limit: 4 }), '0000000100000002020300000004')
   assert.equal(hex(2, { id: 1, list: [2] }), '000000010202ffffffff00')
   assert.equal(hex(3, { id: 1, maybe: { flag: true } }), '00000001010101' + '00' + '00')
 })
 
-test('a reader returns the fields of all versions, absent ones with their defaults', () => {
+test('decoding returns the default value for fields that the version lacks', () => {
   for (const version of [0, 1, 2, 3]) {
     const read = decode(Sample.at(version), encode(Sample.at(version), { id: 1 }))
     assert.deepEqual(read, { ...defaults, inner: { level: 5, names: [] } })
@@ -55,7 +55,7 @@ test('a reader returns the fields of all versions, absent ones with their defaul
   }
 })
 
-test('each message has its own default objects', () => {
+test('decoded messages do not share their default objects', () => {
   const buffer = encode(Sample.at(0), { id: 1 })
   const first = decode(Sample.at(0), buffer)
   first.list.push(9)
@@ -77,7 +77,7 @@ test('writing a field that the version lacks fails, unless the value is the defa
   assert.equal(hex(1, { id: 1, old: 'dropped' }), hex(1, { id: 1 }))
 })
 
-test('the failure names the message, the version and the field', () => {
+test('an encoding error names the message, the version and the field', () => {
   assert.throws(() => hex(0, { id: 1, list: [1] }), /Cannot encode Sample v0: this version has no list/)
 })
 
@@ -89,7 +89,7 @@ test('tagged fields are written in order, and only when they are not the default
   assert.equal(hex(2, { id: 1, note: null, inner: { level: 5, names: [] } }), '0000000101ffffffff' + '00')
 })
 
-test('unknown tagged fields are skipped, known ones are read', () => {
+test('decoding skips unknown tagged fields and reads known tagged fields', () => {
   const read = decode(Sample.at(2), Buffer.from('0000000101ffffffff' + '03' + '0101aa' + '0302026e' + '0700', 'hex'))
   assert.deepEqual(read, { ...defaults, inner: { level: 5, names: [] }, note: 'n' })
 })
@@ -100,7 +100,7 @@ test('a tagged field with a wrong size is rejected', () => {
   }
 })
 
-test('a struct that may be null has a marker: int8 in place, unsigned varint in a tag', () => {
+test('a nullable struct is prefixed with an int8 marker, or with an unsigned varint marker in a tagged field', () => {
   const Marked = data(
     'Marked',
     { versions: [0, 0], flexible: 0 },
@@ -136,7 +136,7 @@ test('an omitted nullable field is written as null', () => {
   )
 })
 
-test('wrong values of every kind are EncodeErrors', () => {
+test('encoding an invalid value of any field type throws an EncodeError', () => {
   assert.throws(() => hex(1, { id: 'x' as never }), EncodeError)
   assert.throws(() => hex(1, {} as never), EncodeError)
   assert.throws(() => hex(1, null as never), EncodeError)
@@ -145,7 +145,7 @@ test('wrong values of every kind are EncodeErrors', () => {
   assert.throws(() => hex(2, { id: 1, inner: { level: 6 } as never }), EncodeError)
 })
 
-test('records are written from one buffer or from a list, and read as a view', () => {
+test('a records field is encoded from one buffer or a list of buffers, and decoded without copying', () => {
   const Batch = data('Batch', { versions: [0, 1], flexible: 1 }, { records: records.nullable(), tail: bytes })
   const [one, two] = [Buffer.alloc(2000, 1), Buffer.from('ab')]
   for (const version of [0, 1]) {
@@ -161,12 +161,12 @@ test('records are written from one buffer or from a list, and read as a view', (
   }
 })
 
-test('bytes after a message are a DecodeError', () => {
+test('trailing bytes after a message cause a DecodeError', () => {
   const buffer = Buffer.concat([encode(Sample.at(0), { id: 1 }), Buffer.from([0])])
   assert.throws(() => decode(Sample.at(0), buffer), DecodeError)
 })
 
-test('a codec is compiled once, and making a table compiles nothing', () => {
+test('a codec is compiled only once, and defining a schema does not compile it', () => {
   const before = globalThis.Function
   let compiled = 0
   globalThis.Function = new Proxy(before, {
@@ -190,7 +190,7 @@ test('a codec is compiled once, and making a table compiles nothing', () => {
   }
 })
 
-test('a version that does not exist is a bug of the caller', () => {
+test('requesting the codec of an unknown version throws a programming error', () => {
   assert.throws(() => Sample.at(4), /Sample has versions 0 to 3, not 4/)
   assert.throws(() => Fetch.request.at(3), /FetchRequest has versions 4 to 18, not 3/)
 })
@@ -215,7 +215,7 @@ test('int64Saturating fields accept Long.MAX', () => {
   assert.equal(read.topics[0]!.topicId, ZERO_UUID)
 })
 
-test('the static types are those of the table', () => {
+test('the TypeScript types of a message are inferred from its schema', () => {
   const request: RequestInputOf<typeof LeaveGroup> = { groupId: 'g', members: [{ memberId: 'm' }] }
   const read: RequestOf<typeof LeaveGroup> = decode(LeaveGroup.request.at(5), encode(LeaveGroup.request.at(5), request))
   const reason: string | null = read.members[0]!.reason

@@ -59,7 +59,7 @@ export class Message<T extends Table> {
 
   #compile(version: number): Codec<Output<T>, Input<T>> {
     const [first, last] = this.versions
-    assert(version >= first && version <= last, `${this.name} has versions ${first} to ${last}, not ${version}`)
+    assert(version >= first && version <= last, `${this.name} supports versions ${first} to ${last}, not ${version}`)
     const codec = new Compiler(`${this.name} v${version}`, version, version >= this.flexible).compile(this.table)
     this.#codecs[version] = codec
     return codec
@@ -151,7 +151,10 @@ type Row = {
   readonly tag: number | null
 }
 
-/** The smallest size of a value, to check counts before allocating memory. For strings and bytes it is that of the length. */
+/**
+ * The minimum encoded size of each type, used to validate array lengths before allocating memory. For strings and bytes it is the size of
+ * the length prefix.
+ */
 const bytesMin: Readonly<Record<string, number>> = {
   bool: 1,
   int8: 1,
@@ -202,7 +205,7 @@ return { read: ${read}, write(w, v) { try { ${write}(w, v) } catch (error) { thr
     )
   }
 
-  /** Defines one function for each purpose and subject, and returns its name. */
+  /** Defines a function in the script, once per purpose and subject, and returns its name. */
   #define(purpose: string, subject: unknown, body: () => string): string {
     const names = this.#names.get(purpose) ?? new Map<unknown, string>()
     this.#names.set(purpose, names)
@@ -317,7 +320,10 @@ return { read: ${read}, write(w, v) { try { ${write}(w, v) } catch (error) { thr
     return `if (${e} !== undefined && !(${this.#isDefault(row.field, e)})) lacks('${row.name}')`
   }
 
-  /** The value, or its replacement if the caller has omitted it. Without a replacement the type check throws. */
+  /**
+   * Returns an expression for the value, or for its default if the caller has omitted it. If the field has no default, the type check
+   * throws.
+   */
   #orOmitted(row: Row, e: string): string {
     const standIn = this.#standIn(row)
     return standIn === null ? e : `(${e} === undefined ? ${standIn} : ${e})`
@@ -403,7 +409,7 @@ return { read: ${read}, write(w, v) { try { ${write}(w, v) } catch (error) { thr
     })
   }
 
-  // ---- both
+  // ---- shared by reading and writing
 
   #lengthed(kind: 'string' | 'bytes' | 'records', nullable: boolean): string {
     return `${this.#family}${nullable ? 'Nullable' : ''}${kind === 'string' ? 'String' : 'Bytes'}`
@@ -428,7 +434,7 @@ return { read: ${read}, write(w, v) { try { ${write}(w, v) } catch (error) { thr
     const rows = this.#rows(table).filter((row) => row.present && row.tag === null)
     const fields = rows.reduce((sum, row) => sum + this.#bytesMin(row.type, row.nullable), 0)
     const bytes = fields + (this.#flexible ? 1 : 0)
-    assert(bytes > 0, `${this.#label}: an element takes at least one byte`)
+    assert(bytes > 0, `${this.#label}: an array element must take at least one byte`)
     return bytes
   }
 }

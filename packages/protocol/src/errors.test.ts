@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { errorCode, errorName, errorNames, ProtocolError } from './errors.ts'
 
-test('every error has its own code, and the code gives back its name', () => {
+test('every error has a unique code that maps back to its name', () => {
   for (const name of errorNames) assert.equal(errorName(errorCode(name)), name)
 })
 
-test('a code of a newer Kafka is an unknown server error', () => {
+test('an error code from a newer Kafka version maps to UNKNOWN_SERVER_ERROR', () => {
   assert.equal(errorName(20_000), 'UNKNOWN_SERVER_ERROR')
 })
 

@@ -1,6 +1,6 @@
 /**
- * The errors of Kafka's protocol, with their code, whether the same request may succeed later, and a default message. The code of
- * Ottla uses the names. The numbers occur only in messages.
+ * The errors of Kafka's protocol. Each has a code, a flag for whether it is retriable, and a default message. Ottla's source code uses the
+ * names. The numeric codes occur only in protocol messages.
  */
 
 type Row = { readonly code: number; readonly retriable: boolean; readonly message: string }
@@ -8,7 +8,7 @@ type Row = { readonly code: number; readonly retriable: boolean; readonly messag
 const row = (code: number, retriable: boolean, message: string): Row => ({ code, retriable, message })
 
 const rows = {
-  UNKNOWN_SERVER_ERROR: row(-1, false, 'The server met an unexpected error.'),
+  UNKNOWN_SERVER_ERROR: row(-1, false, 'The server encountered an unexpected error.'),
   NONE: row(0, false, 'No error.'),
   OFFSET_OUT_OF_RANGE: row(1, false, 'The offset lies outside the range of the partition.'),
   CORRUPT_MESSAGE: row(
@@ -26,32 +26,36 @@ const rows = {
   MESSAGE_TOO_LARGE: row(10, false, 'The record batch is larger than the topic allows.'),
   STALE_CONTROLLER_EPOCH: row(11, false, 'A newer controller has been elected.'),
   OFFSET_METADATA_TOO_LARGE: row(12, false, 'The metadata of the committed offset is too large.'),
-  NETWORK_EXCEPTION: row(13, true, 'The connection ended before a response came.'),
+  NETWORK_EXCEPTION: row(13, true, 'The connection closed before a response was received.'),
   COORDINATOR_LOAD_IN_PROGRESS: row(14, true, 'The coordinator is still loading its state.'),
   COORDINATOR_NOT_AVAILABLE: row(15, true, 'The coordinator is not available.'),
   NOT_COORDINATOR: row(16, true, 'This broker is not the coordinator.'),
   INVALID_TOPIC_EXCEPTION: row(17, false, 'The topic is not valid for this operation.'),
-  RECORD_LIST_TOO_LARGE: row(18, false, 'The batch is larger than a segment may be.'),
-  NOT_ENOUGH_REPLICAS: row(19, true, 'Too few replicas are in sync to take the records.'),
+  RECORD_LIST_TOO_LARGE: row(18, false, 'The record batch is larger than the configured segment size.'),
+  NOT_ENOUGH_REPLICAS: row(19, true, 'There are too few in-sync replicas to accept the records.'),
   NOT_ENOUGH_REPLICAS_AFTER_APPEND: row(
     20,
     true,
     'The records were written, but to fewer in-sync replicas than required.',
   ),
   INVALID_REQUIRED_ACKS: row(21, false, 'The required acks must be -1, 0 or 1.'),
-  ILLEGAL_GENERATION: row(22, false, 'The generation of the group is another one.'),
-  INCONSISTENT_GROUP_PROTOCOL: row(23, false, "The member's protocol type or protocols do not fit the group."),
+  ILLEGAL_GENERATION: row(22, false, 'The generation id does not match the current generation of the group.'),
+  INCONSISTENT_GROUP_PROTOCOL: row(
+    23,
+    false,
+    "The member's protocol type or protocols are incompatible with those of the group.",
+  ),
   INVALID_GROUP_ID: row(24, false, 'The group id is invalid.'),
   UNKNOWN_MEMBER_ID: row(25, false, 'The group has no such member.'),
   INVALID_SESSION_TIMEOUT: row(26, false, "The session timeout lies outside the broker's limits."),
-  REBALANCE_IN_PROGRESS: row(27, false, 'The group is rebalancing: join again.'),
+  REBALANCE_IN_PROGRESS: row(27, false, 'The group is rebalancing, so the member must rejoin.'),
   INVALID_COMMIT_OFFSET_SIZE: row(28, false, 'The committed offset is too large to be stored.'),
   TOPIC_AUTHORIZATION_FAILED: row(29, false, 'Not authorized for the topic.'),
   GROUP_AUTHORIZATION_FAILED: row(30, false, 'Not authorized for the group.'),
   CLUSTER_AUTHORIZATION_FAILED: row(31, false, 'Not authorized for the cluster.'),
   INVALID_TIMESTAMP: row(32, false, "A record's timestamp is out of the accepted range."),
   UNSUPPORTED_SASL_MECHANISM: row(33, false, 'The SASL mechanism is not enabled.'),
-  ILLEGAL_SASL_STATE: row(34, false, 'The request does not fit the state of the SASL exchange.'),
+  ILLEGAL_SASL_STATE: row(34, false, 'The request is not valid in the current state of the SASL exchange.'),
   UNSUPPORTED_VERSION: row(35, false, 'The version of the request is not supported.'),
   TOPIC_ALREADY_EXISTS: row(36, false, 'A topic of this name exists already.'),
   INVALID_PARTITIONS: row(37, false, 'The number of partitions is invalid.'),
@@ -63,24 +67,32 @@ const rows = {
   INVALID_REPLICA_ASSIGNMENT: row(39, false, 'The replica assignment is invalid.'),
   INVALID_CONFIG: row(40, false, 'The configuration is invalid.'),
   NOT_CONTROLLER: row(41, true, 'This broker is not the controller.'),
-  INVALID_REQUEST: row(42, false, 'The request is malformed or contradicts itself.'),
-  UNSUPPORTED_FOR_MESSAGE_FORMAT: row(43, false, 'The message format of the broker does not support this.'),
-  POLICY_VIOLATION: row(44, false, 'A policy of the cluster forbids this.'),
+  INVALID_REQUEST: row(42, false, 'The request is malformed or inconsistent.'),
+  UNSUPPORTED_FOR_MESSAGE_FORMAT: row(43, false, 'The message format of the broker does not support this request.'),
+  POLICY_VIOLATION: row(44, false, 'The request violates a policy of the cluster.'),
   OUT_OF_ORDER_SEQUENCE_NUMBER: row(45, false, "The producer's sequence number does not follow the last one."),
   DUPLICATE_SEQUENCE_NUMBER: row(46, false, "The producer's sequence number was used before."),
   INVALID_PRODUCER_EPOCH: row(47, false, "The producer's epoch is older than the current one."),
-  INVALID_TXN_STATE: row(48, false, 'The transaction is not in a state that allows this.'),
+  INVALID_TXN_STATE: row(48, false, 'The operation is not valid in the current state of the transaction.'),
   INVALID_PRODUCER_ID_MAPPING: row(49, false, 'The producer id does not belong to this transactional id.'),
   INVALID_TRANSACTION_TIMEOUT: row(50, false, 'The transaction timeout exceeds what the broker allows.'),
-  CONCURRENT_TRANSACTIONS: row(51, true, 'The transactional id is busy with another change: try again.'),
+  CONCURRENT_TRANSACTIONS: row(
+    51,
+    true,
+    'Another operation on this transactional id is in progress. Retry the request.',
+  ),
   TRANSACTION_COORDINATOR_FENCED: row(52, false, 'A newer transaction coordinator has taken over.'),
   TRANSACTIONAL_ID_AUTHORIZATION_FAILED: row(53, false, 'Not authorized for the transactional id.'),
   SECURITY_DISABLED: row(54, false, 'Security features are disabled.'),
-  OPERATION_NOT_ATTEMPTED: row(55, false, 'The operation was not attempted, since another one of the batch failed.'),
-  KAFKA_STORAGE_ERROR: row(56, true, 'The log cannot be read or written because of its disk.'),
+  OPERATION_NOT_ATTEMPTED: row(
+    55,
+    false,
+    'The operation was not attempted, because another operation in the same request failed.',
+  ),
+  KAFKA_STORAGE_ERROR: row(56, true, 'The log cannot be read or written because of a disk error.'),
   LOG_DIR_NOT_FOUND: row(57, false, 'The broker has no such log directory.'),
   SASL_AUTHENTICATION_FAILED: row(58, false, 'SASL authentication failed.'),
-  UNKNOWN_PRODUCER_ID: row(59, false, 'The partition knows nothing of this producer id.'),
+  UNKNOWN_PRODUCER_ID: row(59, false, 'The partition has no state for this producer id.'),
   REASSIGNMENT_IN_PROGRESS: row(60, false, 'A reassignment of the partition is in progress.'),
   DELEGATION_TOKEN_AUTH_DISABLED: row(61, false, 'Delegation tokens are not enabled.'),
   DELEGATION_TOKEN_NOT_FOUND: row(62, false, 'There is no such delegation token.'),
@@ -89,31 +101,39 @@ const rows = {
   DELEGATION_TOKEN_AUTHORIZATION_FAILED: row(65, false, 'Not authorized for the delegation token.'),
   DELEGATION_TOKEN_EXPIRED: row(66, false, 'The delegation token has expired.'),
   INVALID_PRINCIPAL_TYPE: row(67, false, "The principal's type is not supported."),
-  NON_EMPTY_GROUP: row(68, false, 'The group has members.'),
+  NON_EMPTY_GROUP: row(68, false, 'The group is not empty.'),
   GROUP_ID_NOT_FOUND: row(69, false, 'There is no such group.'),
   FETCH_SESSION_ID_NOT_FOUND: row(70, true, 'There is no such fetch session.'),
-  INVALID_FETCH_SESSION_EPOCH: row(71, true, 'The epoch of the fetch session is another one.'),
-  LISTENER_NOT_FOUND: row(72, true, 'The leader has no listener of the name that the request came to.'),
+  INVALID_FETCH_SESSION_EPOCH: row(71, true, 'The fetch session epoch does not match the expected epoch.'),
+  LISTENER_NOT_FOUND: row(
+    72,
+    true,
+    'The leader has no listener with the name of the listener that received the request.',
+  ),
   TOPIC_DELETION_DISABLED: row(73, false, 'Deletion of topics is disabled.'),
   FENCED_LEADER_EPOCH: row(74, true, "The leader epoch is older than this broker's."),
   UNKNOWN_LEADER_EPOCH: row(75, true, "The leader epoch is newer than this broker's."),
   UNSUPPORTED_COMPRESSION_TYPE: row(76, false, 'The compression type is not supported in this version.'),
   STALE_BROKER_EPOCH: row(77, false, 'The broker epoch is not the current one.'),
-  OFFSET_NOT_AVAILABLE: row(78, true, 'The new leader cannot tell its high watermark yet.'),
-  MEMBER_ID_REQUIRED: row(79, false, 'Join again with the member id that was given.'),
+  OFFSET_NOT_AVAILABLE: row(78, true, 'The high watermark of the new leader has not caught up yet.'),
+  MEMBER_ID_REQUIRED: row(79, false, 'The member must rejoin with the member id that the coordinator has assigned.'),
   PREFERRED_LEADER_NOT_AVAILABLE: row(80, true, 'The preferred leader is not available.'),
-  GROUP_MAX_SIZE_REACHED: row(81, false, 'The group has as many members as it may have.'),
+  GROUP_MAX_SIZE_REACHED: row(81, false, 'The group has reached its maximum size.'),
   FENCED_INSTANCE_ID: row(82, false, 'Another member took over the group instance id.'),
   ELIGIBLE_LEADERS_NOT_AVAILABLE: row(83, true, 'No eligible leader is available.'),
-  ELECTION_NOT_NEEDED: row(84, true, 'The partition needs no election.'),
+  ELECTION_NOT_NEEDED: row(84, true, 'The partition does not need a leader election.'),
   NO_REASSIGNMENT_IN_PROGRESS: row(85, false, 'No reassignment is in progress.'),
-  GROUP_SUBSCRIBED_TO_TOPIC: row(86, false, 'A group that is subscribed to the topic keeps its offsets from deletion.'),
-  INVALID_RECORD: row(87, false, 'The broker refused a record of the batch.'),
-  UNSTABLE_OFFSET_COMMIT: row(88, true, 'Offsets of open transactions stand in the way.'),
-  THROTTLING_QUOTA_EXCEEDED: row(89, true, 'The quota is used up.'),
+  GROUP_SUBSCRIBED_TO_TOPIC: row(
+    86,
+    false,
+    'The offsets cannot be deleted while the group is subscribed to the topic.',
+  ),
+  INVALID_RECORD: row(87, false, 'The broker rejected a record of the batch as invalid.'),
+  UNSTABLE_OFFSET_COMMIT: row(88, true, 'An open transaction has pending offset commits.'),
+  THROTTLING_QUOTA_EXCEEDED: row(89, true, 'The throttling quota has been exceeded.'),
   PRODUCER_FENCED: row(90, false, 'A newer producer with the same transactional id has taken over.'),
   RESOURCE_NOT_FOUND: row(91, false, 'There is no such resource.'),
-  DUPLICATE_RESOURCE: row(92, false, 'The request names a resource twice.'),
+  DUPLICATE_RESOURCE: row(92, false, 'The request contains the same resource twice.'),
   UNACCEPTABLE_CREDENTIAL: row(93, false, 'The credential does not meet the requirements.'),
   INCONSISTENT_VOTER_SET: row(
     94,
@@ -125,40 +145,48 @@ const rows = {
   PRINCIPAL_DESERIALIZATION_FAILURE: row(97, false, 'The forwarded principal cannot be read.'),
   SNAPSHOT_NOT_FOUND: row(98, false, 'There is no such snapshot.'),
   POSITION_OUT_OF_RANGE: row(99, false, 'The position lies outside the snapshot.'),
-  UNKNOWN_TOPIC_ID: row(100, true, 'This broker knows no topic of this id.'),
+  UNKNOWN_TOPIC_ID: row(100, true, 'This broker has no topic with this id.'),
   DUPLICATE_BROKER_REGISTRATION: row(101, false, 'A live broker is registered with this id.'),
   BROKER_ID_NOT_REGISTERED: row(102, false, 'No broker is registered with this id.'),
-  INCONSISTENT_TOPIC_ID: row(103, true, 'The log has another topic id than the request.'),
+  INCONSISTENT_TOPIC_ID: row(103, true, 'The topic id of the log does not match the topic id in the request.'),
   INCONSISTENT_CLUSTER_ID: row(104, false, 'The request is meant for another cluster.'),
   TRANSACTIONAL_ID_NOT_FOUND: row(105, false, 'There is no such transactional id.'),
   FETCH_SESSION_TOPIC_ID_ERROR: row(106, true, "The fetch session's use of topic ids has changed."),
-  INELIGIBLE_REPLICA: row(107, false, 'A replica of the new in-sync set may not be in it.'),
-  NEW_LEADER_ELECTED: row(108, false, 'The request was taken, and another leader was elected.'),
+  INELIGIBLE_REPLICA: row(107, false, 'The new ISR contains an ineligible replica.'),
+  NEW_LEADER_ELECTED: row(108, false, 'The request was applied, but a new leader has been elected.'),
   OFFSET_MOVED_TO_TIERED_STORAGE: row(109, false, 'The offset has moved to tiered storage.'),
-  FENCED_MEMBER_EPOCH: row(110, false, 'The member epoch was fenced by the coordinator: join again.'),
+  FENCED_MEMBER_EPOCH: row(110, false, 'The member epoch was fenced by the coordinator, so the member must rejoin.'),
   UNRELEASED_INSTANCE_ID: row(111, false, 'Another member still holds the instance id.'),
-  UNSUPPORTED_ASSIGNOR: row(112, false, 'The assignor is unknown to the group.'),
-  STALE_MEMBER_EPOCH: row(113, false, 'The member epoch is stale: try again with the current one.'),
+  UNSUPPORTED_ASSIGNOR: row(112, false, 'The group does not support the assignor.'),
+  STALE_MEMBER_EPOCH: row(113, false, 'The member epoch is stale. Retry with the current epoch.'),
   MISMATCHED_ENDPOINT_TYPE: row(114, false, 'The request was sent to an endpoint of the wrong type.'),
   UNSUPPORTED_ENDPOINT_TYPE: row(115, false, 'This type of endpoint is not supported.'),
-  UNKNOWN_CONTROLLER_ID: row(116, false, 'There is no controller of this id.'),
+  UNKNOWN_CONTROLLER_ID: row(116, false, 'There is no controller with this id.'),
   UNKNOWN_SUBSCRIPTION_ID: row(117, false, "The client's telemetry subscription id is not the current one."),
   TELEMETRY_TOO_LARGE: row(118, false, 'The pushed metrics are larger than the broker allows.'),
-  INVALID_REGISTRATION: row(119, false, "The controller refused the broker's registration."),
-  TRANSACTION_ABORTABLE: row(120, false, 'The transaction must be aborted; the producer may go on.'),
+  INVALID_REGISTRATION: row(119, false, "The controller rejected the broker's registration."),
+  TRANSACTION_ABORTABLE: row(
+    120,
+    false,
+    'The transaction must be aborted. The producer can then start a new transaction.',
+  ),
   INVALID_RECORD_STATE: row(121, false, 'The record is not in a state that allows this acknowledgement.'),
   SHARE_SESSION_NOT_FOUND: row(122, true, 'There is no such share session.'),
-  INVALID_SHARE_SESSION_EPOCH: row(123, true, 'The epoch of the share session is another one.'),
-  FENCED_STATE_EPOCH: row(124, false, 'The state epoch of the share partition is another one.'),
-  INVALID_VOTER_KEY: row(125, false, 'The voter key does not fit the receiving replica.'),
-  DUPLICATE_VOTER: row(126, false, 'The voter is in the set already.'),
-  VOTER_NOT_FOUND: row(127, false, 'The voter is not in the set.'),
+  INVALID_SHARE_SESSION_EPOCH: row(123, true, 'The share session epoch does not match the expected epoch.'),
+  FENCED_STATE_EPOCH: row(124, false, 'The state epoch does not match that of the share partition.'),
+  INVALID_VOTER_KEY: row(125, false, 'The voter key does not match the receiving replica.'),
+  DUPLICATE_VOTER: row(126, false, 'The voter is already in the voter set.'),
+  VOTER_NOT_FOUND: row(127, false, 'The voter is not in the voter set.'),
   INVALID_REGULAR_EXPRESSION: row(128, false, 'The regular expression is invalid.'),
-  REBOOTSTRAP_REQUIRED: row(129, false, "The client's metadata is too old: start again from the bootstrap servers."),
+  REBOOTSTRAP_REQUIRED: row(
+    129,
+    false,
+    "The client's metadata is stale, so it must reconnect to the bootstrap servers.",
+  ),
   STREAMS_INVALID_TOPOLOGY: row(130, false, 'The topology is invalid.'),
   STREAMS_INVALID_TOPOLOGY_EPOCH: row(131, false, 'The topology epoch is invalid.'),
   STREAMS_TOPOLOGY_FENCED: row(132, false, "The topology epoch is older than the group's."),
-  SHARE_SESSION_LIMIT_REACHED: row(133, true, 'The broker has as many share sessions as it may have.'),
+  SHARE_SESSION_LIMIT_REACHED: row(133, true, 'The broker has reached its limit of share sessions.'),
   GROUP_DELETION_FAILED: row(134, false, 'The group could not be deleted.'),
   STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED: row(135, false, 'The description of the topology could not be stored.'),
   CONTROLLER_ID_NOT_REGISTERED: row(136, false, 'No controller has this id.'),
@@ -193,7 +221,8 @@ export function isRetriable(name: ErrorName): boolean {
 }
 
 /**
- * A broker rejects a request, or a part of it. `error` is Kafka's name of the reason. With `retriable`, another attempt may succeed.
+ * The error with which a broker rejects a request, or a part of it. `error` is Kafka's name for the error. If `retriable` is true, a retry
+ * may succeed.
  */
 export class ProtocolError extends Error {
   override readonly name: 'ProtocolError' = 'ProtocolError'
@@ -214,8 +243,9 @@ export class ProtocolError extends Error {
 }
 
 /**
- * For an error that is made when a file is loaded, and returned often: making its stack takes longer than all else for one topic or group.
- * It has none, because a stack keeps alive what ran when it was made: for a file that is loaded with a request, a whole broker.
+ * Creates an error without a stack trace, for constants that are created at module load and returned often. Capturing a stack trace takes
+ * longer than all other work for one topic or group. A stack trace would also retain the objects that were in use when it was captured,
+ * which is a whole broker if the module is loaded during a request.
  */
 export function errorWithoutStack(error: ErrorName): ProtocolError {
   const made = new ProtocolError(error)

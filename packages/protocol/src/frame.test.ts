@@ -20,7 +20,7 @@ import { Writer } from './writer.ts'
 
 const header = { correlationId: 77, clientId: 'client' }
 
-test('header versions follow the flexibility of the body, but ApiVersions responses use version 0', () => {
+test('a flexible message uses the flexible header version, except that ApiVersions responses always use header version 0', () => {
   assert.deepEqual([requestHeaderVersion(Metadata, 8), requestHeaderVersion(Metadata, 9)], [1, 2])
   assert.deepEqual([responseHeaderVersion(Metadata, 8), responseHeaderVersion(Metadata, 9)], [0, 1])
   assert.deepEqual([requestHeaderVersion(ApiVersions, 2), requestHeaderVersion(ApiVersions, 3)], [1, 2])
@@ -28,7 +28,7 @@ test('header versions follow the flexibility of the body, but ApiVersions respon
   assert.deepEqual([requestHeaderVersion(SaslHandshake, 1), responseHeaderVersion(SaslHandshake, 1)], [1, 0])
 })
 
-test('a request is read back from its frame, in classic and flexible versions', () => {
+test('a request round-trips through its frame, in classic and flexible versions', () => {
   for (const version of [8, 9, 13]) {
     const frame = Buffer.concat(encodeRequest(Metadata, version, header, { topics: [{ name: 'orders' }] }))
     assert.equal(frame.readInt32BE(0), frame.length - 4)
@@ -40,7 +40,7 @@ test('a request is read back from its frame, in classic and flexible versions', 
   }
 })
 
-test('a response is read back from its frame, and its correlation id can be read first', () => {
+test('a response round-trips through its frame, and its correlation id can be read before it is decoded', () => {
   for (const [api, version] of [[SaslHandshake, 1]] as const) {
     const frame = Buffer.concat(encodeResponse(api, version, 77, { errorCode: 0, mechanisms: ['PLAIN'] }))
     assert.equal(frame.readInt32BE(0), frame.length - 4)
@@ -52,7 +52,7 @@ test('a response is read back from its frame, and its correlation id can be read
   assert.deepEqual(decodeResponse(Produce, 9, frame.subarray(4)).responses, [])
 })
 
-test('large records of a request are not copied', () => {
+test('encoding a request does not copy large record sets', () => {
   const records = Buffer.alloc(5000, 1)
   const topicData = [{ name: 't', partitionData: [{ index: 0, records }] }]
   const parts = encodeRequest(Produce, 9, header, { acks: -1, timeoutMs: 1, topicData })
@@ -68,19 +68,19 @@ test('a writer can be reused while earlier frames are still in use', () => {
   assert.equal(correlationIdOf(Buffer.concat(second).subarray(4)), 2)
 })
 
-test('a client id of null is read as the empty one', () => {
+test('a null client id is decoded as an empty string', () => {
   const frame = Buffer.concat(
     encodeRequest(SaslHandshake, 1, { correlationId: 1, clientId: null }, { mechanism: 'PLAIN' }),
   )
   assert.equal(readRequestHeader(new Reader(frame, 4), () => SaslHandshake.flexible).clientId, '')
 })
 
-test('a key that is not served is a DecodeError', () => {
+test('an unsupported API key causes a DecodeError', () => {
   const frame = Buffer.concat(encodeRequest(SaslHandshake, 1, header, { mechanism: 'PLAIN' }))
   assert.throws(() => readRequestHeader(new Reader(frame, 4), () => undefined), DecodeError)
 })
 
-test('bytes after a request are accepted by default; after a response they are an error', () => {
+test('trailing bytes are accepted after a request by default, but rejected after a response', () => {
   const request = Buffer.concat([...encodeRequest(SaslHandshake, 1, header, { mechanism: 'PLAIN' }), Buffer.from([1])])
   for (const trailing of ['accepted', 'refused'] as const) {
     const reader = new Reader(request, 4)
@@ -96,7 +96,7 @@ test('bytes after a request are accepted by default; after a response they are a
   assert.throws(() => decodeResponse(SaslHandshake, 1, response.subarray(4)), DecodeError)
 })
 
-test('a Metadata response with 200,000 partitions is read, although a request may not have so many elements', () => {
+test('decodes a Metadata response with 200,000 partitions, although that exceeds the element limit for requests', () => {
   const nodes = [1, 2, 3]
   const partitions = Array.from({ length: 200_000 }, (_, partitionIndex) => {
     return { errorCode: 0, partitionIndex, leaderId: 1, replicaNodes: nodes, isrNodes: nodes }

@@ -21,7 +21,7 @@ export type RequestHeader = {
   readonly apiKey: number
   readonly apiVersion: number
   readonly correlationId: number
-  /** '' if the client sent null. */
+  /** The client id, or an empty string if the client sent null. */
   readonly clientId: string
 }
 

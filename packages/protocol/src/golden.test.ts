@@ -40,7 +40,7 @@ function convert(type: FieldType, value: unknown): unknown {
   return type.kind === 'bigint64' ? BigInt(value as number) : value
 }
 
-test('messages are encoded and decoded to exactly the bytes of Kafka, compiled and interpreted', () => {
+test('compiled and interpreted codecs encode and decode exactly the same bytes as Kafka', () => {
   for (const { name, version, value, hex } of golden.filter((one) => !headers.includes(one))) {
     const message = everyMessage.find((one) => one.name === name)!
     const given = fromJson(message.table, value)
@@ -57,7 +57,7 @@ test('messages are encoded and decoded to exactly the bytes of Kafka, compiled a
   }
 })
 
-test('headers are written to the bytes of Kafka and read back', () => {
+test('headers are encoded to the same bytes as in Kafka, and round-trip', () => {
   for (const { name, version, value, hex } of headers) {
     const writer = new Writer()
     const reader = new Reader(Buffer.from(hex, 'hex'))

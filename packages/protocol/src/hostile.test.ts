@@ -1,4 +1,6 @@
-/** What a broken or malicious peer can send. Seeds are fixed: a failure names message, version, round and bytes. */
+/**
+ * Tests frames that a broken or malicious peer can send. The seeds are fixed, and a failure names the message, version, round and bytes.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Random, seededRandom } from '@ottla/base'
@@ -55,8 +57,8 @@ function attack(codec: Codec<Value, Value>, frame: Buffer, tools: { reader: Read
     if (!(error instanceof DecodeError)) throw error
     return false
   } finally {
-    assert.ok(reader.at <= frame.length, 'nothing is read behind the end')
-    assert.ok(reader.elements <= frame.length * arrayDepthMax, 'elements are in proportion to bytes')
+    assert.ok(reader.at <= frame.length, 'the decoder does not read past the end of the frame')
+    assert.ok(reader.elements <= frame.length * arrayDepthMax, 'the number of elements is bounded by the frame size')
   }
   writer.reset()
   codec.write(writer, value)
@@ -81,8 +83,10 @@ function attackVersion(message: AnyMessage, version: number, tools: { reader: Re
   return taken
 }
 
-test('hostile frames give values or DecodeErrors, in proportion to their bytes', { timeout: 120_000 }, () => {
-  // Making a stack trace costs ten times what it takes to reject a frame.
+test('malformed frames either decode or throw a DecodeError, with allocations bounded by their size', {
+  timeout: 120_000,
+}, () => {
+  // Capturing a stack trace takes ten times as long as rejecting a frame.
   const { stackTraceLimit } = Error
   Error.stackTraceLimit = 0
   const tools = { reader: new Reader(Buffer.alloc(0)), writer: new Writer() }
@@ -95,10 +99,10 @@ test('hostile frames give values or DecodeErrors, in proportion to their bytes',
     }
   }
   Error.stackTraceLimit = stackTraceLimit
-  assert.ok(taken > frames / 100 && taken < frames, `${taken} of ${frames} were taken`)
+  assert.ok(taken > frames / 100 && taken < frames, `${taken} of ${frames} frames were accepted`)
 })
 
-test('hostile request headers give headers or DecodeErrors', () => {
+test('malformed request headers either decode or throw a DecodeError', () => {
   const random = seededRandom('headers')
   for (let round = 0; round < 20_000; round++) {
     const frame = random.bytes(random.below(40))
@@ -110,7 +114,7 @@ test('hostile request headers give headers or DecodeErrors', () => {
   }
 })
 
-test('an array longer than the element budget is rejected before any element is made', () => {
+test('an array longer than the element budget is rejected before any element is allocated', () => {
   const writer = new Writer()
   writer.int32(elementsMax + 1)
   const reader = new Reader(Buffer.concat([writer.toBuffer(), Buffer.alloc(3 * (elementsMax + 1))]))
@@ -118,7 +122,7 @@ test('an array longer than the element budget is rejected before any element is 
   assert.equal(reader.at, 4)
 })
 
-test('the element budget is for the whole message, not for each of its arrays', () => {
+test('the element budget applies to the whole message, not to each array separately', () => {
   const partitions = Array.from({ length: elementsMax / 4 }, () => 7)
   const forgetting = (topics: number): Buffer => {
     const forgottenTopicsData = Array.from({ length: topics }, () => ({ topic: 't', partitions }))
@@ -129,7 +133,7 @@ test('the element budget is for the whole message, not for each of its arrays', 
   assert.throws(() => decode(Fetch.request.at(11), forgetting(4)), /more than 1000000 array elements/)
 })
 
-test('a count beyond the bytes that are left is rejected before any element is made', () => {
+test('an array length that exceeds the remaining bytes is rejected before any element is allocated', () => {
   for (const hex of ['7fffffff', '00000003']) {
     const reader = new Reader(Buffer.from(`${hex}0000`, 'hex'))
     assert.throws(() => Metadata.request.at(1).read(reader), DecodeError)

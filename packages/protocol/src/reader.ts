@@ -9,7 +9,7 @@ export class Reader {
   buffer: Buffer
   at: number
   end: number
-  /** A reader of responses may raise this limit, because it requested the data. */
+  /** The maximum number of array elements in a message. A client may raise it for responses, because it has requested the data. */
   elementsMax = elementsMax
   #elements = 0
 
@@ -20,7 +20,7 @@ export class Reader {
     checkRange(buffer, start, end)
   }
 
-  /** Starts another message, and counts array elements from 0 again. */
+  /** Starts reading another message, and resets the count of array elements. */
   reset(buffer: Buffer, start = 0, end = buffer.length): void {
     checkRange(buffer, start, end)
     this.buffer = buffer
@@ -79,7 +79,7 @@ export class Reader {
     return this.int32() >>> 0
   }
 
-  /** Throws if the number is not a safe integer. Fields that may have such values are `bigint64` or `int64Saturating`. */
+  /** Reads an int64, and throws if it is not a safe integer. Fields that may have such values use `bigint64` or `int64Saturating`. */
   int64(): number {
     const high = this.int32()
     const value = high * 0x1_0000_0000 + this.uint32()
@@ -94,7 +94,7 @@ export class Reader {
     return Math.max(Number.MIN_SAFE_INTEGER, Math.min(Number.MAX_SAFE_INTEGER, value))
   }
 
-  /** Rounds to the nearest number. */
+  /** Reads an int64 and rounds it to the nearest JavaScript number. */
   timestamp64(): number {
     return readTimestamp(this.buffer, this.take(8))
   }
@@ -107,7 +107,7 @@ export class Reader {
     return this.buffer.readDoubleBE(this.take(8))
   }
 
-  /** 0 to 2^32 - 1 in at most 5 bytes. */
+  /** Reads an unsigned varint between 0 and 2^32 - 1, which has at most 5 bytes. */
   uvarint(): number {
     const first = this.uint8()
     if (first < 0x80) return first
@@ -188,7 +188,7 @@ export class Reader {
     return this.#admit(notNull(this.int32()), elementBytesMin)
   }
 
-  /** -1 for null. */
+  /** Reads the length of a nullable array. Returns -1 for null. */
   classicNullableCount(elementBytesMin: number): number {
     const count = this.int32()
     return count < 0 ? -1 : this.#admit(count, elementBytesMin)
@@ -198,7 +198,7 @@ export class Reader {
     return this.#admit(notNull(this.uvarint() - 1), elementBytesMin)
   }
 
-  /** -1 for null. */
+  /** Reads the length of a nullable array. Returns -1 for null. */
   compactNullableCount(elementBytesMin: number): number {
     const count = this.uvarint() - 1
     return count < 0 ? -1 : this.#admit(count, elementBytesMin)

@@ -36,7 +36,7 @@ function forEachVersion(run: (message: AnyMessage, version: number) => void): vo
   for (const message of everyMessage) for (const version of versionsOf(message)) run(message, version)
 }
 
-test('every message in every version reads back as it was written, compiled and interpreted alike', () => {
+test('every version of every message round-trips through both the compiled and the interpreted codec', () => {
   forEachVersion((message, version) => {
     const form = formOf(message, version)
     const codec = codecOf(message, version)
@@ -60,7 +60,7 @@ function attempt(write: () => Buffer): Buffer | 'refused' {
   }
 }
 
-test('a value made for another version is written, or rejected, by compiled and interpreted codecs alike', () => {
+test('compiled and interpreted codecs agree on whether to encode or reject a value generated for another version', () => {
   let refused = 0
   forEachVersion((message, version) => {
     const [first, last] = message.versions
@@ -76,7 +76,7 @@ test('a value made for another version is written, or rejected, by compiled and 
       if (compiled === 'refused') refused++
     }
   })
-  assert.ok(refused > 100 * samplesPerVersion, `${refused} values were refused`)
+  assert.ok(refused > 100 * samplesPerVersion, `${refused} values were rejected`)
 })
 
 test('a message that is truncated anywhere is rejected', () => {

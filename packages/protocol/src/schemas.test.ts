@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { fingerprintOf, linesOfTables } from './testing/schema.ts'
 
-test('every table has the fields of Kafka’s schema in order, with their versions, tags, nulls and defaults', () => {
+test('every message definition matches Kafka’s schema in field order, versions, tags, nullability and defaults', () => {
   const kafka = new Set(
     readFileSync(new URL('./testing/schemas.txt', import.meta.url), 'utf8')
       .trim()
@@ -11,5 +11,5 @@ test('every table has the fields of Kafka’s schema in order, with their versio
   )
   const tables = Array.from(linesOfTables(), ([name, lines]) => `${name} ${fingerprintOf(lines)}`)
   const others = tables.filter((line) => !kafka.has(line))
-  assert.deepEqual(others, [], 'scripts/kafka-schemas.ts prints what differs')
+  assert.deepEqual(others, [], 'run scripts/kafka-schemas.ts to see the differences')
 })

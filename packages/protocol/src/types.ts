@@ -39,7 +39,7 @@ export type Rules = {
   readonly until: number
   readonly nullableFrom: number
   readonly nullableTo: number
-  /** Undefined: the zero value of the type. */
+  /** The default value. Undefined means the zero value of the type. */
   readonly default: unknown
   readonly tag: number | null
   readonly tagFrom: number
@@ -70,10 +70,10 @@ export class Field<Out, In = Out, Omittable extends boolean = false> {
     return new Field(this.type, { ...this.rules, nullableFrom: from, nullableTo: to })
   }
 
-  /** For a struct the only possible default is null, for an array null or empty. */
+  /** Sets the default value. A struct can only default to null, and an array only to null or the empty array. */
   default(value: Out): Field<Out, In, true> {
     const isPlain = this.type.kind !== 'struct' && !(Array.isArray(value) && value.length > 0)
-    assert(value === null || isPlain, 'a default is null, empty or one plain value')
+    assert(value === null || isPlain, 'A default must be null, an empty array or a primitive value')
     return new Field(this.type, { ...this.rules, default: value })
   }
 
@@ -120,7 +120,7 @@ export const int32 = new Field<number>({ kind: 'int32' })
 export const int64 = new Field<number>({ kind: 'int64' })
 /**
  * For fields that clients may set to Long.MAX or Long.MIN, meaning "unlimited" or "the end". Such a value is read as the nearest safe
- * integer. Kafka accepts it, and an error would close the client's connection. Written unchanged.
+ * integer, because Kafka accepts it and an error would close the client's connection. Values are written unchanged.
  */
 export const int64Saturating = new Field<number>({ kind: 'int64Saturating' })
 /** For the timestamps of records, which may be beyond 2^53 (records/int64.ts). */
@@ -129,7 +129,7 @@ export const timestamp64 = new Field<number>({ kind: 'timestamp64' })
 export const bigint64 = new Field<bigint>({ kind: 'bigint64' })
 export const float64 = new Field<number>({ kind: 'float64' })
 export const string = new Field<string>({ kind: 'string' })
-/** Read as a view of the buffer of the message. */
+/** A bytes field, which is decoded as a view of the message's buffer. */
 export const bytes = new Field<Buffer>({ kind: 'bytes' })
 /** Record batches. Read as a view; written from one buffer or a list of buffers. */
 export const records = new Field<Buffer, Buffer | readonly Buffer[]>({ kind: 'records' })
@@ -142,7 +142,7 @@ type ElementOf<E> =
       ? { out: Output<E>; in: Input<E> }
       : never
 
-/** The elements are of one primitive type or one table. */
+/** An array field. Its elements all have the same primitive type, or the same table. */
 export function array<E extends Field<unknown, unknown, boolean> | Table>(
   element: E,
 ): Field<ElementOf<E>['out'][], readonly ElementOf<E>['in'][]> {

@@ -7,7 +7,7 @@ import { DecodeError } from './wire.ts'
 
 const subscription = { topics: ['t'], userData: null, ownedPartitions: [], generationId: 7, rackId: 'r' }
 
-test('keys with their type and values with their version are read back', () => {
+test('keys round-trip with their type, and values with their version', () => {
   const key = encodeKey(OffsetCommitKey, { group: 'g', topic: 't', partition: 3 })
   assert.equal(key.toString('hex'), '0001' + '000167' + '000174' + '00000003')
   assert.equal(keyTypeOf(key), 1)
@@ -18,7 +18,7 @@ test('keys with their type and values with their version are read back', () => {
   assert.equal(decodeVersioned(OffsetCommitValue, value).offset, 5)
 })
 
-test('an unknown newer version is rejected, or read as the newest known one', () => {
+test('an unknown newer version is either rejected or decoded as the newest known version', () => {
   const bytes = encodeVersioned(ConsumerProtocolSubscription, 3, subscription)
   bytes.writeInt16BE(9, 0)
   const future = Buffer.concat([bytes, Buffer.from([1, 2, 3])])
@@ -26,7 +26,7 @@ test('an unknown newer version is rejected, or read as the newest known one', ()
   assert.deepEqual(decodeVersioned(ConsumerProtocolSubscription, future, { newer: 'clamped' }), subscription)
 })
 
-test('a negative version, or none, is rejected', () => {
+test('a negative or missing version is rejected', () => {
   assert.throws(
     () => decodeVersioned(ConsumerProtocolSubscription, Buffer.from('ffff', 'hex'), { newer: 'clamped' }),
     DecodeError,

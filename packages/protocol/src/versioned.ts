@@ -50,7 +50,7 @@ export function encodeKey<T extends Table>(message: DataMessage<T>, value: Input
   return writer.toBuffer()
 }
 
-/** The type of a key, which shows what message it is. */
+/** Returns the record type at the start of a key, which identifies the message. */
 export function keyTypeOf(key: Buffer): number {
   return new Reader(key).int16()
 }

@@ -11,7 +11,7 @@ const hexOf = (write: (writer: Writer) => void): string => {
 }
 const readerOf = (hex: string): Reader => new Reader(Buffer.from(hex, 'hex'))
 
-test('integers are big-endian and keep their extremes', () => {
+test('integers are encoded big-endian, and their minimum and maximum values round-trip', () => {
   const rows = [
     ['int8', [-128, -1, 0, 127], 1],
     ['int16', [-32768, -1, 0, 258, 32767], 2],
@@ -28,7 +28,7 @@ test('integers are big-endian and keep their extremes', () => {
   }
 })
 
-test('values that do not fit their type are EncodeErrors, missing ones too', () => {
+test('encoding a missing or out-of-range value throws an EncodeError', () => {
   const wrong: ((writer: Writer) => void)[] = [
     (writer) => writer.int8(128),
     (writer) => writer.int16(-32769),
@@ -53,7 +53,7 @@ test('values that do not fit their type are EncodeErrors, missing ones too', () 
   for (const write of wrong) assert.throws(() => hexOf(write), EncodeError, write.toString())
 })
 
-test('an int64 beyond 2^53 is rejected, saturated or kept, as the field asks', () => {
+test('an int64 beyond 2^53 is rejected, saturated or preserved, depending on the field type', () => {
   const [longMax, longMin, justBeyond] = ['7fffffffffffffff', '8000000000000000', '0020000000000000']
   for (const hex of [longMax, longMin, justBeyond, 'ffe0000000000000']) {
     assert.throws(() => readerOf(hex).int64(), DecodeError)
@@ -65,7 +65,7 @@ test('an int64 beyond 2^53 is rejected, saturated or kept, as the field asks', (
   assert.equal(readerOf(longMax).bigint64(), 2n ** 63n - 1n)
 })
 
-test('unsigned varints are those of Kafka', () => {
+test('unsigned varints are encoded as in Kafka', () => {
   for (const [value, hex] of [
     [127, '7f'],
     [128, '8001'],
@@ -80,13 +80,13 @@ test('unsigned varints are those of Kafka', () => {
   }
 })
 
-test('an unsigned varint never wraps and is never longer than its type', () => {
+test('rejects an unsigned varint that overflows or has more bytes than its type allows', () => {
   for (const hex of ['ffffffff10', 'ffffffff7f', 'ffffffff8f01', '8080808080']) {
     assert.throws(() => readerOf(hex).uvarint(), DecodeError, hex)
   }
 })
 
-test('reading past the end is a DecodeError and moves nothing', () => {
+test('reading past the end throws a DecodeError and does not advance the position', () => {
   const reader = new Reader(Buffer.alloc(10), 2, 5)
   assert.throws(() => reader.int32(), DecodeError)
   assert.equal(reader.at, 2)
@@ -103,7 +103,7 @@ test('bytes are read as views, not copied', () => {
   assert.equal(view.toString('hex'), 'ccbb')
 })
 
-test('strings of all lengths and scripts are read back', () => {
+test('strings of any length and in any alphabet round-trip', () => {
   const texts = ['', 'a', 'x'.repeat(24), 'x'.repeat(25), 'é', 'grüße', '日本語', '🦋', 'x'.repeat(stringBytesMax)]
   for (const text of texts) {
     const writer = new Writer(1)
@@ -125,7 +125,7 @@ test('a compact string that Java would reject is rejected', () => {
   assert.throws(() => reader.compactString(), /the maximum is 32767/)
 })
 
-test('UUIDs are base64url text', () => {
+test('UUIDs are represented as base64url strings', () => {
   const hex = '00000000000000000000000000000001'
   for (const [bytes, text] of [
     [hex, 'AAAAAAAAAAAAAAAAAAAAAQ'],
@@ -144,7 +144,7 @@ test('UUIDs are base64url text', () => {
   )
 })
 
-test('the element budget admits its maximum and not one element more', () => {
+test('the element budget allows exactly its maximum number of elements', () => {
   const count = (elements: number): Reader => {
     const writer = new Writer()
     writer.classicCount(elements)
@@ -158,7 +158,7 @@ test('the element budget admits its maximum and not one element more', () => {
   assert.equal(reader.classicCount(1), 1)
 })
 
-test('large byte fields are kept by reference, small ones copied, and the parts are the message', () => {
+test('the writer references large byte fields and copies small ones, and its parts concatenate to the message', () => {
   const large = Buffer.alloc(byReferenceBytesMin, 1)
   const small = Buffer.alloc(byReferenceBytesMin - 1, 2)
   const writer = new Writer(16)
@@ -178,7 +178,7 @@ test('large byte fields are kept by reference, small ones copied, and the parts 
   reader.finish()
 })
 
-test('parts stay unchanged when the writer is reused', () => {
+test('buffers that the writer has returned stay unchanged when the writer is reused', () => {
   const writer = new Writer(64)
   const messages: Buffer[][] = []
   for (let index = 0; index < 100; index++) {
@@ -195,7 +195,7 @@ test('parts stay unchanged when the writer is reused', () => {
   }
 })
 
-test('a sized section begins with its size, at any length and depth', () => {
+test('a size-prefixed section gets the correct size, at any length and nesting depth', () => {
   for (const length of [0, 1, 126, 127, 128, 3000, 20_000]) {
     const writer = new Writer(8)
     writer.int8(1)
@@ -215,7 +215,7 @@ test('a sized section begins with its size, at any length and depth', () => {
   }
 })
 
-test('patchInt32 also works after a referenced part', () => {
+test('patchInt32 writes to the correct position after a byte field that was added by reference', () => {
   const writer = new Writer()
   writer.raw(Buffer.alloc(byReferenceBytesMin))
   const position = writer.bytes
@@ -224,7 +224,7 @@ test('patchInt32 also works after a referenced part', () => {
   assert.equal(writer.toBuffer().readInt32BE(position), 7)
 })
 
-test('an empty message has no parts', () => {
+test('the writer returns no buffers for an empty message', () => {
   assert.deepEqual(new Writer().parts(), [])
   assert.equal(new Writer().toBuffer().length, 0)
 })

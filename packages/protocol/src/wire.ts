@@ -1,7 +1,7 @@
 /**
- * What the primitive encodings of Kafka's protocol (big-endian) share: limits, the two errors, and the text form of a UUID. `Reader` checks
- * all bounds, copies nothing, and throws only DecodeError for any input. `Writer` throws EncodeError for values that cannot be encoded.
- * The tables say which field has which encoding (codec.ts).
+ * Definitions shared by the primitive encodings of Kafka's protocol (big-endian): limits, the two error classes, and the text form of a
+ * UUID. `Reader` checks all bounds, copies nothing, and throws only DecodeError for any input. `Writer` throws EncodeError for values that
+ * cannot be encoded. The message tables define the encoding of each field (codec.ts).
  *
  * There are two encodings of lengths:
  * - classic: int16 for strings, int32 for bytes and arrays; -1 for null;
@@ -12,21 +12,26 @@
 export type Uuid = string
 export const ZERO_UUID: Uuid = 'AAAAAAAAAAAAAAAAAAAAAA'
 
-/** The maximum number of array elements in one message. Otherwise elements of 3 bytes could become objects of 40 times that size. */
+/**
+ * The maximum number of array elements in one message. It bounds memory, because a 3-byte element can decode to an object 40 times as
+ * large.
+ */
 export const elementsMax = 1_000_000
-/** The same for responses to our own requests. Metadata has seven elements for each partition of the cluster. */
+/**
+ * The higher element limit for responses to Ottla's own requests. A Metadata response has seven elements for each partition of the cluster.
+ */
 export const answerElementsMax = 20_000_000
 /** Kafka's Java code rejects longer strings in both encodings, so Ottla neither reads nor writes them. */
 export const stringBytesMax = 0x7fff
 /** Byte fields of at least this size are not copied but referenced. Copying is cheaper for shorter ones. */
 export const byReferenceBytesMin = 1025
 
-/** The received bytes are malformed: a fault of the sender. */
+/** Thrown when received bytes are malformed, which is the sender's error. */
 export class DecodeError extends Error {
   override readonly name = 'DecodeError'
 }
 
-/** A value cannot be encoded: a fault of the caller. `unsupportedVersion`: another version could encode it. */
+/** Thrown when a value cannot be encoded, which is the caller's error. `unsupportedVersion` is true if another version could encode it. */
 export class EncodeError extends Error {
   override readonly name = 'EncodeError'
   readonly unsupportedVersion: boolean

@@ -23,7 +23,7 @@ export class Writer {
     this.#buffer = Buffer.allocUnsafeSlow(bytes)
   }
 
-  /** Starts the next message after the last one in the buffer. Parts of earlier messages stay valid. */
+  /** Starts a new message after the previous message in the buffer. The parts of earlier messages stay valid. */
   reset(): void {
     this.#start = this.#at
     this.#parts = []
@@ -160,7 +160,7 @@ export class Writer {
     else this.compactString(value)
   }
 
-  /** The value is one buffer, or a list of buffers that are written one after the other, as record batches of a fetch. */
+  /** Writes a bytes field from one buffer, or from a list of buffers that are concatenated, such as the record batches of a fetch. */
   classicBytes(value: Buffer | readonly Buffer[]): void {
     this.int32(runsSize(value))
     this.#runs(value)
@@ -181,12 +181,12 @@ export class Writer {
     else this.compactBytes(value)
   }
 
-  /** -1 is null. */
+  /** Writes the length of an array. -1 means null. */
   classicCount(count: number): void {
     this.int32(count)
   }
 
-  /** -1 is null. */
+  /** Writes the length of an array. -1 means null. */
   compactCount(count: number): void {
     this.uvarint(count + 1)
   }
@@ -255,7 +255,7 @@ export class Writer {
     return at
   }
 
-  /** Copies only the bytes that are not in `#parts` yet. The others stay in the old buffer. */
+  /** Grows the buffer. Only the bytes that are not in `#parts` yet are copied; earlier bytes stay in the old buffer. */
   #grow(size: number): number {
     const open = this.#at - this.#start
     const larger = Buffer.allocUnsafeSlow(Math.max(slabBytes, 2 * (open + size)))

@@ -13,7 +13,7 @@ const LOWEST_PORT = 1_024
 const CLOSED =
   'The web console cannot authenticate users with OAUTHBEARER: add SCRAM-SHA-512 to sasl.enabled.mechanisms'
 
-/** With several broker processes, only the first calls this. Disposing of the result closes the port. */
+/** Logs the console's address. With several broker processes, only the first calls this. Disposing of the result closes the port. */
 export async function announceConsole(
   options: StartOptions,
   { host, port, bootstrap }: ServingAddresses & { readonly host: HttpServices },
@@ -56,9 +56,9 @@ function onlyHere(port: number | null): string {
 }
 
 /**
- * Returns the console's URL for a browser. `firstPort` is the bound port of the first listener. Returns null if every request there would
- * be rejected: without SASL, a client certificate or a token, the console serves only local callers at a loopback address, which no
- * certificate covers.
+ * Returns the console's URL for a browser. `firstPort` is the bound port of the first listener. Returns null if every request to that URL
+ * would be rejected. Without SASL, a client certificate or a token, the console serves only local callers at a loopback address, and the
+ * server certificate does not cover that address.
  */
 export function consoleUrl(options: StartOptions, firstPort: number): string | null {
   const { config } = configFor(options)

@@ -4,7 +4,7 @@ import { TypedTopic } from '@ottla/client'
 import { Kafka } from '@ottla/client/kafka'
 import { Broker, LocalCluster } from './embedded-brokers.ts'
 
-test('embedded brokers serve the registry, and validate schema ids with it', async () => {
+test('embedded brokers serve the schema registry, and use it to validate schema ids', async () => {
   await using cluster = await LocalCluster.start({ brokers: 1, storage: 'memory', port: 0 })
   assert.ok(cluster instanceof LocalCluster && cluster.brokers[0] instanceof Broker)
   await using kafka = new Kafka({ brokers: cluster.bootstrap })

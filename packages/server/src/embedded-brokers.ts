@@ -1,4 +1,4 @@
-/** The brokers that applications embed: those of packages/broker, with the schema registry at `/registry` of their listeners. */
+/** The brokers that applications embed. They extend the brokers of packages/broker by serving the schema registry at `/registry`. */
 import { Broker as BareBroker, type StartOptions } from '@ottla/broker'
 import { LocalCluster as BareCluster } from '@ottla/broker/local-cluster'
 import { EmbeddedServices } from './embedded-services.ts'

@@ -10,7 +10,7 @@ import { fileURLToPath } from 'node:url'
 import { VERSION } from '@ottla/base'
 import { Broker } from '@ottla/broker'
 
-test('a broker whose standard output is full still serves, and shuts down cleanly', {
+test('a broker whose standard output is on a full disk still serves requests, and shuts down cleanly', {
   skip: process.platform !== 'linux' && 'only Linux has /dev/full',
 }, async () => {
   const data = mkdtempSync(join(tmpdir(), 'ottla-'))
@@ -29,7 +29,7 @@ test('a broker whose standard output is full still serves, and shuts down cleanl
   rmSync(data, { recursive: true })
 })
 
-test('with --end-with-stdin a broker exits with its parent process, even if that is killed', async () => {
+test('with --end-with-stdin, a broker exits when its parent process does, even if the parent is killed', async () => {
   const data = mkdtempSync(join(tmpdir(), 'ottla-'))
   const main = fileURLToPath(new URL('main.ts', import.meta.url))
   const args = [main, '--data', data, '--listen', '127.0.0.1:0', '--end-with-stdin', '--log-format', 'human']
@@ -46,7 +46,9 @@ test('with --end-with-stdin a broker exits with its parent process, even if that
   rmSync(data, { recursive: true })
 })
 
-test('a properties file names the same data directory in Latin-1, UTF-8 and UTF-16', { timeout: 60_000 }, async () => {
+test('reads the same data directory from a properties file encoded in Latin-1, UTF-8 or UTF-16', {
+  timeout: 60_000,
+}, async () => {
   const parent = mkdtempSync(join(tmpdir(), 'ottla-'))
   const file = join(parent, 'server.properties')
   const main = fileURLToPath(new URL('main.ts', import.meta.url))
@@ -127,7 +129,7 @@ test('Ctrl-C during the startup of several brokers shuts all down cleanly, witho
   rmSync(data, { recursive: true })
 })
 
-test('--brokers 1, which "auto" may choose, uses the listeners from the file, as several brokers do', async () => {
+test('--brokers 1, which "auto" may select, uses the listeners from the configuration file, as a multi-broker start does', async () => {
   const data = mkdtempSync(join(tmpdir(), 'ottla-'))
   const main = fileURLToPath(new URL('main.ts', import.meta.url))
   const file = join(data, 'server.properties')
@@ -165,7 +167,7 @@ test('--version prints the version, and an unknown option is rejected with a sug
   for (const [args, err] of rows) assert.deepEqual(await ended(...args), { code: 2, out: '', err })
 })
 
-test('a broker that cannot start suggests a remedy, and names its directory by its absolute path', {
+test('a broker that cannot start suggests a remedy, and reports the absolute path of its data directory', {
   timeout: 60_000,
 }, async () => {
   const data = mkdtempSync(join(tmpdir(), 'ottla-'))
@@ -200,7 +202,7 @@ test('warns if --listen replaces a TLS listener', { timeout: 60_000 }, async () 
   rmSync(data, { recursive: true })
 })
 
-test('warns if fewer brokers start than the directory has data for, and names the full count', async () => {
+test('warns if fewer brokers are started than the directory has data for, and reports the expected number', async () => {
   const data = mkdtempSync(join(tmpdir(), 'ottla-'))
   for (const name of ['broker-1', 'broker-2', 'broker-3']) mkdirSync(join(data, name))
   const main = fileURLToPath(new URL('main.ts', import.meta.url))

@@ -6,7 +6,7 @@ import { endProcess } from '@ottla/base/process'
 import { nodeBackgroundThreads } from '@ottla/base/threads'
 import { StoreThread } from '@ottla/metadata/thread'
 
-/** With any of these options the command does not start a single disk-backed broker. */
+/** Matches the options with which the command does not start a single disk-backed broker, and so needs no metadata store thread. */
 const WITHOUT_STORE_THREAD = /^(--brokers(=|$)|(--help|-h|--version|-V|--warm)$)/
 
 async function main(argv: readonly string[]): Promise<number> {
@@ -16,6 +16,6 @@ async function main(argv: readonly string[]): Promise<number> {
   return await startCommand(argv, storeThread)
 }
 
-// If the reader of the output has exited, or its disk is full, these lines are lost and the broker continues.
+// If the process that reads the output has exited, or the output's disk is full, the lines are dropped and the broker keeps running.
 process.stdout.on('error', () => {})
 void main(process.argv.slice(2)).then(endProcess)

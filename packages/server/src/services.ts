@@ -4,21 +4,24 @@ import type { Service } from '@ottla/service'
 import type { AccessPolicy } from '@ottla/service/host'
 
 export interface ServiceEntry {
-  /** A noun in lower-case letters. It is the prefix of the settings and metrics, and the argument of `ottla serve`. */
+  /** The service's name, a noun in lower case. It is the prefix of its settings and metrics, and the argument of `ottla serve`. */
   readonly name: string
-  /** The path at which `ottla start` serves it, such as `/registry`. The service at `/` receives all unmatched requests. */
+  /** The path at which `ottla start` serves the service, such as `/registry`. The service at `/` receives all unmatched requests. */
   readonly path: string
   /** Limits the service to the paths below `path` that match, so that it can share `path` with another service. */
   readonly only?: RegExp
-  /** Who may use it, and which request bodies it accepts. Default: the console's rules, and JSON. */
+  /** Who may use the service, and which request bodies it accepts. By default it has the console's rules, and accepts JSON. */
   readonly access?: AccessPolicy
-  /** The names of its settings without the prefix, so that a misspelt setting fails startup. Each service also has `token`. */
+  /**
+   * The names of the service's settings without the prefix. They are listed so that a misspelt setting fails startup. Every service also
+   * has `token`.
+   */
   readonly settings?: readonly string[]
   /** The resources that the service's own client may use in `ottla start`. Without them, that client has no identity. */
   readonly owns?: OwnedResources
-  /** Settings of other services that it also reads. It gets them by their full names. */
+  /** The settings of other services that this service also reads. It receives them under their full names. */
   readonly sharedSettings?: readonly string[]
-  /** Whether clients wait for it to produce and consume. Otherwise its thread has a lower CPU priority than the broker. */
+  /** Whether producers and consumers depend on the service's latency. If not, its thread has a lower CPU priority than the broker. */
   readonly isOnDataPath?: boolean
   readonly load: () => Promise<{ readonly service: Service }>
 }
@@ -50,7 +53,7 @@ export const SERVICES: readonly ServiceEntry[] = [
     name: 'registry',
     path: '/registry',
     access: { anonymous: 'clients', bodies: REGISTRY_BODIES },
-    // The group is that of other registries. The service only checks whether it has members.
+    // The group is the one that other schema registry implementations use. This service only checks whether the group has members.
     owns: { topic: '_schemas', transactionalId: 'ottla-registry', group: 'schema-registry' },
     isOnDataPath: true,
     load: () => import('@ottla/registry'),

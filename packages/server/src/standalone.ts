@@ -14,12 +14,12 @@ import { SERVICES, type ServiceEntry, settingNames, settingsOf } from './service
 
 export interface StandaloneOptions {
   readonly host: string
-  /** 0 selects a free port. */
+  /** The port to listen on. 0 selects a free port. */
   readonly port: number
   readonly cluster: ClusterAddress
   /** The credentials of the service's own client. */
   readonly sasl?: OwnIdentity['sasl']
-  /** The names include their prefix, as for `ottla start`. */
+  /** The service's settings. The names include their prefix, as for `ottla start`. */
   readonly settings: Readonly<Record<string, string>>
   readonly logger: Logger
 }

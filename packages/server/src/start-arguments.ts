@@ -17,11 +17,11 @@ interface StartOption {
   readonly short?: string
   /** The placeholder for the option's value in the help. */
   readonly value?: string
-  /** An option without help is internal. */
+  /** The help text. An option without one is internal. */
   readonly help?: string
 }
 
-/** For the parser, the help and docs/reference/commands.md. */
+/** The options of `ottla start`, used by the parser, the help text and docs/reference/commands.md. */
 export const START_OPTIONS = {
   data: { type: 'string', value: 'DIR', help: 'data directory (default ./data)' },
   listen: {
@@ -104,7 +104,7 @@ export function parse(argv: readonly string[]) {
   try {
     return util.parseArgs({ args: [...argv], options: START_OPTIONS, allowPositionals: true, tokens: true })
   } catch (error) {
-    // Node's message for an unknown option adds a hint about file names that begin with a hyphen.
+    // Replace Node's message for an unknown option, because it includes a hint about file names that begin with a hyphen.
     const [, option] = /^Unknown option '(-[^']*)'/.exec((error as Error).message) ?? []
     const problem = option === undefined ? (error as Error).message : unknownOption(option)
     throw new UsageError(`${problem}\n(see ottla start --help)`)
@@ -150,7 +150,7 @@ export function enabledServices(values: StartArguments['values']): readonly Serv
   return SERVICES.filter(({ name }) => !['console', 'gateway'].includes(name) || values['no-console'] !== true)
 }
 
-/** Few settings refer to external values, so the code that resolves them is loaded lazily. */
+/** Resolves settings that refer to external values. Few settings do, so the resolver is loaded lazily. */
 export async function withNamedValues(options: StartOptions): Promise<StartOptions> {
   const texts = [...(options.files ?? []).map(({ text }) => text), ...Object.keys(options.settings ?? {})]
   if (!texts.some((text) => text.includes('config.providers'))) return options
@@ -205,7 +205,10 @@ function readConfigFile(name: string, logger: NodeLogger): string {
   }
 }
 
-/** Kafka's tool takes the credentials as arguments, which other users of this machine can see. */
+/**
+ * Reads SCRAM users from a file. Inline credentials, as Kafka's tool takes them, are rejected because other users of this machine can see
+ * command-line arguments.
+ */
 function usersIn(name: string, logger: NodeLogger): string {
   if (!/^SCRAM[^=]*=/.test(name)) return readConfigFile(name, logger)
   const instead = 'put this text in a file and pass the file name, or set the variable OTTLA_ADD_SCRAM'

@@ -85,7 +85,7 @@ async function run(given: StartOptions, { start, endsWithInput, announcement, se
   for (const { httpPort } of all) {
     if (httpPort !== null) process.stdout.write(`admin ${httpUrl(options.http!, httpPort)}\n`)
   }
-  // A single write, so that a parent process that has read the first line also has the second.
+  // Print all lines in a single write, so that a parent process that has read the first line can also read the second.
   const lines = [`ready kafka://${started.bootstrap}`, ...(announcement === undefined ? [] : [announcement])]
   process.stdout.write(`${lines.join('\n')}\n`)
   const brokers = servingBrokers(started)
@@ -105,7 +105,7 @@ async function run(given: StartOptions, { start, endsWithInput, announcement, se
 
 function servingBrokers(started: Started): ServingBrokers {
   const { bootstrap } = started
-  // A broker in a separate process has its own host.
+  // A broker in a separate process has its own service host.
   if ('traffic' in started) return { bootstrap, port: null, traffic: started.traffic }
   const brokers = 'brokers' in started ? started.brokers : [started]
   return {
@@ -140,7 +140,7 @@ async function startBrokers(options: StartOptions, { values, stopping, storeThre
   }
   if (values['in-process'] === true || brokers === 1) {
     const { LocalCluster } = await import('@ottla/broker/local-cluster')
-    // A single-core machine gets the same listeners as a multi-core one.
+    // Apply the listeners from the files even to one broker, so that a single-core machine gets the same listeners as a multi-core machine.
     const given = values['in-process'] === true ? options : withListenersOfFiles(options)
     return await LocalCluster.start({ ...given, brokers })
   }
@@ -155,7 +155,7 @@ async function startBrokers(options: StartOptions, { values, stopping, storeThre
   return await Supervisor.start({ ...options, brokers, ...processes })
 }
 
-/** Terminates the thread if the metadata store is etcd. */
+/** Adds the store thread to the options, or terminates the thread if the metadata store is etcd. */
 async function withStoreThread(options: StartOptions, thread: StoreThread): Promise<StartOptions> {
   if (metadataStorePlace(configFor(options).config.text('metadata.store')!).type === 'etcd') {
     await thread.discard()

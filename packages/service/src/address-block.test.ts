@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { blockOf } from './address-block.ts'
 
-test('all addresses of an IPv6 network count as one caller', () => {
+test('treats all addresses of an IPv6 network as one caller', () => {
   const rows: [address: string, block: string][] = [
     ['10.0.0.1', '10.0.0.1'],
     ['2001:db8:1:2:3:4:5:6', '2001:db8:1:2::/64'],

@@ -13,9 +13,9 @@ const HEADERS: Readonly<Record<string, string>> = {
   'x-content-type-options': 'nosniff',
   'referrer-policy': 'same-origin',
   'cross-origin-resource-policy': 'same-origin',
-  // A site that has opened the console in another window cannot access it.
+  // Prevents a site that has opened the console in another window from accessing that window.
   'cross-origin-opener-policy': 'same-origin',
-  // Responses are specific to the moment and the user, so they are not cached unless the service overrides this.
+  // Responses depend on the user and change over time, so they are not cached unless the service overrides this header.
   'cache-control': 'no-store',
   // nginx would otherwise buffer some kilobytes of a stream, and a live view behind it would stay empty.
   'x-accel-buffering': 'no',

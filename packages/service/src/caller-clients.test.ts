@@ -11,7 +11,7 @@ import { CallerClients, NEW_LOGINS_MAX, USERS_MAX, type User } from './caller-cl
 const MINUTE_MS = 60_000
 const NOBODY = { login: null, caller: null }
 
-test('a client stays open while a live view runs, and closes after an idle period', async () => {
+test('a caller’s client stays open while a live view is streaming, and closes after an idle period', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0 })
   const time = new FakeTime()
   await using clients = new CallerClients(
@@ -27,7 +27,7 @@ test('a client stays open while a live view runs, and closes after an idle perio
   assert.equal(client.connections.isDisposed, false)
 })
 
-test('an idle client closes, and the next request gets a new one', async () => {
+test('an idle client is closed, and the next request creates a new client', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0 })
   const time = new FakeTime()
   await using clients = new CallerClients(
@@ -86,7 +86,7 @@ test('a removed user is rejected within a minute, and other users are unaffected
   assert.equal(await ask(bob), before)
 })
 
-test('a live view of a removed user ends', async () => {
+test('a live view is terminated when its user is removed', async () => {
   await using opened = await withAlice()
   const { time, clients, remove } = opened
   const client = await clients.of(ALICE, new AbortController().signal)
@@ -95,7 +95,7 @@ test('a live view of a removed user ends', async () => {
   while (!client.connections.isDisposed) await systemTimers.sleep(0)
 })
 
-test('the next request authenticates again after one broker has rejected the credentials', async () => {
+test('after a broker has rejected the credentials, the next request authenticates again', async () => {
   await using opened = await withAlice()
   const { clients, remove } = opened
   await clients.of(ALICE, new AbortController().signal)
@@ -122,7 +122,7 @@ test('limits the number of users with open requests, and a completed request fre
   await another()
 })
 
-test('concurrent password guesses do not take the slots of users at other addresses', async () => {
+test('concurrent password guesses from one address do not exhaust the slots of users at other addresses', async () => {
   await using opened = await withAlice()
   const { clients } = opened
   const ask = async (password: string, host: number) => {

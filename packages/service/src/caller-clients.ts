@@ -16,7 +16,7 @@ import type { ClusterAddress, ForwardedCaller, SaslMechanism } from './service-c
 const IDLE_MS_MAX = 10 * 60_000
 /** Credentials are verified again after this time: the user may have been removed, or the password changed. */
 const LOGIN_AGE_MS_MAX = 60_000
-/** Each user's client has connections to all brokers. */
+/** The maximum number of users with a client. It is limited because each client has connections to all brokers. */
 export const USERS_MAX = 200
 /** The limit for pending authentications from one address, so that password guessing cannot take the slots of all users. */
 export const NEW_LOGINS_MAX = USERS_MAX / 4
@@ -38,7 +38,7 @@ interface Entry {
   /** The requests in flight. */
   requests: number
   idle: Timer | null
-  /** Runs periodically while the entry exists. Null on a cluster without SASL. */
+  /** The timer that periodically verifies the credentials again while the entry exists. Null on a cluster without SASL. */
   age: Timer | null
   /** Whether the next request waits until the brokers have accepted the credentials again. */
   isLoginOld: boolean
@@ -50,7 +50,7 @@ export class CallerClients implements AsyncDisposable {
   readonly #callersMax: number
   readonly #address: ClusterAddress
   readonly #network: Network
-  /** For callers who have presented a certificate to a listener that requires one. */
+  /** The network for callers who have presented a certificate to a listener that requires one. */
   readonly #certifiedNetwork: Network
   readonly #timers: Timers
   readonly #entries = new Map<string, Entry>()
@@ -70,11 +70,11 @@ export class CallerClients implements AsyncDisposable {
   }
 
   /**
-   * `gone` aborts when the response is complete: a live view needs its client for hours. Rejects with AuthenticationError if the brokers
-   * reject the credentials, or with BrokersUnreachableError.
+   * Returns the user's client, which stays in use until `gone` aborts at the end of the response. A live view may need it for hours.
+   * Rejects with AuthenticationError if the brokers reject the credentials, or with BrokersUnreachableError.
    */
   async of(user: User, gone: AbortSignal): Promise<Client> {
-    // The signal has already aborted, so no event would release this request.
+    // If the signal has already aborted, no abort event would ever release this request.
     gone.throwIfAborted()
     const key = keyOf(user)
     const entry = this.#entries.get(key) ?? this.#begin(key, user)
@@ -83,7 +83,7 @@ export class CallerClients implements AsyncDisposable {
     gone.addEventListener('abort', () => this.#answered(key, entry), { once: true })
     entry.client ??= this.#open(entry)
     const client = await entry.client.catch((error) => {
-      // The next request retries.
+      // Remove the failed entry, so that the next request retries.
       this.#end(key, entry)
       throw error
     })
@@ -91,7 +91,7 @@ export class CallerClients implements AsyncDisposable {
     return client
   }
 
-  /** A broker has rejected credentials that another broker accepted before. */
+  /** Called when a broker has rejected credentials that were accepted earlier. The next request verifies them again. */
   doubt(user: User): void {
     const entry = this.#entries.get(keyOf(user))
     if (entry !== undefined) entry.isLoginOld = true
@@ -125,7 +125,7 @@ export class CallerClients implements AsyncDisposable {
     this.#end(...left)
   }
 
-  /** A page may stay open for hours with one request, so this does not wait for the next request. */
+  /** Verifies the credentials again without waiting for the next request, because a page may keep a single request open for hours. */
   #age(key: string, entry: Entry): void {
     entry.age = this.#timers.after(LOGIN_AGE_MS_MAX, () => {
       this.#age(key, entry)
@@ -135,7 +135,7 @@ export class CallerClients implements AsyncDisposable {
     })
   }
 
-  /** Rejects as `of` does. */
+  /** Verifies the credentials again. Rejects with the same errors as `of`. */
   async #check(key: string, entry: Entry): Promise<void> {
     entry.checking ??= this.#logInAgain(entry).finally(() => {
       entry.checking = null
@@ -148,7 +148,7 @@ export class CallerClients implements AsyncDisposable {
     }
   }
 
-  /** Uses a new connection, because the brokers do not re-authenticate an open one. */
+  /** Authenticates on a new connection, because the brokers do not re-authenticate an open connection. */
   async #logInAgain(entry: Entry): Promise<void> {
     await using _ = await this.#open(entry)
     entry.isLoginOld = false
@@ -160,13 +160,13 @@ export class CallerClients implements AsyncDisposable {
     entry.idle = this.#timers.after(IDLE_MS_MAX, () => this.#end(key, entry))
   }
 
-  /** Requests that still use the client fail. */
+  /** Closes the client. Requests that still use it fail. */
   #end(key: string, entry: Entry): void {
     if (this.#entries.get(key) === entry) this.#entries.delete(key)
     void closed(entry)
   }
 
-  /** A user may have credentials for one of the mechanisms only. */
+  /** Tries the mechanisms in turn, because a user may have credentials for only one of them. */
   async #open(entry: Entry): Promise<Client> {
     const { user, mechanism: known } = entry
     const { login, caller } = user

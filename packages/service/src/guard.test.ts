@@ -34,13 +34,13 @@ function statusOf(settings: AccessRules, headers: Record<string, string>, reques
   }
 }
 
-test('admits only local callers without SASL or a token', () => {
+test('admits only local callers if neither SASL nor a token is configured', () => {
   assert.equal(statusOf(OPEN, {}), 200)
   assert.equal(statusOf(OPEN, {}, { isLocal: false }), 403)
   assert.equal(statusOf(OPEN, basic('a:b'), { isLocal: false }), 403)
 })
 
-test('rejects a host name that allows DNS rebinding', () => {
+test('rejects a Host header that would allow DNS rebinding', () => {
   for (const host of ['127.0.0.1:8092', '[::1]:8092', 'localhost', 'ottla.localhost:80', '10.0.0.7:1']) {
     assert.equal(statusOf(OPEN, { host }), 200, host)
   }
@@ -49,7 +49,7 @@ test('rejects a host name that allows DNS rebinding', () => {
   }
 })
 
-test('a local proxy does not make a remote caller local', () => {
+test('does not treat a remote caller as local when the request passes through a local proxy', () => {
   const by = (caller: string) => ({ 'x-forwarded-for': caller, 'x-forwarded-proto': 'https' })
   assert.equal(statusOf(OPEN, by('192.0.2.7')), 403)
   assert.equal(statusOf(OPEN, by('127.0.0.1, 192.0.2.7')), 403)
@@ -64,8 +64,8 @@ test('a local proxy does not make a remote caller local', () => {
   assert.equal(statusOf(WITH_TOKEN, { ...basic('me:secret'), ...by('192.0.2.7') }), 200)
 })
 
-test('pages behind a proxy that adds no forwarding header require the token', () => {
-  // As nginx forwards by default: the Host header names the broker, and the browser uses another name.
+test('requires the token for browser requests through a proxy that adds no forwarding header', () => {
+  // By default, nginx sets the Host header to the broker's address, while the browser uses another host name.
   const page = 'https://console.example.com/topics'
   const api = { url: '/api/v1/topics' }
   assert.equal(statusOf(OPEN, { referer: page, 'sec-fetch-site': 'same-origin' }, api), 403)
@@ -79,7 +79,7 @@ test('pages behind a proxy that adds no forwarding header require the token', ()
   assert.equal(statusOf(WITH_TOKEN, { ...basic('me:secret'), referer: page }, api), 200)
 })
 
-test('only the token admits remote callers', () => {
+test('admits remote callers only if they present the token', () => {
   for (const isLocal of [true, false]) {
     assert.equal(statusOf(WITH_TOKEN, {}, { isLocal }), 401)
     assert.equal(statusOf(WITH_TOKEN, basic('me:wrong'), { isLocal }), 401)
@@ -93,7 +93,7 @@ test('an empty token admits no caller', () => {
   for (const isLocal of [true, false]) assert.equal(statusOf(empty, basic('me:'), { isLocal }), 401)
 })
 
-test('a certificate that a listener has accepted is enough', () => {
+test('admits a caller whose client certificate the listener has accepted', () => {
   const caller = { address: '192.0.2.7', principal: 'User:ann', told: new Uint8Array() }
   for (const settings of [OPEN, WITH_TOKEN]) {
     assert.equal(statusOf(settings, { host: 'kafka1:9093' }, { isLocal: false, caller }), 200)
@@ -108,7 +108,7 @@ test('passes the caller’s credentials to a cluster with SASL', () => {
   assert.deepEqual(guard({ ...request, headers: basic('alice:a:b') }, WITH_LOGINS), { user: 'alice', password: 'a:b' })
 })
 
-test('does not prompt for a password if no mechanism accepts one', () => {
+test('does not prompt for a password if no SASL mechanism uses passwords', () => {
   const settings = { ...WITH_TOKEN, cluster: { ...OPEN.cluster, lacksPasswords: true } }
   assert.equal(statusOf(settings, {}), 403)
   assert.equal(statusOf(settings, basic('a:secret')), 403)
@@ -134,7 +134,7 @@ test('rejects cross-site requests, except links to a page', () => {
 
 const FOR_CLIENTS: AccessRules = { ...OPEN, anonymous: 'clients' }
 
-test('a service for all clients admits remote callers, proxies and any host name', () => {
+test('a service that is open to all clients admits remote callers, proxies and any host name', () => {
   const headers = { host: 'kafka1.example.com:9092', 'x-forwarded-for': '192.0.2.7', 'sec-fetch-mode': 'cors' }
   const request = { method: 'POST', isLocal: false }
   assert.equal(statusOf(FOR_CLIENTS, headers, request), 200)
@@ -142,7 +142,7 @@ test('a service for all clients admits remote callers, proxies and any host name
   assert.equal(statusOf({ ...FOR_CLIENTS, cluster: WITH_LOGINS.cluster }, headers, request), 401)
 })
 
-test('a page of another site cannot write to a service for all clients, even after DNS rebinding', () => {
+test('a cross-site page cannot write to a service that is open to all clients, even after DNS rebinding', () => {
   const rebound = { host: 'rebound.example:9092', origin: 'http://rebound.example:9092' }
   for (const method of ['POST', 'PUT', 'DELETE']) {
     assert.equal(statusOf(FOR_CLIENTS, { origin: 'http://other.example' }, { method }), 403)
@@ -152,7 +152,7 @@ test('a page of another site cannot write to a service for all clients, even aft
   }
 })
 
-test('a service for all clients is not open at an address that is no client listener', () => {
+test('a service that is open to all clients stays restricted on an address that is not a client listener', () => {
   const { cluster } = OPEN
   const alone = { name: 'sample', settings: {}, access: { anonymous: 'clients' }, cluster } as const
   const hosted = { ...alone, listeners: { PLAINTEXT: cluster } }

@@ -32,7 +32,7 @@ export interface Login {
 export interface AccessRules extends AccessPolicy {
   /** The name of the service. */
   readonly name: string
-  /** Callers must present it, unless the cluster has SASL. If null, `anonymous` decides who is served. */
+  /** The token that callers must present, unless the cluster has SASL. If it is null, `anonymous` decides who is admitted. */
   readonly token: string | null
   /** The other origins whose pages may use the service. */
   readonly origins?: readonly string[]
@@ -155,8 +155,9 @@ function rejectForwarded(headers: ServiceRequest['headers'], service: string): v
 }
 
 /**
- * Other proxies put the broker's address into the Host header, and add no header. But a browser reports the origin of its page. Other
- * callers behind such a proxy do not, so this check only shows the operator early that the proxy needs the token.
+ * Detects proxies that put the broker's address into the Host header and add no forwarding header. A browser reveals such a proxy by
+ * reporting the origin of its page. Other clients behind the proxy do not, so this check is only an early warning to the operator that a
+ * proxy needs the token.
  */
 function rejectHiddenProxy({ headers, url }: ServiceRequest, service: string): void {
   const site = headers['sec-fetch-site']

@@ -1,4 +1,6 @@
-/** The entry point for a host of services: what it needs to reject a request before it starts a thread. It loads no router. */
+/**
+ * The entry point for a host of services. It exports what the host needs to reject a request before starting a thread, and loads no router.
+ */
 export { blockOf } from './address-block.ts'
 export { errorAnswer } from './answers.ts'
 export { guard, isTokenGiven, rulesAt } from './guard.ts'

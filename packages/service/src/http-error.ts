@@ -57,7 +57,7 @@ const STATUS: Readonly<Record<string, number>> = {
 /** The statuses of errors that did not come from a broker. Any other such error is a bug in the service. */
 const STATUS_OF_KIND: readonly (readonly [kind: new (...args: never[]) => Error, status: number])[] = [
   [RangeError, 400],
-  // A number from the caller is too large for Kafka's protocol.
+  // An EncodeError means that a number from the caller is too large for Kafka's protocol.
   [EncodeError, 400],
   [AuthenticationError, 401],
   [RecordTooLargeError, 413],
@@ -86,7 +86,7 @@ export function httpErrorOf(error: unknown): HttpError {
   return new HttpError(status, cause.message, { cause })
 }
 
-/** Other credentials would not help. */
+/** Whether the error is a certificate problem, so that retrying with other credentials would not help. */
 export function isAboutCertificates(error: Error): boolean {
   return error instanceof AuthenticationError && error.cause instanceof HandshakeError
 }
@@ -97,7 +97,7 @@ function statusOf(name: string): number {
   return STATUS[name] ?? 502
 }
 
-/** Throws if the result of a change contains an error. */
+/** Throws the error contained in the result of an admin operation, if there is one. */
 export function orThrow(outcome: { readonly error: Error | null } | undefined): void {
   if (outcome !== undefined && outcome.error !== null) throw outcome.error
 }

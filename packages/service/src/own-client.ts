@@ -5,7 +5,7 @@ import { type Client, openClient } from '@ottla/client'
 import { withShortcuts } from './caller-clients.ts'
 import type { ServiceConfig } from './service-config.ts'
 
-/** Short timeouts let the client turn to another broker before the service's callers time out. */
+/** The timeouts are short, so that the client fails over to another broker before the service's callers time out. */
 const TIMEOUTS = { connectTimeoutMs: 3_000, requestTimeoutMs: 5_000 }
 
 export class OwnClient implements AsyncDisposable {
@@ -18,7 +18,7 @@ export class OwnClient implements AsyncDisposable {
 
   get(): Promise<Client> {
     this.#client ??= this.#open().catch((error) => {
-      // The next call retries.
+      // Discard the failed attempt, so that the next call retries.
       this.#client = null
       throw error
     })

@@ -26,7 +26,7 @@ async function open(service: Service, given: Partial<ClusterAddress> = {}) {
 
 const hello: Service = ({ routes }) => void routes.all('/', (c) => c.text(`hello ${c.env.user}`))
 
-test('no route runs before the brokers have accepted the password, even if it uses no client', async () => {
+test('no route runs before the brokers have accepted the password, even a route that needs no Kafka client', async () => {
   const settings = {
     'listener.security.protocol.map': 'PLAINTEXT:SASL_PLAINTEXT',
     'sasl.enabled.mechanisms': 'PLAIN',
@@ -39,7 +39,7 @@ test('no route runs before the brokers have accepted the password, even if it us
   assert.equal((await service.ask('/', as('alice:right'))).text, 'hello alice')
 })
 
-test('every service gets the guard and the security headers automatically', async () => {
+test('the access guard and the security headers are applied to every service automatically', async () => {
   await using service = await open(hello)
   const { headers } = await service.ask('/')
   assert.match(headers['content-security-policy']!, /^default-src 'none'/)
@@ -50,7 +50,7 @@ test('every service gets the guard and the security headers automatically', asyn
   assert.equal((await service.ask('/', { method: 'POST', headers: { 'sec-fetch-site': 'cross-site' } })).status, 403)
 })
 
-test('what a route throws becomes a JSON error, and only a bug is logged', async () => {
+test('an error thrown by a route becomes a JSON error response, and only unexpected errors are logged', async () => {
   await using service = await open(({ routes }) => {
     routes.get('/taken', () => Promise.reject(new HttpError(409, 'Taken')))
     routes.get('/bug', () => Promise.reject('planted'))
@@ -75,7 +75,7 @@ test('a boolean setting that is neither true nor false fails startup', async () 
 })
 
 for (const [kind, respond] of Object.entries({ streamed: streamSSE, buffered: stream })) {
-  test(`a ${kind} body is cancelled when the caller disconnects, although its source is idle`, async () => {
+  test(`a ${kind} response body is cancelled when the caller disconnects, even while its source is idle`, async () => {
     const written = deferred<{ readonly aborted: boolean }>()
     await using service = await open(({ routes }) => {
       routes.get('/', (c) =>
@@ -100,7 +100,7 @@ for (const [kind, respond] of Object.entries({ streamed: streamSSE, buffered: st
   })
 }
 
-test('a parameter can contain an encoded slash, and is decoded once', async () => {
+test('a path parameter can contain an encoded slash, and is decoded only once', async () => {
   await using service = await open(({ routes }) => void routes.get('/a/:name/b', (c) => c.text(c.req.param('name'))))
   assert.equal((await service.ask('/a/x%2Fy%252F/b')).text, 'x/y%2F')
 })

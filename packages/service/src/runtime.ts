@@ -37,10 +37,10 @@ export class ServiceRuntime implements AsyncDisposable {
   })
   readonly #metrics: ServiceMetrics
   readonly #ownClient: OwnClient
-  /** By the name of the listener to which the callers connect; the empty name is for other addresses. */
+  /** The callers' clients, keyed by the listener to which the callers connect. The empty name stands for all other addresses. */
   readonly #clients = new Map<string, CallerClients>()
 
-  /** Rejects with what the service throws. */
+  /** Starts the service. Rejects with any error that the service throws during setup. */
   static async open(service: Service, config: ServiceConfig, ports: RuntimePorts): Promise<ServiceRuntime> {
     const runtime = new ServiceRuntime(config, ports)
     const settings = new ServiceSettings(config.name, config.settings)
@@ -59,14 +59,15 @@ export class ServiceRuntime implements AsyncDisposable {
       throw new HttpError(404, `Not found: ${req.path}`)
     })
     this.#routes.onError((error) => {
-      // Thrown by hono's own middleware. `answer` handles all other errors.
+      // Hono's own middleware throws HTTPException. `answer` handles all other errors.
       if (error instanceof HTTPException) return error.getResponse()
       throw error
     })
   }
 
   /**
-   * Never rejects. `gone` must abort when the caller has disconnected or has received the whole response: its client is in use until then.
+   * Handles a request, and never rejects. `gone` must abort when the caller has disconnected or has received the whole response, because
+   * the caller's client is in use until then.
    */
   async answer(request: ServiceRequest, gone: AbortSignal): Promise<HttpAnswer> {
     try {
@@ -84,7 +85,7 @@ export class ServiceRuntime implements AsyncDisposable {
     }
   }
 
-  /** In Prometheus' text format. */
+  /** Returns the metrics in Prometheus' text format. */
   metrics(): string {
     return this.#metrics.text()
   }
@@ -130,7 +131,7 @@ export class ServiceRuntime implements AsyncDisposable {
   }
 }
 
-/** The result does not retain the body of the request. */
+/** Returns a client that calls other services as the request's caller. The client does not retain the body of the request. */
 function callingAs(
   { headers: { authorization }, isLocal, listener, caller }: ServiceRequest,
   call: NonNullable<RuntimePorts['call']>,
@@ -141,14 +142,17 @@ function callingAs(
   }
 }
 
-/** A body and a signal are the expensive parts of a Request. Routes have the signal of their Caller. */
+/**
+ * Converts the request to a Fetch API Request. A body and a signal are the expensive parts to construct, so no signal is attached: routes
+ * use the signal of their Caller.
+ */
 function fetchRequestOf({ method, url, headers, body }: ServiceRequest, { access }: ServiceConfig): Request {
   // The Fetch API cannot represent such a request.
   if (method === 'TRACE') throw new HttpError(405, 'TRACE is not supported')
   // Some proxies send an absolute URL. A path that begins with two slashes does not name a host.
   const parsed = URL.parse(url.startsWith('/') ? ORIGIN + url : url, ORIGIN)
   if (parsed === null) throw new HttpError(400, 'The request URL is malformed')
-  // The HTTP server omits the body for HEAD, but needs it for the content-length header.
+  // The HTTP server drops the response body of a HEAD request, but needs that body to compute the content-length header.
   const hasBody = body.length > 0 && access?.bodies !== 'any'
   const init = { method: method === 'HEAD' ? 'GET' : method, headers, body: hasBody ? body : null }
   return new Request(`${ORIGIN}${parsed.pathname}${parsed.search}`, init)
@@ -186,7 +190,10 @@ function partsOf(body: ReadableStream<Uint8Array>, gone: AbortSignal): AsyncIter
   return { [Symbol.asyncIterator]: () => ({ next }) }
 }
 
-/** Not `Buffer.concat`: a small result would be a view of a pooled buffer, all of which would be copied to the host. */
+/**
+ * Concatenates the parts. `Buffer.concat` is avoided because a small result would be a view of a pooled buffer, and the whole pooled buffer
+ * would be copied to the host.
+ */
 function joined(parts: readonly Uint8Array[]): Uint8Array {
   const whole = new Uint8Array(parts.reduce((sum, { length }) => sum + length, 0))
   let offset = 0

@@ -4,14 +4,17 @@ import type { ClientOptions, SaslOptions } from '@ottla/client'
 
 export interface ServiceConfig {
   readonly name: string
-  /** The settings, by name without the prefix. `token` is for the guard. */
+  /** The service's settings, by name without the prefix. The guard uses the `token` setting. */
   readonly settings: Readonly<Record<string, string>>
   readonly access?: AccessPolicy | undefined
-  /** For callers at an address other than a Kafka client listener. */
+  /** How to reach the cluster for callers that connect to an address other than a Kafka client listener. */
   readonly cluster: ClusterAddress
-  /** For callers on a Kafka client listener, by listener name. Their clients connect to the same listener, as the same users. */
+  /**
+   * How to reach the cluster for callers on a Kafka client listener, by listener name. Their clients connect to the same listener, as the
+   * same users.
+   */
   readonly listeners?: Readonly<Record<string, ClusterAddress>>
-  /** For the service's own client. Default: `cluster`, without credentials. */
+  /** The identity of the service's own client. By default it connects to `cluster` without credentials. */
   readonly own?: OwnIdentity | undefined
 }
 
@@ -32,13 +35,13 @@ export interface AccessPolicy {
    */
   readonly anonymous?: 'local' | 'clients'
   /**
-   * The media types of request bodies, in lower case. Default: `application/json`. With `any`, a body is only in `Caller.body`, and not in
-   * the Request.
+   * The accepted media types of request bodies, in lower case. Default: `application/json`. With `any`, the body is available only in
+   * `Caller.body`, not in the Request.
    */
   readonly bodies?: readonly string[] | 'any'
   /**
-   * Whether the operator can open it to web applications, with its settings `allowed.origins` and `allow.anonymous`. It also accepts its
-   * token in the query parameter `access_token`, because an EventSource cannot send headers. See web-apps.ts.
+   * Whether the operator can open the service to web applications, with its settings `allowed.origins` and `allow.anonymous`. Such a
+   * service also accepts its token in the query parameter `access_token`, because an EventSource cannot send headers. See web-apps.ts.
    */
   readonly isForWebApps?: boolean
   /** The maximum number of callers with a client, at each listener. Default: 200. */
@@ -46,23 +49,25 @@ export interface AccessPolicy {
 }
 
 export interface ClusterAddress {
-  /** HOST:PORT, separated by commas. */
+  /** The bootstrap servers, as comma-separated HOST:PORT. */
   readonly bootstrap: string
   readonly clientOptions?: Pick<ClientOptions, 'clientId' | 'connectTimeoutMs' | 'requestTimeoutMs'>
   /** The mechanisms that the listener accepts, the preferred one first. Empty if it has no SASL, or no password-based mechanism. */
   readonly mechanisms: readonly SaslMechanism[]
-  /** Users who have a PLAIN password. Another mechanism would reject it, and the broker would log a failed authentication. */
+  /**
+   * The users who have a PLAIN password. Another mechanism would reject that password, and the broker would log a failed authentication.
+   */
   readonly plainUsers?: readonly string[]
-  /** The listener requires SASL, but has no password-based mechanism. */
+  /** Whether the listener requires SASL, but has no password-based mechanism. */
   readonly lacksPasswords?: boolean
   /** Null if the listener has no TLS. */
   readonly tls: ClientTls | null
   /**
-   * Used for a listener that requires client certificates, and only for callers who have presented one too. On a listener without SASL it
-   * has the permissions of a broker, so the caller's identity is forwarded to the brokers.
+   * The client certificate for a listener that requires one. It is used only for callers who have presented a certificate themselves. On a
+   * listener without SASL it has the permissions of a broker, so the caller's identity is forwarded to the brokers.
    */
   readonly identity?: TlsIdentity | null
-  /** The listener requires client certificates, and callers at this address have presented none. */
+  /** Whether the listener requires client certificates, although callers at this address have presented none. */
   readonly lacksCertificate?: boolean
   /**
    * Maps the advertised addresses of the brokers in this process to their listen addresses. An advertised address may be reachable only
@@ -80,17 +85,17 @@ export interface ServiceRequest {
   readonly headers: Readonly<Record<string, string>>
   readonly isLocal: boolean
   readonly body: Uint8Array<ArrayBuffer>
-  /** Only check whether the brokers accept the credentials: the body has not been read yet. */
+  /** Whether to check only that the brokers accept the credentials. The body has not been read yet. */
   readonly isLoginOnly?: boolean
-  /** The host itself sends the request, so the guard does not apply. */
+  /** Whether the host itself sent the request, so that the guard does not apply. */
   readonly isFromHost?: boolean
   /** The Kafka client listener on which the request arrived, if any. */
   readonly listener?: string
-  /** If absent, the brokers see the address of this machine. */
+  /** The caller to forward to the brokers. If absent, the brokers see the address of this machine. */
   readonly caller?: ForwardedCaller
 }
 
-/** A request to another service, on behalf of the caller of a request. With a body it is a POST. */
+/** A request to another service, on behalf of the current caller. It is a POST request if it has a body. */
 export interface ServiceCall extends Pick<ServiceRequest, 'headers' | 'isLocal'> {
   /** Path and query, including the path of the other service. */
   readonly url: string

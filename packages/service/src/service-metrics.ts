@@ -10,19 +10,19 @@ export class ServiceMetrics {
     this.#prefix = `ottla_${service}_`
   }
 
-  /** By Prometheus' convention the name ends in `_total`. */
+  /** Registers a counter. By Prometheus' convention, the name ends in `_total`. */
   counter(name: string, help: string): Counter {
     const count = new Counter()
     this.#families.set(name, () => family(this.#prefix + name, { type: 'counter', help }, count.value))
     return count
   }
 
-  /** `read` is called for each scrape. */
+  /** Registers a gauge whose value is obtained from `read` on each scrape. */
   gauge(name: string, help: string, read: () => number): void {
     this.#families.set(name, () => family(this.#prefix + name, { type: 'gauge', help }, read()))
   }
 
-  /** In Prometheus' text format. */
+  /** Returns the metrics in Prometheus' text format. */
   text(): string {
     return Array.from(this.#families.values(), (family) => family()).join('')
   }

@@ -8,12 +8,12 @@ export class ServiceSettings {
     this.#values = new Map(Object.entries(values))
   }
 
-  /** Null if it is not set. */
+  /** Returns the value of the setting, or null if it is not set. */
   text(name: string): string | null {
     return this.#values.get(name) ?? null
   }
 
-  /** False if it is not set. Throws if it is neither true nor false. */
+  /** Returns false if the setting is not set. Throws if its value is neither true nor false. */
   boolean(name: string): boolean {
     const text = this.text(name) ?? 'false'
     if (/^(true|false)$/i.test(text)) return text.toLowerCase() === 'true'

@@ -19,26 +19,30 @@ export { EVENT_STREAM, failureEvent, RETRY_FIELD, wantsEvents } from './web-apps
 export type { ServiceSettings, Traffic }
 
 /**
- * Adds the routes. It is called when the thread starts, before the first request. The thread can end at any time, after a failure or
- * when it is idle, so durable state belongs in topics.
+ * Registers the service's routes. It is called when the thread starts, before the first request. The thread can exit at any time, after a
+ * failure or when it is idle, so a service must store durable state in topics.
  */
 export type Service = (context: ServiceContext) => void | Promise<void>
 
 export interface ServiceContext {
   /**
-   * Paths are relative to the service's own. A handler runs only for an authenticated caller, who is in `c.env`. What it throws becomes
-   * a JSON error: an HttpError with its status, an error of the client with the matching one, such as 403 if an ACL denies the request.
+   * The service's router. Paths are relative to the service's own path. A handler runs only for an authenticated caller, which it finds in
+   * `c.env`. An error that a handler throws becomes a JSON error response: an HttpError keeps its status, and a Kafka client error gets the
+   * matching status, such as 403 if an ACL denies the request.
    */
   readonly routes: Hono<{ Bindings: Caller }>
   readonly settings: ServiceSettings
   readonly logger: Logger
   readonly metrics: Pick<ServiceMetrics, 'counter' | 'gauge'>
-  /** Queries the brokers of this `ottla start`, which sum over their partitions. Null if the service runs standalone. */
+  /**
+   * Returns the traffic of the brokers of this `ottla start`, summed over their partitions. Resolves to null if the service runs
+   * standalone.
+   */
   readonly traffic: () => Promise<Traffic | null>
   /**
-   * A client with the service's own identity, for the topics that hold its state. In `ottla start` it may use what the service's entry
-   * lists as `owns`; standalone it has the command's credentials. The brokers do not apply the caller's ACLs to it, so a route must
-   * authorize the caller itself. Do not dispose it.
+   * Returns a client with the service's own identity, for the topics that hold its state. In `ottla start`, the client may use the
+   * resources that the service's entry lists in `owns`. In a standalone service, it has the credentials given to the command. The brokers
+   * do not apply the caller's ACLs to this client, so a route must authorize the caller itself. Do not dispose it.
    */
   readonly ownClient: () => Promise<Client>
 }
@@ -57,7 +61,7 @@ export interface Caller {
    * the caller's client is open. Null if the service runs standalone.
    */
   readonly callService: HttpClient | null
-  /** Whether the host process itself is the caller. Its `client` is the service's own. */
+  /** Whether the host process itself is the caller. `client` then returns the service's own client. */
   readonly isHost?: boolean
   /** The body of the request. Its memory is freed when the handler returns. */
   readonly body: Uint8Array

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { streamResponse } from './stream-response.ts'
 
-test('a stream computes no chunk before it is read, and closes its source when it is cancelled', async () => {
+test('a response stream produces chunks only on demand, and closes its source when it is cancelled', async () => {
   const steps: string[] = []
   async function* lines() {
     try {

@@ -1,6 +1,9 @@
-/** A response whose whole body is known. The runtime takes the text as it is, which costs much less than a round trip through a web stream. */
+/**
+ * A response whose whole body is known in advance. The runtime uses the text directly, which is much cheaper than passing it through a web
+ * stream.
+ */
 export class TextResponse extends Response {
-  /** `body` is null. */
+  /** The text of the response. The inherited `body` is null. */
   readonly content: string
 
   constructor(content: string, init: ResponseInit) {

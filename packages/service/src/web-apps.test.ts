@@ -13,7 +13,7 @@ function answerTo(method: string, headers: Record<string, string>, status: numbe
   return answerWebApp({ method, headers }, { origins: [SHOP], respond })
 }
 
-test('an EventSource gets a temporary error as a stream that ends, and a permanent one as a status', async () => {
+test('an EventSource receives a temporary error as a stream that ends, and a permanent error as an HTTP status', async () => {
   const headers = { accept: 'text/event-stream', origin: SHOP }
   for (const status of [429, 500, 502, 503, 504]) {
     const answer = await answerTo('GET', headers, status)
@@ -25,14 +25,14 @@ test('an EventSource gets a temporary error as a stream that ends, and a permane
   assert.equal((await answerTo('GET', {}, 503)).status, 503)
 })
 
-test('only an allowed origin passes a preflight request', async () => {
+test('a CORS preflight request succeeds only for an allowed origin', async () => {
   assert.equal((await answerTo('OPTIONS', { origin: SHOP }, 401)).status, 204)
   const { status, headers } = await answerTo('OPTIONS', { origin: `${SHOP}.evil.example` }, 403)
   assert.deepEqual([status, headers!['access-control-allow-origin']], [403, undefined])
   assert.deepEqual(originsIn(` ${SHOP}/, *, null, file:///a`), [SHOP])
 })
 
-test('the settings open a service to other origins and machines, and its token may be in the URL', () => {
+test('settings can open a service to other origins and hosts, and the token is accepted in the URL', () => {
   const cluster = { bootstrap: '', mechanisms: [], tls: null, shortcuts: [] }
   const rulesOf = (settings: Record<string, string>, isForWebApps = true) =>
     rulesAt({ name: 'sample', settings, access: { isForWebApps }, cluster }, undefined)

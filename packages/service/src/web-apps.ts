@@ -20,7 +20,7 @@ const PREFLIGHT = {
 export function originsIn(setting: string | undefined): string[] {
   return (setting ?? '').split(',').flatMap((one) => {
     const origin = URL.parse(one.trim())?.origin ?? 'null'
-    // Any site can send the origin `null`.
+    // Never allow the origin `null`, because any site can send it.
     return origin === 'null' ? [] : [origin]
   })
 }
@@ -29,12 +29,12 @@ export function wantsEvents(accept: string | undefined): boolean {
   return accept?.toLowerCase().includes(EVENT_STREAM) === true
 }
 
-/** The last event of a stream. `json` is the body of an error response. */
+/** Formats the failure event that ends a stream. `json` is the body of an error response. */
 export function failureEvent(json: string): string {
   return `event: failure\ndata: ${json.trim()}\n\n`
 }
 
-/** Never rejects. `respond` is not called for a preflight request, which has no credentials. */
+/** Adds CORS handling to a response, and never rejects. `respond` is not called for a preflight request, which has no credentials. */
 export async function answerWebApp(
   { method, headers }: Pick<HttpRequest, 'method' | 'headers'>,
   { origins, respond }: { readonly origins: readonly string[]; readonly respond: () => Promise<HttpAnswer> },
@@ -57,7 +57,10 @@ function corsHeaders(origin: string): Record<string, string> {
   }
 }
 
-/** An EventSource stops permanently after any status except 200, but reconnects when a stream ends. */
+/**
+ * Converts a temporary error into a stream that ends. An EventSource stops permanently after any status except 200, but reconnects when a
+ * stream ends.
+ */
 function reconnecting(answer: HttpAnswer): HttpAnswer {
   const { status, body } = answer
   if (status !== 429 && status < 500) return answer

@@ -57,9 +57,9 @@ test('offset checkpoints use Kafka’s text format and retain flushed entries', 
     disk.replaceFile(file, Buffer.from(text))
     const damaged = OffsetCheckpoint.load(ports, '/data', RECOVERY_POINT_NAME)
     assert.ok(damaged.damage instanceof CheckpointError)
-    assert.equal(damaged.get('orders', 3) ?? damaged.get('a', 0), undefined, 'none of it is trusted')
+    assert.equal(damaged.get('orders', 3) ?? damaged.get('a', 0), undefined, 'no entry of a corrupt file is trusted')
     await damaged.flush()
-    assert.equal(disk.readFile(file).toString(), '0\n0\n', 'it is rewritten')
+    assert.equal(disk.readFile(file).toString(), '0\n0\n', 'the corrupt file is rewritten')
   }
 })
 
@@ -74,17 +74,17 @@ test('partition.metadata uses Kafka’s text format', () => {
   assert.throws(() => readPartitionMetadata(disk, DIRECTORY), PartitionMetadataError)
 })
 
-test('the snapshots of existing segments and the two newest are retained', () => {
+test('the producer snapshots of existing segments, and the two newest snapshots, are retained', () => {
   const { disk } = fixtureWith({})
   const snapshots = new ProducerSnapshots(disk, DIRECTORY)
   for (const offset of [10, 20, 30, 40, 50]) snapshots.take(new ProducerStates(1), offset).close()
   snapshots.prune((offset) => offset === 10)
   assert.deepEqual(new ProducerSnapshots(disk, DIRECTORY).offsets, [10, 40, 50])
   disk.replaceFile(path(50, '.snapshot'), Buffer.from('torn'))
-  assert.equal(snapshots.load(new ProducerStates(1), 60), 40, 'the newest valid one')
+  assert.equal(snapshots.load(new ProducerStates(1), 60), 40, 'the newest valid snapshot is loaded')
 })
 
-test('deleting the oldest segments deletes their snapshots, except the two newest', () => {
+test('deleting the oldest segments deletes their producer snapshots, except for the two newest snapshots', () => {
   const { disk } = fixtureWith({})
   const snapshots = new ProducerSnapshots(disk, DIRECTORY)
   for (const offset of [10, 20, 30, 40]) snapshots.take(new ProducerStates(1), offset).close()
@@ -96,7 +96,7 @@ test('deleting the oldest segments deletes their snapshots, except the two newes
   assert.deepEqual(left(50), [30, 40])
 })
 
-test('interrupted operations are completed or rolled back, and unknown files are retained', async () => {
+test('opening a log completes or rolls back interrupted file operations, and retains unknown files', async () => {
   const fixture = fixtureWith({
     [path(0, '.log')]: batches(0, 1),
     [path(0, '.log.cleaned')]: batches(0),
@@ -112,7 +112,7 @@ test('interrupted operations are completed or rolled back, and unknown files are
   assert.deepEqual(namesIn(fixture), [fileName(0, '.log'), fileName(0, '.txnindex'), 'notes.txt'])
 })
 
-test('a log opens before the deleted segments of an earlier process are removed', async () => {
+test('opening a log does not wait for the removal of segments that an earlier process deleted', async () => {
   const fixture = fixtureWith({ [path(2, '.log')]: batches(2), [path(0, '.log.deleted')]: batches(0, 1) })
   const removal = deferred<void>()
   const removeTree = fixture.disk.removeTree.bind(fixture.disk)
@@ -125,7 +125,7 @@ test('a log opens before the deleted segments of an earlier process are removed'
   assert.equal(namesIn(fixture)[0], fileName(2, '.log'))
 })
 
-test('a finished compaction replaces its segments at the next startup', async () => {
+test('startup completes the segment swap of a compaction that had finished writing', async () => {
   const fixture = fixtureWith({
     [path(0, '.log')]: batches(0, 1),
     [path(2, '.log')]: batches(2, 3),
@@ -139,7 +139,7 @@ test('a finished compaction replaces its segments at the next startup', async ()
   lease.release()
 })
 
-test('an unfinished split is removed, because the original segment is still there', async () => {
+test('startup removes the files of an unfinished segment split, because the original segment still exists', async () => {
   const fixture = fixtureWith({
     [path(0, '.log')]: batches(0, 1, 2, 3),
     [path(0, '.log.cleaned')]: batches(0, 1),
@@ -151,7 +151,7 @@ test('an unfinished split is removed, because the original segment is still ther
   assert.deepEqual(namesIn(fixture), [fileName(0, '.log')])
 })
 
-test('a finished segment whose originals are gone is swapped in, whatever a later compaction has left', async () => {
+test('startup swaps in a compacted segment whose sources are gone, even if a later compaction has left files', async () => {
   const fixture = fixtureWith({
     [path(0, '.log')]: batches(0, 1),
     [path(0, '.log.cleaned')]: batches(1),

@@ -24,13 +24,13 @@ async function filled(fixture: LogFixture, batches: number) {
   return log
 }
 
-test('a log that was idle for two timer ticks holds no file, index or tail', async () => {
+test('a log that was idle for two timer ticks closes its files, and frees its indexes and tail cache', async () => {
   const fixture = new LogFixture({ settings: SETTINGS })
   const log = await filled(fixture, 20)
   using idle = new IdleLogUnloader({ ...fixture, timers: fixture.time })
   assert.deepEqual([fixture.openSegments.fileCount, fixture.tail.liveBytes > 0], [1, true])
   await fixture.time.run(IDLE_MS)
-  assert.equal(fixture.openSegments.fileCount, 1, 'it was used a tick ago')
+  assert.equal(fixture.openSegments.fileCount, 1, 'the log was used one tick ago')
   await fixture.time.run(IDLE_MS)
   const { openSegments, tail } = fixture
   assert.deepEqual([openSegments.fileCount, openSegments.indexBytes, tail.liveBytes], [0, 0, 0])
@@ -40,7 +40,7 @@ test('a log that was idle for two timer ticks holds no file, index or tail', asy
   assert.equal(fixture.time.pendingTimers, 0)
 })
 
-test('the memory for file reads is freed when no reader has needed it for a while', () => {
+test('the pooled read buffers are freed when no reader has used them for a while', () => {
   const { openSegments } = new LogFixture()
   const blocks = Array.from({ length: 5 }, () => openSegments.takeBlock(LARGE_BLOCK_BYTES, 'exceed'))
   for (const block of blocks) openSegments.giveBlock(block)
@@ -58,7 +58,7 @@ test('an append to an unloaded log opens one file, and a read finds the batches 
     for (let i = 0; i < 5; i++) fixture.append(log, { timestampsMs: [NOW_MS + log.logEndOffset] })
     await fixture.finished(log.whenSynced())
     assert.equal(fixture.openSegments.fileCount, 1)
-    assert.equal(fixture.openSegments.indexBytes < 2000, true, 'the index is not read for it')
+    assert.equal(fixture.openSegments.indexBytes < 2000, true, 'the append does not load the index')
   }
   rest(fixture)
   for (let offset = 0; offset < 45; offset++) {
@@ -77,7 +77,7 @@ test('an append to an unloaded log opens one file, and a read finds the batches 
   assert.equal((await fixture.finished(readBatches(again))).length, 45)
 })
 
-test('the torn index of an unloaded log is rebuilt with the entries that were added since', async () => {
+test('a torn index of an unloaded log is rebuilt, including the entries that were added after the unload', async () => {
   const fixture = new LogFixture({ settings: SETTINGS })
   const log = await filled(fixture, 30)
   rest(fixture)
@@ -100,7 +100,7 @@ test('the torn index of an unloaded log is rebuilt with the entries that were ad
   }
 })
 
-test('batches that were written before a log was unloaded are synced by the next sync', async () => {
+test('batches that were written before a log was unloaded are made durable by the next fsync', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   fixture.append(log)
@@ -143,7 +143,7 @@ test('when the process runs out of file descriptors, it closes unused segments a
   assert.deepEqual([fixture.failures, another.syncedOffset], [[], 1])
 })
 
-test('a log that cannot be reloaded goes offline and reports it', async () => {
+test('a log that cannot be reloaded goes offline and reports the failure', async () => {
   const fixture = new LogFixture()
   const log = await filled(fixture, 1)
   rest(fixture)

@@ -22,7 +22,7 @@ function openJournal(fixture: LogFixture, limits: JournalLimits = {}): Promise<J
   })
 }
 
-test('after a truncation, a sync without new batches leaves no trace of the removed ones in the journal', async () => {
+test('after a truncation, an fsync without new batches ensures that the journal cannot restore the truncated batches', async () => {
   for (let seed = 0; seed < 20; seed++) await truncateAndCrash(seed)
 })
 
@@ -40,14 +40,14 @@ async function truncateAndCrash(seed: number): Promise<void> {
   await fixture.finished(log.changes.removeOldest(1))
   await fixture.finished(log.whenSynced())
   for (const valueBytes of [40, 50]) await append(valueBytes)
-  assert.ok(log.flushedOffset < log.syncedOffset, 'the last batch is durable in the journal alone')
+  assert.ok(log.flushedOffset < log.syncedOffset, 'the last batch is durable only in the journal')
   fixture.disk.crash()
   const again = await fixture.open({ journal: await openJournal(fixture), recoveryPoint: 1 })
   assert.equal(again.logEndOffset, 5)
   assert.equal((await readBatches(again)).length, 4)
 }
 
-test('the first records after a clean restart, and those of a new leader, need no fsync of the log’s own files', async () => {
+test('the first appends after a clean restart or a leader change need no fsync of the log’s own files', async () => {
   const fixture = new LogFixture()
   const sync = async (log: Log, leaderEpoch: number): Promise<boolean> => {
     fixture.append(log, { leaderEpoch })
@@ -78,18 +78,18 @@ test('crash recovery fsyncs a log’s files once, when the journal restores them
     fixture.append(log)
     await fixture.finished(log.whenSynced())
   }
-  assert.ok(log.flushedOffset < log.syncedOffset, 'the last batches are durable in the journal alone')
+  assert.ok(log.flushedOffset < log.syncedOffset, 'the last batches are durable only in the journal')
   fixture.disk.crash()
   const journal = await openJournal(fixture)
   const before = syncs.syncs.value
   const again = await fixture.open({ journal })
   assert.equal(again.logEndOffset, 4)
-  assert.equal(syncs.syncs.value - before, 1, 'only the names in the log directory are synced')
+  assert.equal(syncs.syncs.value - before, 1, 'only the log directory itself is fsynced')
   fixture.disk.crash()
   assert.equal((await fixture.open({ journal: await openJournal(fixture) })).logEndOffset, 4)
 })
 
-test('a new leader keeps its log online when the journal flushes it on a full disk', async () => {
+test('a new leader’s log stays online when a journal checkpoint flushes it on a full disk', async () => {
   const fixture = new LogFixture()
   const journal = await openJournal(fixture, { fileMsMax: 0 })
   const log = await fixture.open({ journal })

@@ -37,7 +37,7 @@ export interface RoundEnd {
 
 interface Incarnation {
   readonly id: string
-  /** Null until the journal has an entry with this id. */
+  /** The log key in the journal. Null until the journal has an entry with this incarnation id. */
   key: { readonly text: string; readonly bytes: Buffer } | null
 }
 
@@ -76,14 +76,17 @@ export class JournaledRounds {
     } else this.#last = { segment, bytes, crc }
   }
 
-  /** The end of a round that starts now. All batches must have been written. */
+  /** Returns the position up to which a round that starts now makes the log durable. All batches must have been written. */
   end(): RoundEnd | null {
     if (this.#last === null) return null
     const { segment, bytes, crc } = this.#last
     return { segment, position: segment.writtenBytes, bytes, crc }
   }
 
-  /** Forgets the last batch, which may be gone. This also matters for a round that starts before the next append. */
+  /**
+   * Called after a truncation. Discards the record of the last batch, which may have been removed, so that a round that starts before the
+   * next append does not refer to it.
+   */
   truncated(): void {
     this.#last = null
     this.lastRound = null
@@ -113,7 +116,7 @@ export class JournaledRounds {
     const range = { segment: segment.baseOffset, position, previousBytes, previousCrc, bytes }
     group.add(incarnation.key.bytes, range, (into, at) => {
       if (this.#tail.copyNewest(bytes, { into, at })) return
-      // The tail budget has reclaimed the memory. The bytes were just written, so they are in the page cache.
+      // The bytes were evicted from the tail, so read them from the file. They were just written, so they are in the page cache.
       if (segment.open().readSync(into.subarray(at, at + bytes), position) === bytes) return
       throw new DiskError(`Cannot read "${segment.file.path}": it was truncated by another process`, 'EIO')
     })

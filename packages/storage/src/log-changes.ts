@@ -104,8 +104,8 @@ export class LogChanges {
   }
 
   /**
-   * Whether the oldest segment can be deleted. The next segment must be durable, including its name and its producer snapshot, which will
-   * then be the only record of the producers.
+   * Whether the oldest segment can be deleted. The next segment must be durable, including its name and its producer snapshot, because that
+   * snapshot will then be the only copy of the producer state.
    */
   async #isOldestNeedless(offset: number): Promise<boolean> {
     const { state, writer, segments } = this.#parts
@@ -178,7 +178,7 @@ export class LogChanges {
    */
   async truncateTo(offset: number): Promise<void> {
     const { state } = this.#parts
-    assert(offset >= state.logStartOffset, 'A truncated log does not end before its start')
+    assert(offset >= state.logStartOffset, 'A log must not be truncated below its start offset')
     if (offset >= state.logEndOffset) return
     // A segment deletion may have advanced the start offset meanwhile. The log still continues at `offset`, because a follower would
     // otherwise never fetch the leader's records between the two offsets.
@@ -199,7 +199,7 @@ export class LogChanges {
    * history.
    */
   async truncateFullyAndStartAt(offset: number, history: LogHistory | null = null): Promise<void> {
-    assert(Number.isSafeInteger(offset) && offset >= 0, 'A log start offset is a non-negative integer')
+    assert(Number.isSafeInteger(offset) && offset >= 0, 'A log start offset must be a non-negative integer')
     this.#parts.state.assertUsable()
     this.#restartOffset = offset
     try {
@@ -248,7 +248,7 @@ export class LogChanges {
   }
 
   async #changeSegments<Result>(change: () => Promise<Result>): Promise<Result> {
-    // Several callers may wait, so nothing is awaited between the check and the claim.
+    // Several callers may be waiting, so there must be no `await` between this check and taking the lock.
     while (this.#change !== null) await this.#change.promise
     const ended = deferred<void>()
     this.#change = ended

@@ -14,7 +14,7 @@ interface ClosingParts {
   readonly marks: RecoveryCheckpointer
 }
 
-/** Completes the indexes, writes a producer snapshot and syncs everything. An error takes the log offline. */
+/** Completes the indexes, writes a producer snapshot and fsyncs all files. An error takes the log offline. */
 export async function finishLog(
   { writer, segments, producers, marks }: ClosingParts,
   logEndOffset: number,
@@ -29,7 +29,7 @@ export async function finishLog(
     writer.unsynced.namesChanged()
     writer.unsynced.requireLeaderEpochs()
     await writer.whenSynced()
-    // Deleted snapshots may reappear after a crash. They are still correct.
+    // This deletion is not fsynced. Deleted snapshots may reappear after a crash, which is harmless because they are still correct.
     if (isStored) await producers.snapshots.pruneLast((base) => segments.beginsAt(base))
     marks.writeAtClose()
   } catch (error) {

@@ -84,7 +84,7 @@ async function begin(options: LogOptions, logFiles: LogFiles): Promise<OpenedLog
   const segment = Segment.create(logFiles, { baseOffset: logStartOffset, nowMs: clock.wallMs() })
   segment.unload()
   const named = syncs.syncNamesLater(directory, () => !logFiles.isClosed)
-  // The log handles this rejection, unless the other fsync fails as well.
+  // The log handles a rejection of this promise. The empty handler covers the case that the other fsync fails too, so no log is created.
   named.catch(() => {})
   await syncParent(options)
   return {
@@ -130,7 +130,7 @@ async function recover(
   )
   const unsure = Math.min(failedSyncOffset(names) ?? Infinity, options.rewriteFrom ?? Infinity)
   if (unsure !== Infinity) await rewriteFrom(recovered.segments, { ...options, names, offset: unsure })
-  // Recovery may have truncated the log. The first sync round makes this removal durable.
+  // Remove the incarnation files, because recovery may have truncated the log. The first sync round makes the removal durable.
   for (const id of incarnationsIn(names)) disk.remove(incarnationPath(directory, id))
   producers.removeExpired(nowMs)
   const known = { producers: producers.count === 0 ? null : producers, areProducersStored: false }
@@ -191,6 +191,6 @@ async function rewritePiece({ file, bytes }: Segment, position: number): Promise
   const piece = Buffer.allocUnsafe(Math.min(REWRITE_BYTES_MAX, bytes - position))
   const read = await file.read(piece, position)
   file.write(piece.subarray(0, read), position)
-  // The file is shorter than expected. The next reader of these bytes reports that.
+  // The file is shorter than expected. Skip the rest, and leave it to the next reader of these bytes to report the corruption.
   return read === 0 ? bytes - position : read
 }

@@ -39,8 +39,8 @@ export interface LogOptions {
   /** Whether another replica has the committed records, so that recovery may truncate the log at any corrupt batch. Default: false. */
   readonly isReplicated?: boolean
   /**
-   * Set if a write or fsync failed while this process previously had the log open: the synced offset at that time. A file in the directory
-   * normally records the same offset, unless it could not be written; see files/failed-sync-file.ts.
+   * The synced offset at the time of a failed write or fsync, if one occurred while this process previously had the log open. A file in the
+   * directory normally records the same offset, unless that file could not be written; see files/failed-sync-file.ts.
    */
   readonly rewriteFrom?: number | null
   /** The log directory's journal. Without one, the log fsyncs its own files. */

@@ -34,7 +34,7 @@ export class LogSegments {
   readonly transactions: TransactionIndexes
   readonly #options: LogSegmentsOptions
   #settings: LogSettings
-  /** Ascending, never empty; the last is active. */
+  /** The segments in ascending order. The list is never empty, and the last segment is the active segment. */
   readonly #segments: Segment[]
   readonly #retired: RetiredSegments
   #changes = 0
@@ -43,7 +43,7 @@ export class LogSegments {
   #sealedBytes: number
 
   constructor(options: LogSegmentsOptions, segments: Segment[]) {
-    assert(segments.length > 0, 'A log has an active segment')
+    assert(segments.length > 0, 'A log must have an active segment')
     this.#options = options
     this.#settings = options.settings
     this.#retired = new RetiredSegments(options.removals)
@@ -86,7 +86,7 @@ export class LogSegments {
     return this.#segments[this.#indexOf(offset)]!
   }
 
-  /** Undefined for the active segment. */
+  /** Returns the next segment, or undefined for the active segment. */
   after(segment: Segment): Segment | undefined {
     return this.#segments[this.#indexOf(segment.baseOffset) + 1]
   }
@@ -117,8 +117,8 @@ export class LogSegments {
   roll(baseOffset: number, nowMs: number): void {
     const { logFiles, writer } = this.#options
     const sealed = this.active
-    assert(sealed.writtenBytes === sealed.bytes, 'A sealed segment is fully written')
-    assert(baseOffset > sealed.baseOffset, 'Segment base offsets increase')
+    assert(sealed.writtenBytes === sealed.bytes, 'A segment must be fully written before it is sealed')
+    assert(baseOffset > sealed.baseOffset, 'Segment base offsets must increase')
     if (sealed.bytes === 0) this.#retire(this.#segments.length - 1)
     else for (const file of sealed.seal()) writer.syncWithNextRound(file, () => file.close())
     this.#begin(Segment.create(logFiles, { baseOffset, nowMs }))
@@ -182,7 +182,7 @@ export class LogSegments {
   /** Removes the oldest segment. Durable when the directory is synced. Throws DiskError: see `Segment.retire`. */
   removeOldest(): Segment {
     const oldest = this.#segments[0]!
-    assert(oldest !== this.active, 'A log has an active segment')
+    assert(oldest !== this.active, 'A log must have an active segment')
     this.#retire(0)
     this.#removeLater()
     return oldest
@@ -196,7 +196,7 @@ export class LogSegments {
     return { sources, endOffset: ends[count - 1] ?? this.#segments[0]!.baseOffset, truncations: this.#truncations }
   }
 
-  /** Whether the log has been truncated since, so that the sources may be gone or contain different batches. */
+  /** Whether the log has been truncated since the sources were selected, so that they may be gone or contain different batches. */
   isTruncatedSince({ truncations }: CompactionSources): boolean {
     return truncations !== this.#truncations
   }
@@ -217,10 +217,10 @@ export class LogSegments {
     const isThere = !this.isTruncatedSince(sources) && first >= 0 && this.#areStill(old, cleaned.sources)
     if (!isThere || !hasCleanedFiles(logFiles.disk, logFiles.directory, cleaned.baseOffset)) return false
     await renameCleanedToSwap(logFiles, cleaned.baseOffset)
-    assert(this.#segments[first] === old[0], 'Only the end of the log changes meanwhile')
+    assert(this.#segments[first] === old[0], 'Only the end of the log may change during a segment swap')
     for (const _ of old) this.#retire(first)
     const segment = Segment.swapped(logFiles, cleaned.baseOffset)
-    assert(segment.bytes === cleaned.bytes, 'The cleaned segment is complete')
+    assert(segment.bytes === cleaned.bytes, 'The swapped segment must have the size that the compaction reported')
     segment.createdMs = old.at(-1)!.createdMs
     this.#segments.splice(first, 0, segment)
     this.#sealedBytes += segment.bytes
@@ -240,9 +240,7 @@ export class LogSegments {
     })
   }
 
-  /**
-   * Removes retired segments whose last user, for example a sync, has ended. Returns false if some are still in use.
-   */
+  /** Removes the retired segments that are no longer in use, for example by an fsync. Returns false if some are still in use. */
   removeOverdue(): boolean {
     this.#retired.sweep()
     return !this.#retired.areSomeOverdue
@@ -253,7 +251,7 @@ export class LogSegments {
     for (const segment of this.#segments) segment.close()
   }
 
-  /** For a log whose owner removes the whole directory. No file is removed individually. */
+  /** Closes the segments of a log whose owner removes the whole directory. No file is removed individually. */
   abandon(): void {
     this.#retired.abandon()
     this.close()
@@ -262,10 +260,16 @@ export class LogSegments {
   verify(logEndOffset: number): void {
     for (const [index, segment] of this.#segments.entries()) {
       segment.verify()
-      assert(segment.baseOffset <= logEndOffset, 'A segment begins inside the log')
-      assert(index === 0 || segment.baseOffset > this.#segments[index - 1]!.baseOffset, 'Segments are in order')
+      assert(segment.baseOffset <= logEndOffset, 'A segment must not begin after the log end offset')
+      assert(
+        index === 0 || segment.baseOffset > this.#segments[index - 1]!.baseOffset,
+        'Segments must be sorted by base offset',
+      )
     }
-    assert(this.#sealedBytes === sealedBytesOf(this.#segments), 'The bytes of sealed segments are counted')
+    assert(
+      this.#sealedBytes === sealedBytesOf(this.#segments),
+      'The cached size of the sealed segments must match their actual size',
+    )
   }
 
   #indexOf(offset: number): number {
@@ -273,7 +277,7 @@ export class LogSegments {
     return Math.max(0, next - 1)
   }
 
-  /** Makes the segment the active one. */
+  /** Makes the given segment the active segment. */
   #begin(segment: Segment): void {
     const last = this.#segments.at(-1)
     if (last !== undefined) {
@@ -290,7 +294,7 @@ export class LogSegments {
     // If the last segment is removed, the segment before it becomes the active one.
     if (index < this.#segments.length) this.#sealedBytes -= segment.bytes
     else this.#sealedBytes -= this.#segments.at(-1)?.bytes ?? 0
-    assert(this.#sealedBytes >= 0, 'Each sealed segment is counted once')
+    assert(this.#sealedBytes >= 0, 'The size of the sealed segments must not become negative')
     this.#retired.add(segment)
     this.#options.writer.unsynced.namesChanged()
   }
@@ -321,7 +325,7 @@ class RetiredSegments {
   }
 
   add(segment: Segment): void {
-    assert(segment.isRetired, 'Only files that have left the log are removed')
+    assert(segment.isRetired, 'Only retired segments may be removed')
     this.#retired.push(segment)
   }
 
@@ -347,7 +351,10 @@ class RetiredSegments {
     return this.#overdue.length > 0
   }
 
-  /** For a log whose owner removes the whole directory. Its name may then belong to another log, so no file is removed by name. */
+  /**
+   * Called when the log's owner removes the whole directory. The directory's name may then be reused by another log, so no file is removed
+   * by name.
+   */
   abandon(): void {
     this.#isAbandoned = true
     this.#overdue = []

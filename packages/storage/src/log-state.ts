@@ -13,11 +13,11 @@ import type { LogOfflineError } from './log-errors.ts'
 
 /** Callbacks from the log to its owner. They may be invoked while the owner is itself calling the log. */
 export interface LogObserver {
-  /** Called after `Log.reportWrite`, when the batches of the turn are written. */
+  /** Called after `Log.reportWrite`, once the batches of the current event loop turn are written. */
   written(): void
   /** All batches below `offset` are durable. */
   synced(offset: number): void
-  /** The log is offline until it is opened again. Called once. */
+  /** Called once when the log fails. The log is then offline until it is reopened. */
   failed(error: LogOfflineError): void
   /**
    * Called before the log is truncated. Resolves when all of its checkpoints are durably at or below `offset`: see LogDirectoryCheckpoints.
@@ -28,7 +28,7 @@ export interface LogObserver {
 
 export interface LogRange {
   readonly logStartOffset: number
-  /** The offset of the next batch. */
+  /** The offset that the next appended batch will get. */
   readonly logEndOffset: number
 }
 
@@ -42,7 +42,7 @@ const NEXT_STAGES: Readonly<Record<Stage, readonly Stage[]>> = {
 }
 
 export class LogState {
-  /** Null until the owner exists: see `Log.observe`. */
+  /** The owner's callbacks. Null until the owner registers them: see `Log.observe`. */
   observer: LogObserver | null = null
   /** Why the log cannot be used until it is opened again. Only log-writer.ts sets it. */
   failure: LogOfflineError | null = null
@@ -64,7 +64,7 @@ export class LogState {
   get logStartOffset(): number {
     return this.#logStartOffset
   }
-  /** The offset of the next batch. */
+  /** The offset that the next appended batch will get. */
   get logEndOffset(): number {
     return this.#logEndOffset
   }
@@ -77,7 +77,7 @@ export class LogState {
   }
 
   enter(stage: Stage): void {
-    assert(NEXT_STAGES[this.#stage].includes(stage), `A log that is ${this.#stage} cannot become ${stage}`)
+    assert(NEXT_STAGES[this.#stage].includes(stage), `Invalid log state transition from ${this.#stage} to ${stage}`)
     this.#stage = stage
   }
 
@@ -89,27 +89,27 @@ export class LogState {
   /** Throws LogOfflineError. */
   assertUsable(): void {
     this.throwIfFailed()
-    assert(this.isUsable, 'A log is neither truncated nor closed while it is used')
+    assert(this.isUsable, 'A log must not be used while it is being truncated or after it is closed')
   }
 
   /** Records an append. The next batch will have the offset `logEndOffset`. */
   extendTo(logEndOffset: number): void {
-    assert(logEndOffset > this.#logEndOffset, 'A batch ends after all earlier batches')
+    assert(logEndOffset > this.#logEndOffset, 'An append must advance the log end offset')
     this.isTouched = true
     this.#logEndOffset = logEndOffset
   }
 
   /** Records that everything below `logStartOffset` is deleted. */
   startAt(logStartOffset: number): void {
-    assert(logStartOffset >= this.#logStartOffset, 'The log start offset never decreases')
-    assert(logStartOffset <= this.#logEndOffset, 'The log start offset does not exceed the log end offset')
+    assert(logStartOffset >= this.#logStartOffset, 'The log start offset must not decrease')
+    assert(logStartOffset <= this.#logEndOffset, 'The log start offset must not exceed the log end offset')
     this.isTouched = true
     this.#logStartOffset = logStartOffset
   }
 
   /** Records a truncation. */
   truncated({ logStartOffset, logEndOffset }: LogRange): void {
-    assert(this.#stage !== 'open', 'Nothing is appended to a log that is being truncated')
+    assert(this.#stage !== 'open', 'A log must not accept appends during a truncation')
     this.#logStartOffset = logStartOffset
     this.#logEndOffset = logEndOffset
     this.verify()
@@ -118,7 +118,7 @@ export class LogState {
   verify(): void {
     assert(
       this.#logStartOffset >= 0 && this.#logStartOffset <= this.#logEndOffset,
-      'The log start offset does not exceed the log end offset',
+      'The log start offset must not exceed the log end offset',
     )
   }
 }

@@ -38,7 +38,10 @@ export async function truncateLog(parts: TruncatedParts, offset: number, logStar
   return { logStartOffset, logEndOffset }
 }
 
-/** A crash may undo any individual unlink, and recovery must not trust a recovery checkpoint in a segment after a hole. */
+/**
+ * Removes the recovery checkpoint before a truncation. A crash may undo any individual unlink, and recovery must not trust a checkpoint in
+ * a segment that follows a hole.
+ */
 async function dropRecoveryCheckpoint(logFiles: LogFiles): Promise<void> {
   if (removeRecoveryCheckpoint(logFiles)) await logFiles.syncNames()
 }
@@ -62,7 +65,7 @@ export async function restartLog(
   await leaderEpochs.save()
   await segments.replaceAll(offset, clock.wallMs())
   if (history !== null) {
-    // Assign the epochs last, because old segments would be recovered incorrectly with them.
+    // Assign the epochs last. If they were saved while the old segments still existed, recovery would apply them to the wrong records.
     for (const { epoch, startOffset } of history.epochs) leaderEpochs.assign(epoch, startOffset)
     const file = history.producers && producers.begin(history.producers, offset)
     if (file !== null) await logFiles.syncs.sync(file).finally(() => file.close())

@@ -1,9 +1,9 @@
-/** When a log fsyncs although no caller is waiting for it. */
+/** Tests the cases in which a log fsyncs although no caller is waiting for the fsync. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LogFixture } from './testing/log-fixture.ts'
 
-test('flush.ms syncs batches that no caller waits for, and leaves no timer', async () => {
+test('flush.ms triggers an fsync of batches that no caller waits for, and leaves no timer running', async () => {
   const fixture = new LogFixture({ settings: { flushMs: 500 } })
   const log = await fixture.open()
   fixture.append(log)
@@ -15,7 +15,7 @@ test('flush.ms syncs batches that no caller waits for, and leaves no timer', asy
   assert.equal(fixture.time.pendingTimers, 0)
 })
 
-test('batches written with write.caching are synced when it is switched off', async () => {
+test('batches written with write.caching are fsynced when the setting is disabled', async () => {
   const fixture = new LogFixture({ settings: { writeCaching: true } })
   const log = await fixture.open()
   fixture.append(log)

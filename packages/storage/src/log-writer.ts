@@ -28,7 +28,7 @@ import { UnsyncedFiles } from './unsynced-files.ts'
 
 /** If one turn appends more than this, the writer writes without waiting for the end of the turn. */
 export const UNWRITTEN_BYTES_MAX = 8 * 1024 * 1024
-/** The longest delay of a timer. A longer `flush.ms` means never. */
+/** The longest delay that a timer supports. A larger `flush.ms` disables time-based flushes. */
 const FLUSH_MS_MAX = 0x7fff_ffff
 
 export interface LogWriterOptions {
@@ -59,7 +59,7 @@ interface Round {
   /** Null if no caller is waiting for the round. */
   readonly waiting: Deferred<void> | null
   readonly mark: (() => void) | null
-  /** How far the round makes the log durable. */
+  /** The offset up to which the round makes the log durable. */
   offset: number
   end: RoundEnd | null
   /** Whether the round fsyncs the log's own files. */
@@ -92,10 +92,10 @@ export class LogWriter implements JournaledLog {
   #nextRound: Deferred<void> | null = null
   readonly #unsynced: UnsyncedFiles
   #round: Round | null = null
-  /** Resolves at the end of the running round; null if no caller of `idle` waits. */
+  /** Resolves at the end of the current round. Null if no caller of `idle` is waiting. */
   #roundOver: Deferred<void> | null = null
   #flushTimer: Timer | null = null
-  /** The fsync of `flush` that is in progress. */
+  /** The in-flight fsync that `flush` has started, if any. */
   #flushing: Promise<void> | null = null
   /** Whether the owner is removing the log's directory, so that no batch has to become durable. */
   isAbandoned = false
@@ -148,7 +148,7 @@ export class LogWriter implements JournaledLog {
   configure(settings: LogSettings): void {
     const cachesNoMore = this.#settings.writeCaching && !settings.writeCaching
     this.#settings = settings
-    // Records that were acknowledged without an fsync must now become durable, like all later ones.
+    // Write caching was disabled, so the records that were acknowledged without an fsync must now become durable, like all later records.
     if (cachesNoMore && this.#syncedOffset < this.#state.logEndOffset) this.startSync()
   }
 
@@ -156,11 +156,11 @@ export class LogWriter implements JournaledLog {
   appended(segment: Segment, chunk: TailChunk, from: number): void {
     const last = this.#pending.at(-1)
     if (last !== undefined && last.chunk === chunk && last.segment === segment) {
-      assert(last.to === from, 'Ranges of a chunk are continued without a gap')
+      assert(last.to === from, 'Consecutive ranges of a chunk must be contiguous')
       last.to = chunk.usedBytes
     } else {
       const range = { segment, chunk, from, to: chunk.usedBytes }
-      // `push` would allocate 17 elements, and most turns have one range.
+      // Avoid `push`, which would allocate 17 elements although most turns have only one range.
       this.#pending = last === undefined ? [range] : [...this.#pending, range]
     }
     this.#pendingBytes += chunk.usedBytes - from
@@ -279,7 +279,7 @@ export class LogWriter implements JournaledLog {
 
   /** Called after a truncation, when all remaining batches are durable. */
   truncated(): void {
-    assert(this.#pending.length === 0 && this.#round === null, 'No write or fsync is in flight')
+    assert(this.#pending.length === 0 && this.#round === null, 'No write or fsync may be in flight after a truncation')
     this.#writtenOffset = this.#state.logEndOffset
     this.#syncedOffset = this.#state.logEndOffset
     this.#flushedOffset = this.#state.logEndOffset
@@ -300,7 +300,7 @@ export class LogWriter implements JournaledLog {
 
   /**
    * Fsyncs the segment whose batches are durable only in the journal. Journal rounds continue meanwhile. Other fsyncs of the log wait,
-   * because the kernel reports a lost write to only one of them.
+   * because the kernel reports a write error to only one of several concurrent fsyncs.
    */
   async flush(): Promise<void> {
     const offset = this.#syncedOffset
@@ -335,11 +335,11 @@ export class LogWriter implements JournaledLog {
   }
 
   verify(): void {
-    assert(this.#flushedOffset <= this.#syncedOffset, 'The flushed offset does not exceed the synced offset')
-    assert(this.#syncedOffset <= this.#writtenOffset, 'Only what is written is synced')
-    assert(this.#writtenOffset <= this.#state.logEndOffset, 'Only what is appended is written')
+    assert(this.#flushedOffset <= this.#syncedOffset, 'The flushed offset must not exceed the synced offset')
+    assert(this.#syncedOffset <= this.#writtenOffset, 'The synced offset must not exceed the written offset')
+    assert(this.#writtenOffset <= this.#state.logEndOffset, 'The written offset must not exceed the log end offset')
     const pendingBytes = this.#pending.reduce((sum, { from, to }) => sum + to - from, 0)
-    assert(pendingBytes === this.#pendingBytes, 'The bytes that wait for a write are counted')
+    assert(pendingBytes === this.#pendingBytes, 'The pending byte count must match the pending ranges')
   }
 
   #askForTurn(): void {
@@ -438,7 +438,7 @@ export class LogWriter implements JournaledLog {
   async #syncFiles(round: Round): Promise<void> {
     round.isOwn = true
     if (this.#flushing !== null) await this.#flushing
-    // The round may have waited for a group or a flush. It covers all that was appended meanwhile.
+    // The round may have waited for a journal group or a flush. Write the batches that were appended meanwhile, so that it covers them too.
     this.writeNow()
     if (this.isOffline) return this.#endRound(round)
     round.offset = this.#writtenOffset
@@ -466,7 +466,7 @@ export class LogWriter implements JournaledLog {
       return
     }
     if (this.journaling !== null) this.journaling.lastRound = end
-    assert(offset >= this.#syncedOffset, 'The synced offset never decreases')
+    assert(offset >= this.#syncedOffset, 'The synced offset must not decrease')
     this.#syncedOffset = offset
     if (offset === this.#writtenOffset) this.#cancelFlushTimer()
     waiting?.resolve()

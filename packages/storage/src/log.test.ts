@@ -15,11 +15,11 @@ const everything = (log: Log, offset: number) =>
 
 function readTail(log: Log, offset: number): ReadLease {
   const lease = log.read(everything(log, offset))
-  assert.ok(!(lease instanceof Promise), 'the tail returns synchronously')
+  assert.ok(!(lease instanceof Promise), 'a read from the tail cache returns synchronously')
   return lease
 }
 
-test('a batch gets the next offset and the leader’s epoch, and can be read before it is written', async () => {
+test('an appended batch gets the next offset and the leader epoch, and is readable before it is written to the file', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   assert.equal(fixture.append(log, { count: 3 }), 0)
@@ -31,7 +31,7 @@ test('a batch gets the next offset and the leader’s epoch, and can be read bef
   lease.release()
 })
 
-test('all appends of one turn are written together, and their callers share one promise', async () => {
+test('all appends of one event loop turn are written together, and their callers share one promise', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   const before = fixture.disk.operations
@@ -43,7 +43,7 @@ test('all appends of one turn are written together, and their callers share one 
   assert.deepEqual([log.writtenOffset, log.syncedOffset], [10, 0])
 })
 
-test('callers that request a sync while one is running share the next one', async () => {
+test('callers that request an fsync while another is in flight share the next fsync', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   fixture.append(log)
@@ -65,7 +65,7 @@ test('callers that request a sync while one is running share the next one', asyn
   assert.equal(fixture.syncs.syncs.value - syncsBefore, 2)
 })
 
-test('with flush.messages=1 whenWritten waits for the sync', async () => {
+test('with flush.messages=1, whenWritten waits for the fsync', async () => {
   for (const valueBytes of [1, UNWRITTEN_BYTES_MAX + 1]) {
     const fixture = new LogFixture({ settings: { flushMessages: 1 } })
     const log = await fixture.finished(fixture.open())
@@ -124,14 +124,14 @@ test('a segment rolls by size, by record time and on a full index, as in Kafka',
   assert.equal(indexed.segmentCount, 2, 'the time index is considered full one entry early')
 })
 
-test('a new log is usable before the name of its segment is durable, but rolls only afterwards', async () => {
+test('a new log accepts appends before its segment’s directory entry is durable, but does not roll until then', async () => {
   const fixture = new LogFixture({ settings: { segmentBytes: 1 } })
   fixture.disk.holdSyncs(DIRECTORY)
   const log = await fixture.finished(fixture.open())
   for (let i = 0; i < 3; i++) fixture.append(log)
   log.roll()
   assert.deepEqual([log.segmentCount, log.logEndOffset], [1, 3])
-  // An offset so far from the others that their index cannot hold it.
+  // This offset is too far from the base offset to be stored in the segment's index.
   const far = testBatch({ baseOffset: 2 ** 32 })
   log.appendAsFollower(far, 0)
   assert.equal(log.segmentCount, 2)
@@ -142,7 +142,7 @@ test('a new log is usable before the name of its segment is durable, but rolls o
   log.verify()
 })
 
-test('a batch larger than a chunk, and one larger than maxBytes, are returned complete', async () => {
+test('a read returns a whole batch even if the batch is larger than a chunk or than maxBytes', async () => {
   const fixture = new LogFixture({ tailBytesMax: 64 * 1024 })
   const log = await fixture.finished(fixture.open())
   const large = testBatch({ valueBytes: 1_500_000 })
@@ -187,7 +187,7 @@ function readTailRequest(log: Log, request: Parameters<Log['read']>[0]): ReadLea
   return lease
 }
 
-test('the bytes of a lease do not change when the log is truncated and continues', async () => {
+test('leased bytes do not change when the log is truncated and then appended to', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   for (let i = 0; i < 4; i++) fixture.append(log)
@@ -200,7 +200,7 @@ test('the bytes of a lease do not change when the log is truncated and continues
   log.verify()
 })
 
-test('reads that race with a truncation see the log before or after it, never in between', async () => {
+test('a read that races with a truncation sees the log either before or after the truncation', async () => {
   const fixture = new LogFixture({ tailBytesMax: 16 * 1024, settings: { segmentBytes: 10_000 } })
   const log = await fixture.finished(fixture.open())
   for (let i = 0; i < 40; i++) fixture.append(log, { valueBytes: 1000 })
@@ -243,7 +243,7 @@ test('a deleted segment’s file is removed only after its last reader is done',
   assert.equal(log.segmentCount, 1, 'the active segment stays')
 })
 
-test('a segment is not rolled early on a full disk, which would take the log offline', async () => {
+test('an early segment roll is skipped on a full disk, because it would take the log offline', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   fixture.append(log)
@@ -256,7 +256,7 @@ test('a segment is not rolled early on a full disk, which would take the log off
   assert.equal(log.segmentCount, 2)
 })
 
-test('a new leader removes its last sealed segments on a full disk, and stays online', async () => {
+test('a new leader can delete its last sealed segments on a full disk without going offline', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   for (let i = 0; i < 2; i++) {
@@ -283,7 +283,7 @@ test('a roll, a recovery checkpoint and a clean close fail if the leader epochs 
   }
 })
 
-test('a truncation or close during a segment deletion waits for the disk', async () => {
+test('a truncation or close waits until a concurrent segment deletion is durable', async () => {
   for (const end of ['truncate', 'close', 'abandon'] as const) {
     const fixture = new LogFixture({ settings: { segmentBytes: 500 } })
     const log = await fixture.finished(fixture.open())
@@ -293,7 +293,7 @@ test('a truncation or close during a segment deletion waits for the disk', async
     const { syncNames } = fixture.disk
     fixture.disk.syncNames = () => disk.promise
     const removed = log.changes.removeOldest(1)
-    assert.equal(log.logStartOffset, 0, 'not durable yet')
+    assert.equal(log.logStartOffset, 0, 'the deletion is not durable yet')
     const lease = await log.read({ ...everything(log, 0), maxOffset: 1 })
     lease.release()
     const ended = {
@@ -314,7 +314,7 @@ test('a truncation or close during a segment deletion waits for the disk', async
   }
 })
 
-test('after a clean close nothing is scanned, and the indexes and snapshot are as Kafka expects', async () => {
+test('a cleanly closed log reopens without a scan, and its indexes and producer snapshot have Kafka’s format', async () => {
   const fixture = new LogFixture({ settings: { indexIntervalBytes: 100 } })
   const log = await fixture.finished(fixture.open())
   for (let i = 0; i < 10; i++) {
@@ -333,9 +333,17 @@ test('after a clean close nothing is scanned, and the indexes and snapshot are a
   const index = fixture.disk.readFile(`${DIRECTORY}/${base}.index`)
   const timeIndex = fixture.disk.readFile(`${DIRECTORY}/${base}.timeindex`)
   const size = testBatch().length
-  assert.deepEqual([index.readInt32BE(0), index.readInt32BE(4)], [2, 2 * size], 'last offset and start of the batch')
-  assert.equal(Number(timeIndex.readBigInt64BE(timeIndex.length - 12)), NOW_MS + 9, 'the last entry seals')
-  // One flipped bit: a scan would truncate the log here.
+  assert.deepEqual(
+    [index.readInt32BE(0), index.readInt32BE(4)],
+    [2, 2 * size],
+    'the entry has the last offset and the position of the batch',
+  )
+  assert.equal(
+    Number(timeIndex.readBigInt64BE(timeIndex.length - 12)),
+    NOW_MS + 9,
+    'the last entry has the largest timestamp of the segment',
+  )
+  // Flip one bit. If the log were scanned, it would be truncated here.
   const file = fixture.disk.open(`${DIRECTORY}/${base}.log`)
   file.write(Buffer.from([0xff]), 65)
   const again = await fixture.finished(fixture.open({ cleanShutdown: true, recoveryPoint: 10 }))
@@ -361,12 +369,12 @@ test('the state of a producer with old timestamps is restored after a crash and 
     assert.equal(
       after.producers.check(testBatch(batch), 0, NOW_MS + 86_400_000).kind,
       'append',
-      'a day later it is not',
+      'the producer has expired a day later',
     )
   }
 })
 
-test('after an unclean close the log is truncated at the first bad batch, and one log line reports where', async () => {
+test('after an unclean shutdown the log is truncated at the first invalid batch, and the position is logged once', async () => {
   const fixture = new LogFixture({ settings: { segmentBytes: 500 } })
   const log = await fixture.finished(fixture.open())
   for (let i = 0; i < 20; i++) fixture.append(log)
@@ -381,7 +389,7 @@ test('after an unclean close the log is truncated at the first bad batch, and on
   assert.equal(trusting.logEndOffset, 1)
 })
 
-test('batches below the recovery point are not checked', async () => {
+test('recovery does not validate batches below the recovery point', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   for (let i = 0; i < 5; i++) fixture.append(log)
@@ -414,7 +422,7 @@ test('records are found by timestamp inside batches, including compressed ones, 
   }
 })
 
-test('a record is found by timestamp however far after the last index entry it is, in batches of all sizes', async () => {
+test('a timestamp lookup finds a record at any distance after the last index entry, for batches of all sizes', async () => {
   const fixture = new LogFixture({ settings: { indexIntervalBytes: 1 << 30 } })
   const log = await fixture.finished(fixture.open())
   for (let i = 0; i < 300; i++) {
@@ -436,7 +444,7 @@ test('the max timestamp lookup starts at the log start offset, even inside a bat
   assert.deepEqual(await fixture.finished(log.maxTimestampOffset()), { offset: 2, timestamp: NOW_MS + 30 })
 })
 
-test('a follower keeps offsets, gaps and epochs of its leader', async () => {
+test('a follower preserves the offsets, offset gaps and epochs of its leader’s batches', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   log.appendAsFollower(testBatch({ baseOffset: 10, count: 2, leaderEpoch: 3 }), 0)
@@ -452,7 +460,7 @@ test('a follower keeps offsets, gaps and epochs of its leader', async () => {
   assert.equal(again.logEndOffset, 21)
 })
 
-test('a large offset jump on a follower rolls a new segment whose index can hold it', async () => {
+test('a follower rolls a new segment when an offset gap is too large for the index of the active segment', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   log.appendAsFollower(testBatch({ baseOffset: 3_000_000_000 }), 0)
@@ -500,7 +508,7 @@ test('an abandoned log leaks no timer or memory, and rejects further use', async
   await log[Symbol.asyncDispose]()
 })
 
-test('leases contain only complete batches', async () => {
+test('a read lease contains only complete batches', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   const size = testBatch().length
@@ -509,22 +517,22 @@ test('leases contain only complete batches', async () => {
   assert.equal(lease.bytes, size * 2)
   assert.equal([...batchesIn(lease.parts[0]!)].length, 2)
   lease.release()
-  assert.throws(() => lease.release(), /released once/)
+  assert.throws(() => lease.release(), /released only once/)
 })
 
-test('a turn that exceeds the unwritten byte limit is written before it ends', async () => {
+test('appends are written before the event loop turn ends if they exceed the limit of unwritten bytes', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   const batch = testBatch({ valueBytes: 1024 * 1024 })
   for (let bytes = 0; bytes <= UNWRITTEN_BYTES_MAX - batch.length; bytes += batch.length) {
     log.append(batch, 0, { leaderEpoch: 0, appendTimeMs: NOW_MS })
   }
-  assert.equal(log.writtenOffset, 0, 'up to the limit it waits')
+  assert.equal(log.writtenOffset, 0, 'the write is deferred while the limit is not exceeded')
   fixture.append(log, { valueBytes: 2 * 1024 * 1024 })
   assert.equal(log.writtenOffset, log.logEndOffset)
 })
 
-test('an open that fails leaves no file open, and succeeds when the disk works again', async () => {
+test('a failed open leaks no file descriptor, and a retry succeeds once the disk works again', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   fixture.append(log)
@@ -534,7 +542,7 @@ test('an open that fails leaves no file open, and succeeds when the disk works a
   assert.equal((await fixture.finished(fixture.open())).logEndOffset, 1)
 })
 
-test('the recovery point of another log is not trusted', async () => {
+test('recovery does not trust a recovery point that belongs to another log', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   for (let i = 0; i < 5; i++) fixture.append(log)
@@ -544,7 +552,7 @@ test('the recovery point of another log is not trusted', async () => {
   assert.equal(again.logEndOffset, 2, 'all checksums are verified')
 })
 
-test('abandoning a log whose directory was renamed, with appends and an fsync in flight, is not a failure', async () => {
+test('abandoning a log whose directory was renamed reports no failure, even with appends and an fsync in flight', async () => {
   const fixture = new LogFixture({ settings: { segmentBytes: 200 } })
   const log = await fixture.finished(fixture.open())
   fixture.disk.holdSyncs()
@@ -561,7 +569,7 @@ test('abandoning a log whose directory was renamed, with appends and an fsync in
   assert.deepEqual(fixture.failures, [])
 })
 
-test('a segment whose deletion delay elapsed during a read is gone after a clean close', async () => {
+test('a clean close removes a deleted segment whose removal delay elapsed during a read', async () => {
   const fixture = new LogFixture({ settings: { fileDeleteDelayMs: 10 } })
   const log = await fixture.finished(fixture.open())
   fixture.append(log)
@@ -579,7 +587,7 @@ test('a segment whose deletion delay elapsed during a read is gone after a clean
   assert.ok(await fixture.finished(log.changes.removeOldest(1)))
   await fixture.time.run(20)
   const left = () => fixture.disk.list(DIRECTORY).filter(({ name }) => name.endsWith('.deleted')).length
-  assert.ok(left() > 0, 'the reader holds it')
+  assert.ok(left() > 0, 'the reader still holds the segment')
   Segment.prototype.learnRetentionTime = learnRetentionTime
   reader.resolve()
   await fixture.finished(read)
@@ -589,7 +597,7 @@ test('a segment whose deletion delay elapsed during a read is gone after a clean
   assert.ok(log.summary !== null)
 })
 
-test('a record with a nanosecond timestamp is found by it, and does not roll its segment', async () => {
+test('a record with a nanosecond timestamp can be looked up by that timestamp, and does not cause a segment roll', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   const timeOf = (offset: number) => 1_700_000_000_000_000_000 + offset * 1_000_000_000

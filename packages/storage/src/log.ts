@@ -103,7 +103,7 @@ export class Log {
     this.#segments = segments
     this.#reads = new SegmentReads(segments, logFiles.openSegments)
     const rule = options.marks ?? DEFAULT_CHECKPOINT_RULE
-    // One object for both, to save memory in each log.
+    // Both components share one options object, to save memory in each log.
     const shared = { state, writer, segments, tail, producers, leaderEpochs, logFiles, clock, rule }
     this.changes = new LogChanges(shared)
     this.#marks = new RecoveryCheckpointer(shared)
@@ -122,7 +122,7 @@ export class Log {
     if (!parts.isOwnerDurable || this.bytes === 0) writer.unsynced.ownerChanged()
   }
 
-  /** Creates or recovers the log. All its records are then durable. Rejects with DiskError, CorruptLogError. */
+  /** Creates or recovers the log. All its records are then durable. Rejects with DiskError or CorruptLogError. */
   static async open(options: LogOptions): Promise<Log> {
     return new Log(options, await openLog(options))
   }
@@ -133,9 +133,7 @@ export class Log {
     if (this.#state.failure !== null) observer.failed(this.#state.failure)
   }
 
-  /**
-   * Throws LogOfflineError if the snapshot is needed and cannot be read. Opening the log again then restores the state.
-   */
+  /** The producer state. Throws LogOfflineError if the snapshot is needed and cannot be read. Reopening the log then restores the state. */
   get producers(): ProducerStates {
     try {
       return this.#producers.states
@@ -206,7 +204,7 @@ export class Log {
   get truncations(): number {
     return this.#segments.truncations
   }
-  /** For retention. Valid until the next call that changes the log. */
+  /** The segments as the retention policy sees them. Valid until the next call that changes the log. */
   get retainedSegments(): readonly OwnSegment[] {
     return this.#segments.all
   }
@@ -221,7 +219,9 @@ export class Log {
     this.#writer.unsynced.ownerChanged()
     if (this.bytes > 0) await this.#writer.whenSynced()
   }
-  /** For an owner that detects that writes are being lost, for example because the directory was deleted. */
+  /**
+   * Takes the log offline. The owner calls this when it detects that writes are being lost, for example because the directory was deleted.
+   */
   takeOffline(cause: Error): void {
     this.#writer.fail('use', cause)
   }
@@ -250,16 +250,16 @@ export class Log {
   /** Like `append`, but the batch keeps the offset and epoch that the leader assigned. */
   appendAsFollower(source: Buffer, at: number): void {
     const baseOffset = batchBaseOffset(source, at)
-    assert(baseOffset >= this.logEndOffset, 'A replicated batch begins at or after the log end offset')
+    assert(baseOffset >= this.logEndOffset, 'A replicated batch must begin at or after the log end offset')
     const place = { baseOffset, nowMs: this.#clock.wallMs() }
     this.#publish(this.#put(source, at, place), place)
   }
 
-  /** Copies the batch after the used bytes of a chunk. Rolls the active segment first if it is full. */
+  /** Copies the batch into the free space of a tail chunk. Rolls the active segment first if it is full. */
   #put(source: Buffer, at: number, place: { baseOffset: number; nowMs: number }): TailChunk {
     this.#state.assertUsable()
     const bytes = batchSize(source, at)
-    assert(at + bytes <= source.length, 'The batch is complete')
+    assert(at + bytes <= source.length, 'The source buffer must contain the complete batch')
     const batch: IndexedBatch = {
       bytes,
       lastOffset: place.baseOffset + batchLastOffsetDelta(source, at),
@@ -287,7 +287,7 @@ export class Log {
     }
   }
 
-  /** Makes the batch after the chunk's used bytes visible to readers. */
+  /** Makes the batch that `#put` has copied into the chunk visible to readers. */
   #publish(chunk: TailChunk, { baseOffset, nowMs }: { baseOffset: number; nowMs: number }): void {
     const from = chunk.usedBytes
     this.leaderEpochs.assign(batchLeaderEpoch(chunk.buffer, from), baseOffset)
@@ -334,7 +334,7 @@ export class Log {
     return !this.#isUnnamed
   }
 
-  /** The sealed segment, its indexes and the snapshot become durable in the background. */
+  /** Rolls the active segment. The sealed segment, its indexes and the producer snapshot become durable in the background. */
   #rollAt(baseOffset: number, nowMs: number): void {
     this.#state.isTouched = true
     this.#writer.writeNow()
@@ -352,7 +352,7 @@ export class Log {
   }
 
   /**
-   * Resolves when all batches that were appended before the call are in the files. The callers of a turn share a
+   * Resolves when all batches that were appended before the call are written to the files. All callers in one event loop turn share a
    * promise.
    */
   whenWritten(): Promise<void> {
@@ -380,14 +380,17 @@ export class Log {
   }
 
   /**
-   * Whole batches from the one that contains `offset`, from memory if possible, else from a file. Returns batches of
-   * one segment only, and at most 1 MB from a file, so it may return less than `maxBytes` before the end of the log.
-   * Returns an empty lease if there is nothing to read.
+   * Reads complete batches, starting with the batch that contains `offset`, from memory if possible and otherwise from a file. Returns
+   * batches of one segment only, and at most 1 MB from a file, so it may return less than `maxBytes` before the end of the log. Returns an
+   * empty lease if there is nothing to read.
    */
   read(request: ReadRequest): ReadLease | Promise<ReadLease> {
     this.#state.throwIfFailed()
     const { offset } = request
-    assert(offset >= this.logStartOffset && offset <= this.logEndOffset, 'A read begins inside the log')
+    assert(
+      offset >= this.logStartOffset && offset <= this.logEndOffset,
+      'A read must begin between the log start offset and the log end offset',
+    )
     if (offset >= request.maxOffset || offset === this.logEndOffset) return EMPTY_LEASE
     if (offset >= this.#tail.startOffset) {
       const lease = this.#tail.read(request)
@@ -428,9 +431,9 @@ export class Log {
   }
 
   /**
-   * The aborted transactions that have records in the range [`from`, `to`), for records that were read in this turn. Returns a promise if a
-   * file has to be read. It resolves to null if the log was truncated or compacted meanwhile, and the records must then be read again.
-   * Throws, or rejects with, LogOfflineError, DiskError and CorruptLogError.
+   * Returns the aborted transactions that have records in the range [`from`, `to`). The caller must have read those records in the current
+   * event loop turn. Returns a promise if a file has to be read. The promise resolves to null if the log was truncated or compacted
+   * meanwhile, and the records must then be read again. Throws, or rejects with, LogOfflineError, DiskError and CorruptLogError.
    */
   abortedTransactions(from: number, to: number): AbortedTransaction[] | Promise<AbortedTransaction[] | null> {
     this.#state.throwIfFailed()
@@ -454,7 +457,7 @@ export class Log {
     return this.#segments.sealedBelow(Math.min(offset, this.syncedOffset, this.producers.firstUnstableOffset))
   }
 
-  /** Whether the log was truncated since, or is being truncated. */
+  /** Whether the log was truncated since the sources were selected, or is being truncated. */
   isTruncatedSince(sources: CompactionSources): boolean {
     return this.changes.isTruncating || this.#segments.isTruncatedSince(sources)
   }
@@ -522,7 +525,7 @@ export class Log {
     this.#state.enter('closed')
     this.#logFiles.isClosed = true
     await this.#writer.close()
-    // Once this log no longer uses its paths, another log may take them over.
+    // Wait for changes in progress, because another log may take over this log's paths as soon as it is closed.
     await this.changes.ended()
     this.#tail.clear()
     this.#segments.close()

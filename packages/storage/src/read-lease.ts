@@ -32,14 +32,16 @@ export interface ReadLease {
   readonly bytes: number
   /** Whether the lease's memory is already charged to the response budget. If not, the memory was allocated before the read. */
   readonly isCounted: boolean
-  /** No batch has a later leader epoch. */
+  /** An upper bound on the leader epochs of the batches. */
   readonly epochMax?: number | undefined
   /** Whether the lease holds only the empty batch that marks the end of mirroring. */
   readonly isMirrorEnd?: boolean
   release(): void
 }
 
-/** The same batches without Ottla's own control records, which only replicas may receive. The result takes over the lease. */
+/**
+ * Returns the same batches without Ottla's own control records, which only replicas may receive. The result takes ownership of the lease.
+ */
 export function forClients(lease: ReadLease): ReadLease {
   if (!mayHaveMirrorEnd(lease) || lease.parts.every((part) => withoutMirrorEnds(part) === part)) return lease
   const parts = lease.parts.map(withoutMirrorEnds)
@@ -63,12 +65,12 @@ function mayHaveMirrorEnd({ parts, epochMax }: ReadLease): boolean {
   return false
 }
 
-/** The read timed out. A later read may find the data in memory. */
+/** The result of a read that timed out. A later read may find the data in memory. */
 export const LATE_LEASE: ReadLease = emptyLease()
 
-/** There is nothing to read. A shared instance that holds no memory. */
+/** The result of a read that found nothing. It is a shared instance that holds no memory. */
 export const EMPTY_LEASE: ReadLease = emptyLease()
-/** There may be data to read, but no memory is available for it. */
+/** The result of a read that was skipped because no memory is available. There may be data to read. */
 export const SKIPPED_LEASE: ReadLease = emptyLease()
 
 function emptyLease(): ReadLease {

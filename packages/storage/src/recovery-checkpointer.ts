@@ -46,7 +46,7 @@ export class RecoveryCheckpointer {
     if (!isCheckpointDue(active, rule, now)) return null
     const mark = this.#markNow()
     for (const file of active.flushIndexes()) writer.syncWithNextRound(file, () => file.close())
-    // The new checkpoint overwrites the previous one. A machine crash may leave either.
+    // The new checkpoint overwrites the previous checkpoint. After a machine crash, the file may contain either of them.
     const last = openRecoveryCheckpoint(logFiles)
     if (last !== null) writer.syncWithNextRound(last, () => last.close())
     if (mark.hasProducers) {
@@ -61,7 +61,7 @@ export class RecoveryCheckpointer {
     return () => writeRecoveryCheckpoint(logFiles, mark)
   }
 
-  /** For a log that is closing, once everything that a checkpoint depends on is durable. */
+  /** Writes a checkpoint while the log closes. All files that the checkpoint depends on must already be durable. */
   writeAtClose(): void {
     const { logFiles, segments, rule } = this.#options
     if (segments.active.bytes >= rule.bytesMin) writeRecoveryCheckpoint(logFiles, this.#markNow())
@@ -71,7 +71,7 @@ export class RecoveryCheckpointer {
     const { writer, segments, producers, leaderEpochs } = this.#options
     const offset = writer.writtenOffset
     const { baseOffset, writtenBytes: position, activeIndexes } = segments.active
-    assert(position === segments.active.bytes, 'A recovery checkpoint follows the last batch of the file')
+    assert(position === segments.active.bytes, 'A recovery checkpoint must be at the end of the written batches')
     const leaderEpoch = leaderEpochs.epochAt(offset - 1)
     return { baseOffset, offset, position, leaderEpoch, hasProducers: producers.areAny, indexes: activeIndexes.end }
   }

@@ -40,7 +40,7 @@ const OLD = 1001
 const YOUNG = 1000
 const EVER = { retentionMs: -1 }
 
-test('time: the oldest segments are deleted while their newest record is older than retention.ms', () => {
+test('time-based retention deletes the oldest segments whose newest record is older than retention.ms', () => {
   const rows: [rows: [number, number][], expected: string][] = [
     [[[5, YOUNG], [5, YOUNG]], 'from 0'], // biome-ignore format: a table
     [[[5, OLD], [5, YOUNG]], 'time 1, from 10'], // biome-ignore format: a table
@@ -62,7 +62,7 @@ test('time: the oldest segments are deleted while their newest record is older t
   assert.equal(decision(logOf([[5, 0]]), { retentionMs: 0 }), 'from 0')
 })
 
-test('size: the oldest segments are deleted while the remaining log still has retention.bytes', () => {
+test('size-based retention deletes the oldest segments as long as the remaining log has at least retention.bytes', () => {
   const three = logOf([[10, 0], [20, 0], [30, 0]]) // biome-ignore format: a table
   const rows: [retentionBytes: number, expected: string][] = [
     [-1, 'from 0'],
@@ -84,7 +84,7 @@ test('size: the oldest segments are deleted while the remaining log still has re
   assert.equal(decision(logOf([[0, 0]]), { ...EVER, retentionBytes: 0 }), 'from 0')
 })
 
-test('start offset: sealed segments that end at or below it are deleted, whatever the policy', () => {
+test('sealed segments that end at or below the log start offset are deleted under any cleanup policy', () => {
   const segments: [number, number][] = [[5, 0], [5, 0], [5, 0]] // biome-ignore format: a table
   const rows: [logStartOffset: number, expected: string][] = [
     [0, 'from 0'],
@@ -104,7 +104,7 @@ test('start offset: sealed segments that end at or below it are deleted, whateve
   }
 })
 
-test('the three rules apply in turn, each to the remaining segments', () => {
+test('the start offset, size and time rules are applied in turn, each to the segments that remain', () => {
   const log = logOf([[10, OLD], [10, OLD], [10, OLD], [10, YOUNG]], { logStartOffset: 10 }) // biome-ignore format: a table
   assert.equal(decision(log, { retentionBytes: 25 }), 'start offset 1, time 2, from 30')
   assert.equal(decision(log, { retentionBytes: 20 }), 'start offset 1, size 1, time 1, from 30')
@@ -131,7 +131,7 @@ test('the active segment is retained while the log cannot roll', () => {
   assert.equal(decision(log, { ...EVER, retentionBytes: 0 }), 'size 1, from 10')
 })
 
-test('a retention time is requested only if it affects the decision', () => {
+test('the age of a segment is looked up only if it affects the retention decision', () => {
   const log = logOf([[5, OLD], [5, null], [5, null]]) // biome-ignore format: a table
   assert.equal(decision(log), 'unknown 1')
   assert.equal(decision(log, EVER), 'from 0')
@@ -140,7 +140,7 @@ test('a retention time is requested only if it affects the decision', () => {
   assert.equal(decision({ ...log, highWatermark: 15 }), 'time 1, from 10')
 })
 
-test('a segment with future timestamps is dated by its closing time, even if the clock was ahead then', () => {
+test('a segment with future timestamps expires based on the time it was closed, even if the clock was ahead at that time', () => {
   const [past, aheadMs] = [NOW_MS - 5000, NOW_MS + 1e12]
   const times = (rows: readonly (readonly [createdMs: number, retentionTimeMs: number])[]): (number | null)[] => {
     const segments = rows.map(([createdMs, retentionTimeMs], at) => ({

@@ -27,7 +27,7 @@ export interface OwnSegment extends RetainedSegment {
 }
 
 export interface RetainedLog {
-  /** In ascending order; the last is active. */
+  /** The segments in ascending order. The last is the active segment. */
   readonly segments: readonly RetainedSegment[]
   readonly logStartOffset: number
   readonly highWatermark: number
@@ -72,7 +72,7 @@ export type RetentionVerdict =
   | { readonly kind: 'unknown time'; readonly segment: number }
 
 export function decideRetention(log: RetainedLog, rules: RetentionRules, nowMs: number): RetentionVerdict {
-  assert(log.segments.length > 0, 'A log has an active segment')
+  assert(log.segments.length > 0, 'A log must have an active segment')
   const belowStart = startOffsetBreach(log)
   if (!rules.deletes) return decided(log, [belowStart])
   const oversize = sizeBreach(log, rules, belowStart.to)
@@ -82,8 +82,8 @@ export function decideRetention(log: RetainedLog, rules: RetentionRules, nowMs: 
 }
 
 /**
- * The future timestamp that retains the oldest segment, and thus all later ones regardless of their age; null if there is none. The active
- * segment is ignored, because its newest records may come from a clock that is slightly ahead.
+ * Returns the future timestamp that prevents the deletion of the oldest segment, and thus of all later segments regardless of their age, or
+ * null if there is none. The active segment is ignored, because its newest records may come from a clock that is slightly ahead.
  */
 export function keptByFutureMs(
   { segments }: Pick<RetainedLog, 'segments'>,
@@ -95,13 +95,13 @@ export function keptByFutureMs(
 }
 
 /**
- * The segments with the times to use for everything except `retention.ms`: a segment with a future timestamp gets the time at which it was
- * closed. Its copy in the object store is still retained according to `retention.ms`.
+ * Returns the segments with each future timestamp replaced by the time at which its segment was closed. These times are used for everything
+ * except `retention.ms`, which still applies unchanged to the segment's copy in the object store.
  */
 export function datedByClosing(segments: readonly OwnSegment[], nowMs: number): readonly RetainedSegment[] {
   if (segments.every(({ retentionTimeMs }) => (retentionTimeMs ?? 0) <= nowMs)) return segments
   const dated: RetainedSegment[] = []
-  // If the clock was ahead for a while, a later segment appears older, and gives the tighter bound.
+  // If the clock was ahead for a while, a later segment may have an earlier creation time. Use the earliest as the tighter bound.
   let closedMs = Number.POSITIVE_INFINITY
   for (const segment of segments.toReversed()) {
     const { baseOffset, bytes, retentionTimeMs, createdMs } = segment
@@ -142,7 +142,7 @@ function timeBreach(log: RetainedLog, from: number, keptFromMs: number): Breach 
   return { reason: 'time', from, to, unknown }
 }
 
-/** Records beyond the high watermark are not committed, and a log never starts there. */
+/** Whether the segment may be deleted. Records beyond the high watermark are not committed, so the log start offset must not pass it. */
 function mayGo(log: RetainedLog, index: number): boolean {
   const segment = log.segments[index]
   if (segment === undefined || endOffsetOf(log, index) > log.highWatermark) return false
@@ -157,6 +157,6 @@ function decided(log: RetainedLog, found: readonly Breach[]): RetentionVerdict {
   const breaches = found.filter(({ from, to }) => to > from)
   const deletions = breaches.map(({ reason, to }) => ({ reason, endOffset: endOffsetOf(log, to - 1) }))
   const isCommitted = deletions.every(({ endOffset }) => endOffset <= log.highWatermark)
-  assert(isCommitted, 'A log starts at its high watermark at most')
+  assert(isCommitted, 'The log start offset must not exceed the high watermark')
   return { kind: 'decided', deletions, rolls: breaches.at(-1)?.to === log.segments.length }
 }

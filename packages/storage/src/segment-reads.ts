@@ -45,7 +45,7 @@ export class SegmentReads {
       }
       if (lease !== null) return lease
       const next = segments.after(segment)
-      // All batches of the segment end before the offset. The next ones are in the next segment, or not written yet.
+      // All batches of the segment end before the offset. Later batches are in the next segment, or are not written yet.
       if (next === undefined || next.baseOffset >= request.maxOffset) return EMPTY_LEASE
       offset = Math.max(offset, next.baseOffset)
     }
@@ -99,7 +99,7 @@ export class SegmentReads {
     return this.#undisturbed(() => this.#findMaxTimestamp(target))
   }
 
-  /** For the segment that begins at `baseOffset`; −1 if there is none, or if it is empty. */
+  /** Returns the timestamps of the segment that begins at `baseOffset`. They are −1 if there is no such segment, or if it is empty. */
   timestampsOf(baseOffset: number): Promise<SegmentTimestamps> {
     return this.#undisturbed(async () => {
       const segment = this.#segments.holding(baseOffset)
@@ -156,8 +156,8 @@ export class SegmentReads {
 }
 
 /**
- * Returns null if the segment must be loaded first. For a segment that has not been opened since startup, this reads one entry of the time
- * index, whereas loading would read both indexes.
+ * Returns the segment's largest timestamp, or null if the segment must be loaded first. For a segment that has not been opened since
+ * startup, this reads one entry of the time index, whereas loading would read both indexes.
  */
 async function largestTimestampOf(segment: Segment): Promise<number | null> {
   if (segment.largestTimestamp === null) await segment.learnRetentionTime()

@@ -2,7 +2,7 @@
 export interface LogSettings {
   /** `segment.bytes`: a batch that would make the active segment larger than this goes into a new segment. */
   readonly segmentBytes: number
-  /** `segment.ms`: how much record time one segment covers. */
+  /** `segment.ms`: the maximum time span between the record timestamps of one segment. */
   readonly segmentMs: number
   /**
    * Subtracted from `segmentMs`. Random for each log, in [0, segment.jitter.ms), so that logs do not roll at the same
@@ -13,7 +13,7 @@ export interface LogSettings {
   readonly segmentIndexBytes: number
   /** `index.interval.bytes`: about how many bytes of batches share one index entry. */
   readonly indexIntervalBytes: number
-  /** `flush.messages`: with this many unflushed offsets, `whenWritten` also waits for an fsync. */
+  /** `flush.messages`: once this many offsets are unflushed, `whenWritten` also waits for an fsync. */
   readonly flushMessages: number
   /** `flush.ms`: how long written bytes may stay unsynced. */
   readonly flushMs: number

@@ -39,7 +39,7 @@ function expected(entries: readonly Entry[], highWatermark: number, from: number
 
 async function found(fixture: LogFixture, log: Log, [highWatermark, from, to]: readonly [number, number, number]) {
   const aborted = await fixture.finished(Promise.resolve(log.abortedTransactions(from, to)))
-  assert.ok(aborted !== null, 'Nothing was truncated meanwhile')
+  assert.ok(aborted !== null, 'The log was not truncated during the lookup')
   return {
     stable: log.lastStableOffset(highWatermark, { isExact: true }),
     aborted: aborted.map(({ producerId, firstOffset, lastOffset }) => `${producerId}: ${firstOffset} to ${lastOffset}`),
@@ -124,7 +124,7 @@ test('a transaction stays aborted if the machine loses power after the broker wa
   }
 })
 
-test('a truncation does not stabilize a transaction whose marker is not replicated yet', async () => {
+test('a truncation does not advance the last stable offset past a transaction whose marker is not replicated yet', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   append(fixture, log, { producerId: 1, kind: 'data' })
@@ -137,7 +137,7 @@ test('a truncation does not stabilize a transaction whose marker is not replicat
   assert.equal(log.lastStableOffset(3, { isExact: true }), 2)
 })
 
-test('an open transaction is known after two crashes, though the segment in which it began is deleted between them', async () => {
+test('an open transaction survives two crashes, even if the segment in which it began is deleted between them', async () => {
   for (let seed = 0; seed < 20; seed++) {
     const fixture = new LogFixture({ random: seededRandom(seed) })
     const killed = await fixture.finished(fixture.open())
@@ -157,7 +157,7 @@ test('an open transaction is known after two crashes, though the segment in whic
   }
 })
 
-test('a log with aborted transactions is opened on a full disk after a crash', async () => {
+test('a log with aborted transactions can be recovered on a full disk after a crash', async () => {
   const fixture = new LogFixture({ random: seededRandom(1) })
   const killed = await fixture.finished(fixture.open())
   append(fixture, killed, { producerId: 1, kind: 'data' })
@@ -169,7 +169,7 @@ test('a log with aborted transactions is opened on a full disk after a crash', a
   assert.deepEqual(await found(fixture, log, [2, 0, 2]), { stable: 2, aborted: ['1: 0 to 1'] })
 })
 
-test('zeros that a crash has left in the transaction index abort nothing', async () => {
+test('zeros that a crash has left in the transaction index are not read as aborted transactions', async () => {
   const fixture = new LogFixture()
   const crashed = await fixture.finished(fixture.open())
   append(fixture, crashed, { producerId: 0, kind: 'data' })
@@ -182,7 +182,7 @@ test('zeros that a crash has left in the transaction index abort nothing', async
   assert.deepEqual(await found(fixture, log, [2, 0, 2]), { stable: 2, aborted: [] })
 })
 
-test('a log whose marker straddles two scan chunks can be truncated, and knows that the transaction has ended', async () => {
+test('truncation recognizes the end of a transaction whose marker straddles two scan chunks', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   const batch = { producerId: 1, producerEpoch: 0, baseSequence: 0, transactional: true }
@@ -195,7 +195,7 @@ test('a log whose marker straddles two scan chunks can be truncated, and knows t
   assert.deepEqual(await found(fixture, log, [2, 0, 2]), { stable: 2, aborted: ['1: 0 to 1'] })
 })
 
-test('finding aborted transactions costs nothing for segments without any, however many there are', async () => {
+test('a lookup of aborted transactions does no disk I/O for segments that contain none', async () => {
   const fixture = new LogFixture({ settings: { segmentBytes: 100 } })
   const { disk } = fixture
   const log = await fixture.finished(fixture.open())
@@ -219,7 +219,7 @@ test('finding aborted transactions costs nothing for segments without any, howev
     }
   }
   assert.deepEqual((await found(fixture, again, [entries.length, 0, 3])).aborted, ['1: 0 to 1', '2: 2 to 52'])
-  assert.ok(asked <= 5, `asked the disk ${asked} times`)
+  assert.ok(asked <= 5, `accessed the disk ${asked} times`)
 })
 
 /** Calls `wait` with the number of bytes before each read of a transaction index that is opened from now on. */
@@ -237,7 +237,7 @@ function beforeIndexReads({ disk }: LogFixture, wait: (bytes: number) => Promise
   }
 }
 
-test('aborted transactions are found among thousands by reading a small part of the index', async () => {
+test('a lookup among thousands of aborted transactions reads only a small part of the index', async () => {
   const count = 8000
   for (let seed = 1; seed <= 3; seed++) {
     const random = seededRandom(`thousands of aborted transactions ${seed}`)

@@ -45,7 +45,10 @@ export class UnsyncedFiles {
     return this.#files.length === 0 && !this.#areNamesChanged && this.#areEpochsSure
   }
 
-  /** Recovery reads the epochs that begin in the active segment from its batches. */
+  /**
+   * Whether the checkpoint file has all epochs that recovery needs. Recovery reads the epochs that begin in the active segment from its
+   * batches.
+   */
   get #areEpochsSure(): boolean {
     const { leaderEpochs } = this.#options
     if (!leaderEpochs.isDirty) return true
@@ -53,7 +56,7 @@ export class UnsyncedFiles {
     return newest !== undefined && leaderEpochs.isSavedBelow(newest.baseOffset)
   }
 
-  /** The segment that needs a sync; null if there is none, or if anything else needs one. */
+  /** Returns the segment if it is the only thing that needs an fsync, and null otherwise. */
   get onlySegment(): Segment | null {
     return this.#segments.length === 1 && this.areOnlySegments ? this.#segments[0]! : null
   }
@@ -63,7 +66,7 @@ export class UnsyncedFiles {
   }
 
   addSegment(segment: Segment): void {
-    assert(!segment.unsynced, 'A round syncs a segment once')
+    assert(!segment.unsynced, 'A segment must be added to a sync round only once')
     segment.unsynced = true
     this.#segments.push(segment)
   }
@@ -85,7 +88,7 @@ export class UnsyncedFiles {
     this.#areNamesChanged = true
   }
 
-  /** The files for the round that begins now. The caller passes them to `sync` and then calls `synced` of each. */
+  /** Takes the files for the round that begins now. The caller passes them to `sync`, and then calls each file's `synced` callback. */
   take(): UnsyncedFile[] {
     const files = this.#files
     this.#files = []
@@ -153,7 +156,7 @@ export class UnsyncedFiles {
     }
   }
 
-  /** A failure is recorded immediately, because the process may be killed while the other fsyncs hang. */
+  /** Fsyncs the files. A failure is recorded immediately, because the process may be killed while the other fsyncs hang. */
   async #syncFiles(files: readonly UnsyncedFile[], offset: number): Promise<void> {
     await allEnded(files.map(({ file }) => syncOrNote(file, { ...this.#options, offset })))
   }

@@ -1,8 +1,7 @@
 /**
- * Fetch (1). Reads record batches from partitions, for consumers and followers; incremental within a fetch session
- * (KIP-227).
+ * Fetch (1). Reads record batches from partitions, for consumers and followers. Fetches are incremental within a fetch session (KIP-227).
  *
- * Some fields are Ottla's own, sent between brokers only. Versions without them skip them.
+ * Some fields are Ottla extensions that are sent only between brokers. Releases that do not know these fields skip them.
  */
 import { api } from '../codec.ts'
 import { array, bigint64, bool, int8, int16, int32, int64, int64Saturating, records, string, struct, uuid } from '../types.ts'
@@ -31,7 +30,7 @@ export const Fetch = api(1, 'Fetch', { versions: [4, 18], flexible: 12, listener
         partitionMaxBytes:  int32,
         replicaDirectoryId: uuid.tag(0, 17).ignorable(),
         highWatermark:      bigint64.tag(1, 18).default(9223372036854775807n).ignorable(),
-        // Ottla's own: see `FetchPosition`.
+        // An Ottla extension: see `FetchPosition`.
         cleanOffset:        int64.tag(10_000, 12).default(-1).ignorable(),
         firstOpenOffset:    int64.tag(10_001, 12).default(-1).ignorable(),
       }),
@@ -42,7 +41,8 @@ export const Fetch = api(1, 'Fetch', { versions: [4, 18], flexible: 12, listener
       partitions: array(int32),
     }).since(7).default([]),
     rackId:              string.since(11).default('').ignorable(),
-    // Ottla's own: the follower's last fetch still waits, and takes these partitions in. Only for leaders with `isExtensible`.
+    // An Ottla extension: adds these partitions to the follower's previous fetch, which is still waiting for data. Sent only to leaders
+    // that have reported `isExtensible`.
     extendsLast:         bool.tag(10_000, 12).default(false).ignorable(),
   },
   response: {
@@ -63,7 +63,7 @@ export const Fetch = api(1, 'Fetch', { versions: [4, 18], flexible: 12, listener
         snapshotId:           struct({ endOffset: int64.default(-1), epoch: int32.default(-1) }).tag(2, 12),
         abortedTransactions:  array({ producerId: int64, firstOffset: int64 }).nullable().ignorable(),
         preferredReadReplica: int32.since(11).default(-1),
-        // Ottla's own: see `LeaderMarks`.
+        // An Ottla extension: see `LeaderMarks`.
         compactedOffset:      int64.tag(10_000, 12).default(-1).ignorable(),
         cleanOffset:          int64.tag(10_001, 12).default(-1).ignorable(),
         recoveredEpoch:       int32.tag(10_002, 12).default(-1).ignorable(),
@@ -76,7 +76,7 @@ export const Fetch = api(1, 'Fetch', { versions: [4, 18], flexible: 12, listener
       port:   int32,
       rack:   string.nullable().default(null),
     }).tag(0, 16),
-    // Ottla's own: the leader knows `extendsLast`.
+    // An Ottla extension: whether the leader supports `extendsLast`.
     isExtensible:   bool.tag(10_000, 12).default(false).ignorable(),
   },
 })

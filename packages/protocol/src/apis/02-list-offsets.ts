@@ -1,4 +1,4 @@
-/** ListOffsets (2). Finds offsets by timestamp, or the earliest and latest ones. */
+/** ListOffsets (2). Looks up offsets by timestamp, or returns the earliest or latest offset. */
 import { api } from '../codec.ts'
 import { array, int8, int16, int32, int64, string, timestamp64 } from '../types.ts'
 

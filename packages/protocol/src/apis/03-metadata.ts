@@ -1,4 +1,4 @@
-/** Metadata (3). Brokers, topics, partitions and their leaders: how a client finds its way. */
+/** Metadata (3). Returns the brokers, topics, partitions and leaders that a client needs to route its requests. */
 import { api } from '../codec.ts'
 import { array, bool, int16, int32, string, uuid } from '../types.ts'
 import { ZERO_UUID } from '../wire.ts'

@@ -20,7 +20,7 @@ export const OffsetCommit = api(8, 'OffsetCommit', { versions: [2, 10], flexible
         committedMetadata:    string.nullable(),
       }),
     }),
-    /** Ottla's own, for links: commit even if the group has members, unless one subscribes to these topics. */
+    /** An Ottla extension for cluster links: commit even if the group has members, unless a member subscribes to these topics. */
     unlessSubscribed:          bool.tag(10_000, 8).default(false).ignorable(),
   },
   response: {

@@ -1,13 +1,13 @@
 /**
- * DescribeMirrors (10000), of Ottla: how far a broker has copied the partitions of other clusters that it leads. Kafka has no such
- * request, so only Ottla's own client learns of it.
+ * DescribeMirrors (10000), an Ottla extension. Returns the replication progress of the mirror partitions that a broker leads. Kafka has no
+ * such request, so it is advertised only to Ottla's own client.
  */
 import { api } from '../codec.ts'
 import { array, int16, int32, int64, string } from '../types.ts'
 
 export const DescribeMirrors = api(10_000, 'DescribeMirrors', { versions: [0, 0], flexible: 0, listeners: ['broker'] }, {
   request: {
-    /** Null for all links. */
+    /** The link to describe, or null for all links. */
     link: string.nullable(),
   },
   response: {
@@ -17,13 +17,13 @@ export const DescribeMirrors = api(10_000, 'DescribeMirrors', { versions: [0, 0]
       link:         string,
       topic:        string,
       partition:    int32,
-      /** starting, copying, waiting, failed, ending or ended. */
+      /** One of starting, copying, waiting, failed, ending or ended. */
       state:        string,
-      /** Everything below is committed here. */
+      /** All records below this offset are committed in this cluster. */
       endOffset:    int64,
-      /** −1 until the source has responded. */
+      /** −1 until the source cluster has responded. */
       sourceOffset: int64,
-      /** How long this copy has lacked a record of the source, in ms; −1 if that is not known. */
+      /** The mirror's lag in ms: how long it has been missing a record of the source. −1 if unknown. */
       behindMs:     int64,
       error:        string.nullable(),
     }),

@@ -1,6 +1,6 @@
 /**
- * DescribeShareRecords (10001), of Ottla: the records that a share group has in flight in the partitions that a broker leads. Kafka has no such
- * request, so only Ottla's own client learns of it.
+ * DescribeShareRecords (10001), an Ottla extension. Counts a share group's in-flight records in the partitions that a broker leads. Kafka
+ * has no such request, so it is advertised only to Ottla's own client.
  */
 import { api } from '../codec.ts'
 import { array, int16, int32, int64, string } from '../types.ts'
@@ -14,17 +14,17 @@ export const DescribeShareRecords = api(10_001, 'DescribeShareRecords', {
   response: {
     throttleTimeMs: int32.default(0),
     errorCode:      int16,
-    /** Only those in which members of the group read. */
+    /** Only the partitions that members of the group are consuming. */
     partitions:     array({
       topic:     string,
       partition: int32,
-      /** Some member has them. */
+      /** The number of records that members have acquired. */
       locked:    int64,
-      /** Records that await a member, because they were released or recently became due. */
+      /** The number of records that are available to members, because they were released or recently became due. */
       waiting:   int64,
-      /** Records that are not due yet. */
+      /** The number of delayed records that are not due yet. */
       delayed:   int64,
-      /** Since members of the group read here: rejected, or delivered too often. */
+      /** The number of records that were rejected or exceeded the delivery limit since the group began consuming from this broker. */
       archived:   int64,
     }),
   },

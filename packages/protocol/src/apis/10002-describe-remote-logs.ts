@@ -1,6 +1,6 @@
 /**
- * DescribeRemoteLogs (10002), Ottla's own: the remote storage of the tiered partitions that a broker leads. Kafka reports these sizes only
- * in its metrics, so the request is advertised only to Ottla's own client.
+ * DescribeRemoteLogs (10002), an Ottla extension. Describes the remote storage of the tiered partitions that a broker leads. Kafka reports
+ * these sizes only in its metrics, so the request is advertised only to Ottla's own client.
  */
 import { api } from '../codec.ts'
 import { array, int16, int32, int64, string } from '../types.ts'
@@ -14,13 +14,13 @@ export const DescribeRemoteLogs = api(10_002, 'DescribeRemoteLogs', { versions: 
     errorCode:      int16,
     partitions:     array({
       partition:    int32,
-      /** On the disk of this broker. */
+      /** The size of the partition on this broker's disk. */
       localBytes:   int64,
-      /** In the object store; −1 if the broker does not know that yet. */
+      /** The size of the partition in the object store, or −1 if the broker does not know it yet. */
       remoteBytes:  int64,
-      /** In closed segments that are not copied yet. */
+      /** The size of the closed segments that have not been uploaded yet. */
       waitingBytes: int64,
-      /** Why the last attempt to copy or delete has failed. */
+      /** The reason why the last upload or deletion failed. */
       error:        string.nullable(),
     }),
   },

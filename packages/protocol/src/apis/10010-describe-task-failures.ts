@@ -1,4 +1,4 @@
-/** DescribeTaskFailures (10010), of Ottla: the background tasks of a broker that are failing. */
+/** DescribeTaskFailures (10010), an Ottla extension. Lists the background tasks of a broker that are failing. */
 import { api } from '../codec.ts'
 import { array, int16, int32, int64, string } from '../types.ts'
 
@@ -9,7 +9,7 @@ export const DescribeTaskFailures = api(10_010, 'DescribeTaskFailures', { versio
     errorCode:      int16,
     failures:       array({
       task:       string,
-      /** Empty if the task fails as a whole. */
+      /** The resource for which the task is failing. Empty if the task fails as a whole. */
       subject:    string,
       message:    string,
       durationMs: int64,

@@ -1,4 +1,7 @@
-/** VerifyLink (10011), of Ottla: compares this cluster with the source of a link. A broker does it, because it has the credentials. */
+/**
+ * VerifyLink (10011), an Ottla extension. Compares this cluster with the source cluster of a link. The comparison runs on a broker, because
+ * the broker has the link's credentials.
+ */
 import { api } from '../codec.ts'
 import { array, bool, int16, int32, int64, string } from '../types.ts'
 
@@ -7,13 +10,13 @@ const position = { topic: string, partition: int32, offset: int64 }
 export const VerifyLink = api(10_011, 'VerifyLink', { versions: [0, 0], flexible: 0, listeners: ['broker'] }, {
   request: {
     link:       string,
-    /** Null for all that the link covers. */
+    /** The topics to compare, or null for all topics of the link. */
     topics:     array(string).nullable(),
     /** The timeout for each request to either cluster. */
     timeoutMs:  int32,
-    /** Whether `unverified` names where the comparison of all batches begins. */
+    /** Whether the response should list, in `unverified`, the positions at which a comparison of all batches begins. */
     records:    bool,
-    /** The `unverified` of the last response. If it is not empty, only batches are compared, for a few seconds. */
+    /** The `unverified` positions of the previous response. If there are any, the broker compares only batches, for a few seconds. */
     resumeFrom: array(position),
   },
   response: {
@@ -24,7 +27,7 @@ export const VerifyLink = api(10_011, 'VerifyLink', { versions: [0, 0], flexible
     groupCount:     int32,
     differences:    array({
       name:   string,
-      /** pending, different, unknown or note. */
+      /** One of pending, different, unknown or note. */
       status: string,
       reason: string,
       remedy: string,

@@ -1,4 +1,4 @@
-/** JoinGroup (11). Enters a classic group and takes part in a rebalance. */
+/** JoinGroup (11). Joins a classic group and takes part in a rebalance. */
 import { api } from '../codec.ts'
 import { array, bool, bytes, int16, int32, string } from '../types.ts'
 

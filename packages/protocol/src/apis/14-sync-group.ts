@@ -1,4 +1,4 @@
-/** SyncGroup (14). Hands the leader's assignment to the members of a classic group. */
+/** SyncGroup (14). Distributes the leader's assignment to the members of a classic group. */
 import { api } from '../codec.ts'
 import { array, bytes, int16, int32, string } from '../types.ts'
 

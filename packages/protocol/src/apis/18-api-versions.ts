@@ -1,4 +1,4 @@
-/** ApiVersions (18). Which APIs and versions the other side speaks. The response has header v0 in every version. */
+/** ApiVersions (18). Returns the APIs and versions that a broker supports. The response uses header v0 in every version. */
 import { api } from '../codec.ts'
 import { array, bool, bytes, int16, int32, int64, string } from '../types.ts'
 
@@ -10,7 +10,7 @@ export const ApiVersions = api(18, 'ApiVersions', {
     clientSoftwareVersion: string.since(3).default('').ignorable(),
     clusterId:             string.since(5).nullable().default(null).ignorable(),
     nodeId:                int32.since(5).default(-1).ignorable(),
-    // Ottla's own: the principal on whose behalf a broker's console connects.
+    // An Ottla extension: the principal on whose behalf a broker's console connects.
     toldCaller:            bytes.tag(1000, 3).ignorable(),
   },
   response: {
@@ -25,7 +25,7 @@ export const ApiVersions = api(18, 'ApiVersions', {
       minVersionLevel: int16,
     }).tag(2, 3).ignorable(),
     zkMigrationReady:       bool.tag(3, 3).default(false).ignorable(),
-    // Only Ottla's: the broker treats the client as the caller that it has named.
+    // An Ottla extension: whether the broker has accepted the principal that the request forwarded.
     knowsCaller:            bool.tag(1000, 3).default(false).ignorable(),
   },
 })

@@ -1,4 +1,4 @@
-/** InitProducerId (22). Gives a producer its id and epoch. The last version is unstable in Kafka 4.2. */
+/** InitProducerId (22). Assigns a producer id and epoch. The latest version is unstable in Kafka 4.2. */
 import { api } from '../codec.ts'
 import { bool, int16, int32, int64, string } from '../types.ts'
 

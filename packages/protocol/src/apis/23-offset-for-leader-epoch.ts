@@ -1,4 +1,4 @@
-/** OffsetForLeaderEpoch (23). Where a leader epoch ends: the base of truncation after a change of leader (KIP-101). */
+/** OffsetForLeaderEpoch (23). Returns the end offset of a leader epoch, which determines the truncation after a leader change (KIP-101). */
 import { api } from '../codec.ts'
 import { array, int16, int32, int64, string } from '../types.ts'
 

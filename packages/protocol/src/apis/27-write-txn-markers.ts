@@ -1,6 +1,7 @@
 /**
- * WriteTxnMarkers (27). Coordinators write the end of transactions into partitions. `hasNextBegun` is Ottla's own: the partition has the
- * marker, and after it records of the producer's next transaction, which a broker of an earlier release began without a record.
+ * WriteTxnMarkers (27). A coordinator sends it to write commit or abort markers to partitions. `hasNextBegun` is an Ottla extension. It
+ * means that the partition already has the marker, followed by records of the producer's next transaction, which a broker of an earlier
+ * release began without recording it.
  */
 import { api } from '../codec.ts'
 import { array, bool, int8, int16, int32, int64, string } from '../types.ts'

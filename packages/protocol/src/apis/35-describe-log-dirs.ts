@@ -1,4 +1,4 @@
-/** DescribeLogDirs (35). Sizes and lags of the replicas in a broker's log directories. */
+/** DescribeLogDirs (35). Returns the size and lag of each replica in a broker's log directories. */
 import { api } from '../codec.ts'
 import { array, bool, int16, int32, int64, int64Saturating, string } from '../types.ts'
 

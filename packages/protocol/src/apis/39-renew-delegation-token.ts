@@ -1,4 +1,4 @@
-/** RenewDelegationToken (39). Prolongs a delegation token. */
+/** RenewDelegationToken (39). Extends the lifetime of a delegation token. */
 import { api } from '../codec.ts'
 import { bytes, int16, int32, int64, int64Saturating } from '../types.ts'
 

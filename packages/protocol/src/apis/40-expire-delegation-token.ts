@@ -1,4 +1,4 @@
-/** ExpireDelegationToken (40). Ends a delegation token, or shortens its life. */
+/** ExpireDelegationToken (40). Expires a delegation token, or shortens its lifetime. */
 import { api } from '../codec.ts'
 import { bytes, int16, int32, int64, int64Saturating } from '../types.ts'
 

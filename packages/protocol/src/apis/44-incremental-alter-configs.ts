@@ -1,4 +1,4 @@
-/** IncrementalAlterConfigs (44). Changes single configuration entries (KIP-339). */
+/** IncrementalAlterConfigs (44). Changes individual configuration entries (KIP-339). */
 import { api } from '../codec.ts'
 import { array, bool, int8, int16, int32, string } from '../types.ts'
 

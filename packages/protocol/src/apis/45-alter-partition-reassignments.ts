@@ -1,4 +1,4 @@
-/** AlterPartitionReassignments (45). Starts or cancels moves of partitions to other brokers. */
+/** AlterPartitionReassignments (45). Starts or cancels partition reassignments. */
 import { api } from '../codec.ts'
 import { array, bool, int16, int32, string } from '../types.ts'
 

@@ -1,4 +1,4 @@
-/** ListPartitionReassignments (46). Lists the moves that are in flight. */
+/** ListPartitionReassignments (46). Lists the partition reassignments that are in progress. */
 import { api } from '../codec.ts'
 import { array, int16, int32, string } from '../types.ts'
 

@@ -1,4 +1,4 @@
-/** DescribeProducers (61). Lists the producers that a partition knows. */
+/** DescribeProducers (61). Lists the active producers of a partition. */
 import { api } from '../codec.ts'
 import { array, int16, int32, int64, string, timestamp64 } from '../types.ts'
 

@@ -1,6 +1,6 @@
 /**
- * ConsumerGroupHeartbeat (68). The one request of the consumer group protocol (KIP-848): join, stay, leave, be
- * assigned.
+ * ConsumerGroupHeartbeat (68). The only request of the consumer group protocol (KIP-848). Members use it to join, heartbeat, leave, and
+ * receive their assignment.
  */
 import { api } from '../codec.ts'
 import { array, int16, int32, string, struct, uuid } from '../types.ts'

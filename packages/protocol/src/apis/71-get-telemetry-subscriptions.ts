@@ -1,4 +1,4 @@
-/** GetTelemetrySubscriptions (71). Which metrics a client shall push (KIP-714). */
+/** GetTelemetrySubscriptions (71). Returns the metrics that a client should push (KIP-714). */
 import { api } from '../codec.ts'
 import { array, bool, int8, int16, int32, string, uuid } from '../types.ts'
 

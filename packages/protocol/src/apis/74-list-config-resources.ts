@@ -1,4 +1,4 @@
-/** ListConfigResources (74). Lists configuration resources; v0 client metrics only. */
+/** ListConfigResources (74). Lists configuration resources. Version 0 lists only client metrics resources. */
 import { api } from '../codec.ts'
 import { array, int8, int16, int32, string } from '../types.ts'
 

@@ -21,10 +21,10 @@ export const ReadShareGroupState = api(84, 'ReadShareGroupState', {
         errorMessage: string.nullable().default(null),
         stateEpoch:   int32,
         startOffset:  int64,
-        // Ottla's own. As in ShareSnapshotValue.
+        // An Ottla extension, with the same meaning as in ShareSnapshotValue.
         writerEpoch:  int32.tag(10_000, 0).default(-1).ignorable(),
         dueIndex:     bytes.nullable().tag(10_001, 0).default(null).ignorable(),
-        // All finished offsets that are in no batch.
+        // All completed offsets that no state batch covers.
         finished:     bytes.nullable().tag(10_002, 0).default(null).ignorable(),
         stateBatches: array({
           firstOffset:   int64,

@@ -15,7 +15,7 @@ export const WriteShareGroupState = api(85, 'WriteShareGroupState', {
         leaderEpoch:           int32,
         startOffset:           int64,
         deliveryCompleteCount: int32.since(1).default(-1).ignorable(),
-        // Ottla's own. As in ShareSnapshotValue. Null keeps the stored one.
+        // An Ottla extension, with the same meaning as in ShareSnapshotValue. Null leaves the stored index unchanged.
         dueIndex:              bytes.nullable().tag(10_001, 0).default(null).ignorable(),
         stateBatches:          array({
           firstOffset:   int64,

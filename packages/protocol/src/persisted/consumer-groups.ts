@@ -9,7 +9,7 @@ import { array, bigint64, bytes, int8, int32, int64, string, struct, uuid } from
 const topicPartitions = {
   topicId:          uuid,
   partitions:       array(int32),
-  // For each partition the member epoch since which the member owns it.
+  // For each partition, the member epoch at which it was assigned to the member.
   assignmentEpochs: array(int32).nullable().tag(0, 0),
 }
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { partitionOfKey } from './key-partition.ts'
 
-test('a group belongs to the same partition as in Kafka', () => {
+test('a group id maps to the same coordinator partition as in Kafka', () => {
   const rows = [
     ['a', 47],
     ['abc', 4],
@@ -18,7 +18,7 @@ test('the hash of an id uses UTF-16 units, as in Java', () => {
   assert.equal(partitionOfKey('😀', 50), 1772899 % 50)
 })
 
-test('the hash without an absolute value maps to partition 0', () => {
+test('an id whose hash is Integer.MIN_VALUE maps to partition 0', () => {
   // "polygenelubricants".hashCode() is Integer.MIN_VALUE.
   assert.equal(partitionOfKey('polygenelubricants', 50), 0)
   assert.equal(partitionOfKey('polygenelubricants', 7), 0)

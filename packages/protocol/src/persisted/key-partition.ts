@@ -1,4 +1,4 @@
-/** Kafka's rule for the partition of a coordinator's topic to which a group id or a transactional id belongs. Pure. */
+/** Maps a group id or a transactional id to a partition of the coordinator's topic, in the same way as Kafka. Pure. */
 import { assert } from '@ottla/base'
 
 const INT32_MIN = -2147483648
@@ -8,7 +8,7 @@ const INT32_MIN = -2147483648
  * value and is treated as 0.
  */
 export function partitionOfKey(key: string, partitionCount: number): number {
-  assert(partitionCount > 0, 'A topic has partitions')
+  assert(partitionCount > 0, 'The partition count must be positive')
   let hash = 0
   for (let i = 0; i < key.length; i++) hash = (Math.imul(hash, 31) + key.charCodeAt(i)) | 0
   return hash === INT32_MIN ? 0 : Math.abs(hash) % partitionCount

@@ -18,11 +18,12 @@ export const ShareSnapshotValue = data('ShareSnapshotValue', { versions: [0, 0],
   leaderEpoch:           int32,
   startOffset:           int64,
   deliveryCompleteCount: int32.tag(0, 0).default(-1),
-  // Ottla's own: the epoch of the leader that wrote the start offset, or -1 if none did or it is unknown.
+  // An Ottla extension: the epoch of the leader that wrote the start offset, or -1 if no leader did or the epoch is unknown.
   writerEpoch:           int32.tag(10_000, 0).default(-1),
   // The leader's index of delayed records. Opaque to the coordinator.
   dueIndex:              bytes.nullable().tag(10_001, 0).default(null),
-  // Completed offsets that are in no batch, as a slice of an OffsetSet, in addition to those of earlier records. Null if there are none.
+  // The completed offsets that no state batch covers, as a slice of an OffsetSet. They add to the offsets of earlier records. Null if there
+  // are none.
   finished:              bytes.nullable().tag(10_002, 0).default(null),
   // Where the next slice begins, or -1 for the last slice.
   nextSliceOffset:       int64.tag(10_003, 0).default(-1),

@@ -32,7 +32,7 @@ export const ShareGroupMetadataKey = data('ShareGroupMetadataKey', { versions: [
 export const ShareGroupMetadataValue = data('ShareGroupMetadataValue', { versions: [0, 0], flexible: 0, type: 11 }, {
   epoch:        int32,
   metadataHash: bigint64,
-  // Ottla's own: the cluster's metadata revision when the group was created, or -1 if unknown.
+  // An Ottla extension: the cluster's metadata revision when the group was created, or -1 if unknown.
   createdRevision: int64.tag(10_000, 0).default(-1),
 })
 
@@ -82,6 +82,6 @@ export const ShareGroupStatePartitionMetadataValue = data(
   initializingTopics: array(topicPartitionsInfo),
   initializedTopics:  array(topicPartitionsInfo),
   deletingTopics:     array(topicInfo),
-  // Ottla's own: the initializing partitions that were created after the group.
+  // An Ottla extension: the initializing partitions that were created after the group.
   youngerTopics:      array(topicPartitionsInfo).nullable().tag(10_000, 0).default(null),
 })

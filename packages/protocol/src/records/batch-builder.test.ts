@@ -23,20 +23,20 @@ function builderOf(records: readonly NewRecord[], codec: Codec = 'none'): BatchB
   return builder
 }
 
-test('a built batch has the same bytes as from Kafka', () => {
+test('builds a batch with the same bytes as Kafka', () => {
   assert.deepEqual(builderOf(goldenRecords).build(), goldenPlain)
   const fields = { leaderEpoch: 7, producerId: 4321, producerEpoch: 3, baseSequence: 10, transactional: true }
   assert.deepEqual(builderOf(goldenRecords).build(fields), goldenTransactional)
 })
 
-test('the end marker of a transaction has the same bytes as from Kafka', () => {
+test('builds a transaction end marker with the same bytes as Kafka', () => {
   const marker = { producerId: 4321, producerEpoch: 3, coordinatorEpoch: 2, timestampMs: GOLDEN_TIME_MS }
   const place = { baseOffset: 100, leaderEpoch: 5 }
   assert.deepEqual(buildEndTransactionBatch({ commit: true, ...marker, ...place }), goldenCommit)
   assert.deepEqual(buildEndTransactionBatch({ commit: false, ...marker, ...place }), goldenAbort)
 })
 
-test('compressed batches have the same records as those from Kafka', () => {
+test('compressed batches contain the same records as those built by Kafka', () => {
   for (const codec of ['gzip', 'snappy', 'lz4'] as const) {
     const batch = builderOf(goldenRecords, codec).build()
     assert.equal(checkCrc(batch, 0), true)
@@ -45,7 +45,7 @@ test('compressed batches have the same records as those from Kafka', () => {
 })
 
 const bytes = fc.uint8Array({ maxLength: 200 }).map((array) => Buffer.from(array))
-/** Objects with the ordinary prototype, which deepEqual compares. */
+/** Converts to objects with the ordinary prototype, because deepEqual also compares prototypes. */
 const plain = { noNullPrototype: true }
 const record = fc.record(
   {
@@ -57,7 +57,7 @@ const record = fc.record(
   plain,
 )
 
-test('built batches are read back, with every codec', () => {
+test('built batches round-trip with every compression codec', () => {
   const records = fc.array(record, { minLength: 1, maxLength: 30 })
   const property = fc.property(records, fc.constantFrom(...CODECS), (list, codec) => {
     const batch = builderOf(list, codec).build({ baseOffset: 1000 })
@@ -103,7 +103,7 @@ test('after reset a builder works like a new one', () => {
   assert.equal(builder.sizeBytes, BATCH_OVERHEAD)
   for (const one of goldenRecords) builder.append(one)
   assert.deepEqual(builder.build(), goldenPlain)
-  assert.throws(() => new BatchBuilder().build(), /has records/)
+  assert.throws(() => new BatchBuilder().build(), /at least one record/)
 })
 
 test('logAppendTimeMs sets the time of all records', () => {

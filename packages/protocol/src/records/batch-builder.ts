@@ -40,7 +40,7 @@ export interface BatchFields {
   readonly baseSequence?: number
   readonly transactional?: boolean
   readonly control?: boolean
-  /** The time of the broker, which replaces the timestamps of all records. */
+  /** The broker's append time, which replaces the timestamps of all records. */
   readonly logAppendTimeMs?: number
 }
 
@@ -50,7 +50,7 @@ const BUFFER_BYTES_START = 1024
 const LOOP_COPY_BYTES_MAX = 12
 /** The attributes byte. */
 const RECORD_FIXED_BYTES = 1
-/** The memory for compressed batches has a multiple of this size, so that it suffices for most of the next batches. */
+/** The buffer for compressed batches is rounded up to a multiple of this size, so that most later batches fit into it too. */
 const MEMORY_STEP_BYTES = 16 * 1024
 /** Space for the header before the compressed records. */
 const HEADER_SPACE = Buffer.alloc(BATCH_OVERHEAD)
@@ -66,7 +66,7 @@ export class BatchBuilder {
   #count = 0
   #baseTimestampMs = 0
   #maxDeltaMs = 0
-  /** The batch with compressed records: a part of `#memory`, or with memory of its own. */
+  /** The batch with compressed records. It is either a view of `#memory` or a separate buffer. */
   #compressed: Buffer | null = null
   #memory: Buffer = Buffer.alloc(0)
 
@@ -95,7 +95,7 @@ export class BatchBuilder {
    * large, the broker rejects it and reports the limit.
    */
   append({ timestampMs, key, value, headers = NO_HEADERS }: NewRecord): boolean {
-    assert(this.#compressed === null, 'A batch that was compressed takes no more records')
+    assert(this.#compressed === null, 'No record may be appended after the batch was compressed')
     const baseMs = this.#count === 0 ? timestampMs : this.#baseTimestampMs
     const delta = timestampMs - baseMs
     const keyBytes = lengthOf(key)
@@ -119,7 +119,7 @@ export class BatchBuilder {
     at = writeBytes(buffer, at, key, keyBytes)
     at = writeBytes(buffer, at, value, valueBytes)
     at = writeHeaders(buffer, at, headers)
-    assert(at === after, 'A record has the size that it was measured to have')
+    assert(at === after, 'An encoded record must have its precomputed size')
     this.#at = after
     this.#count++
     if (this.#count === 1) this.#baseTimestampMs = timestampMs
@@ -149,7 +149,7 @@ export class BatchBuilder {
    * called again with other fields, which changes the batch that it returned before.
    */
   build(fields: BatchFields = {}): Buffer {
-    assert(this.#count > 0, 'A batch that is built has records')
+    assert(this.#count > 0, 'A batch must contain at least one record')
     const batch = this.#place()
     writeBatchHeader(batch, 0, {
       baseOffset: fields.baseOffset ?? 0,
@@ -167,7 +167,7 @@ export class BatchBuilder {
     return batch
   }
 
-  /** Starts the next batch in the same memory, except if a record larger than bytesMax had enlarged it. */
+  /** Starts the next batch. The buffer is reused, unless a record larger than bytesMax has enlarged it. */
   reset(): void {
     if (this.#buffer.length > Math.max(this.#bytesMax, BUFFER_BYTES_START)) {
       this.#buffer = Buffer.allocUnsafeSlow(BUFFER_BYTES_START)

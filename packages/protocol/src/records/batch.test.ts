@@ -24,7 +24,7 @@ import {
   setMaxTimestamp,
 } from './batch.ts'
 
-test('a header is read as Kafka wrote it', () => {
+test('decodes the header of a batch that Kafka wrote', () => {
   assert.deepEqual(readBatchHeader(goldenTransactional, 0), {
     baseOffset: 0,
     lastOffset: 2,
@@ -47,7 +47,7 @@ test('a header is read as Kafka wrote it', () => {
   assert.equal(isControl(batchAttributes(goldenCommit, 0)) && isTransactional(batchAttributes(goldenCommit, 0)), true)
 })
 
-test('a leader assigns offset and epoch without touching the checksum', () => {
+test('assigning the base offset and leader epoch leaves the checksum unchanged', () => {
   const batch = Buffer.from(goldenPlain)
   assignOffset(batch, 0, 2 ** 40 + 5, 9)
   assert.equal(batchBaseOffset(batch, 0), 2 ** 40 + 5)
@@ -66,7 +66,7 @@ test('setting a timestamp updates the checksum', () => {
   assert.deepEqual(batch.subarray(3), goldenPlain)
 })
 
-test('the checksum detects a flipped bit after it, but does not cover the bytes before it', () => {
+test('the checksum detects a flipped bit after the CRC field, but does not cover the bytes before that field', () => {
   for (let at = 17; at < goldenPlain.length; at++) {
     const batch = Buffer.from(goldenPlain)
     batch[at]! ^= 0x10
@@ -77,13 +77,13 @@ test('the checksum detects a flipped bit after it, but does not cover the bytes 
   assert.equal(checkCrc(renumbered, 0), true)
 })
 
-test('sequence numbers wrap from the largest to 0', () => {
+test('sequence numbers wrap from the maximum to 0', () => {
   const batch = Buffer.from(goldenTransactional)
   batch.writeInt32BE(2147483646, 53)
   assert.equal(batchLastSequence(batch, 0), 0)
 })
 
-test('an offset beyond the safe integers becomes the nearest safe integer, a timestamp the nearest number', () => {
+test('an offset beyond the safe integer range is clamped, and such a timestamp is rounded to the nearest number', () => {
   const batch = Buffer.from(goldenPlain)
   const cases: [bigint, number][] = [
     [-1n, -1],
@@ -114,7 +114,7 @@ test('nextBatchAt visits all complete batches, and stops at an incomplete one', 
   }
 })
 
-test('a batch with an impossible length or another magic is malformed', () => {
+test('a batch with an invalid length or an unsupported magic byte is reported as malformed', () => {
   for (const length of [-2147483648, -1, 0, BATCH_OVERHEAD - 13]) {
     const batch = Buffer.from(goldenPlain)
     batch.writeInt32BE(length, 8)

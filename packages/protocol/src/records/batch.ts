@@ -60,7 +60,7 @@ export const DELETE_HORIZON_FLAG = 0x40
 const COMPRESSION_BITS = 0x07
 const NO_TIMESTAMP = -1
 
-/** The number of sequence numbers: after 2147483647 comes 0. */
+/** The size of the sequence number space: 2147483647 wraps around to 0. */
 const SEQUENCES = 0x8000_0000
 
 /** Result of nextBatchAt: the buffer ends before the batch does. Normal at the end of a fetch response or after a crash. */
@@ -68,7 +68,7 @@ export const BATCH_INCOMPLETE = -1
 /** Result of nextBatchAt: no batch of version 2 starts here. Later batches cannot be found either. */
 export const BATCH_MALFORMED = -2
 
-/** The header of a batch. The hot path of the broker uses the functions below. */
+/** The parsed header of a batch. The broker's hot path uses the accessor functions below instead. */
 export interface BatchHeader {
   readonly baseOffset: number
   readonly lastOffset: number
@@ -122,19 +122,19 @@ export function batchBaseTimestamp(buffer: Buffer, at: number): number {
   return readTimestamp(buffer, at + BASE_TIMESTAMP_AT)
 }
 
-/** In ms. */
+/** Returns the largest timestamp of the batch, in ms. */
 export function batchMaxTimestamp(buffer: Buffer, at: number): number {
   return readTimestamp(buffer, at + MAX_TIMESTAMP_AT)
 }
 
-/** The timestamp of the record with this delta, exactly: beyond the safe integers it is a bigint. */
+/** Returns the exact timestamp of the record with this delta. Outside the safe integer range the result is a bigint. */
 export function exactTimestamp(buffer: Buffer, at: number, deltaMs: number): number | bigint {
   const timestampMs = batchBaseTimestamp(buffer, at) + deltaMs
   const isRounded = Math.abs(timestampMs) > Number.MAX_SAFE_INTEGER && Number.isFinite(timestampMs)
   return isRounded ? buffer.readBigInt64BE(at + BASE_TIMESTAMP_AT) + BigInt(deltaMs) : timestampMs
 }
 
-/** Whether the largest timestamp is exactly this one. */
+/** Whether the batch's largest timestamp is exactly `timestampMs`. */
 export function hasMaxTimestamp(buffer: Buffer, at: number, timestampMs: number | bigint): boolean {
   if (typeof timestampMs === 'number') return batchMaxTimestamp(buffer, at) === timestampMs
   return buffer.readBigInt64BE(at + MAX_TIMESTAMP_AT) === timestampMs
@@ -160,7 +160,7 @@ export function batchLastOffset(buffer: Buffer, at: number): number {
   return batchBaseOffset(buffer, at) + batchLastOffsetDelta(buffer, at)
 }
 
-/** The sequence number of the last record; −1 if the batch has none. After 2147483647 comes 0. */
+/** Returns the sequence number of the last record, or −1 if the batch has none. 2147483647 wraps around to 0. */
 export function batchLastSequence(buffer: Buffer, at: number): number {
   const baseSequence = batchBaseSequence(buffer, at)
   if (baseSequence < 0) return -1
@@ -195,7 +195,7 @@ export function checkCrc(buffer: Buffer, at: number): boolean {
 
 /** Sets the fields that the leader assigns. The checksum does not cover them. */
 export function assignOffset(buffer: Buffer, at: number, baseOffset: number, leaderEpoch: number): void {
-  assert(baseOffset >= 0, 'A base offset is not negative')
+  assert(baseOffset >= 0, 'A base offset must not be negative')
   writeInt64(buffer, baseOffset, at)
   buffer.writeInt32BE(leaderEpoch, at + LEADER_EPOCH_AT)
 }
@@ -259,7 +259,10 @@ export function headerToRewrite(buffer: Buffer, at: number): ExactHeader {
 
 /** Writes the 61 bytes of the header, with the checksum. The records must already be in the buffer. */
 export function writeBatchHeader(buffer: Buffer, at: number, header: NewBatchHeader): void {
-  assert(header.sizeBytes >= BATCH_OVERHEAD && at + header.sizeBytes <= buffer.length, 'The batch is in the buffer')
+  assert(
+    header.sizeBytes >= BATCH_OVERHEAD && at + header.sizeBytes <= buffer.length,
+    'The batch must fit into the buffer',
+  )
   writeInt64(buffer, header.baseOffset, at)
   buffer.writeInt32BE(header.sizeBytes - LOG_OVERHEAD, at + LENGTH_AT)
   buffer.writeInt32BE(header.leaderEpoch, at + LEADER_EPOCH_AT)
@@ -318,7 +321,7 @@ function computeCrc(buffer: Buffer, at: number): number {
   return crc32c(buffer, at + ATTRIBUTES_AT, at + batchSize(buffer, at))
 }
 
-/** The offset after the last of these whole batches. */
+/** Returns the offset after the last batch in the buffer, which must contain only complete batches. */
 export function endOffsetOf(batches: Buffer): number {
   let last = 0
   for (let next = nextBatchAt(batches, 0); next < batches.length; next = nextBatchAt(batches, next)) last = next

@@ -32,7 +32,10 @@ export class Scratch {
     if (buffer.length <= KEPT_BYTES_MAX && buffer.length > this.#buffer.length) this.#buffer = buffer
   }
 
-  /** Frees the result at the next use. That may be much later, so a very large result is left to the garbage collector. */
+  /**
+   * Schedules the result to be freed at the next use of this Scratch. That may be much later, so a very large result is left to the garbage
+   * collector instead.
+   */
   freeLater(result: Buffer): void {
     if (result.length <= KEPT_BYTES_MAX) this.#result = result
   }

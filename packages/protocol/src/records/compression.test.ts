@@ -30,12 +30,12 @@ function refuses(codec: Codec, blob: Buffer, kind: string, maxBytes = MEBI): voi
   assert.throws(() => open(codec, blob, maxBytes), { name: 'DecompressionError', kind, codec })
 }
 
-test("codecs have the numbers of a batch's attributes", () => {
+test('codec ids match the values in the attributes of a batch', () => {
   assert.deepEqual([0, 1, 2, 3, 4, 5, 6, 7].map(codecOf), ['none', ...CODECS, undefined, undefined, undefined])
   assert.equal(compressionNumber('zstd'), 4)
 })
 
-test('compressed data is restored, at sizes around each block size', () => {
+test('data round-trips through compression, at sizes around each block size', () => {
   const sizes = [0, 1, 100, 32767, 32768, 32769, 65535, 65536, 65537, 300_000]
   const random = numbersFrom(3)
   for (const size of sizes) {
@@ -46,7 +46,7 @@ test('compressed data is restored, at sizes around each block size', () => {
   }
 })
 
-test('data that is compressed in the thread pool is restored, and its pieces can be freed', async () => {
+test('data compressed in the thread pool round-trips, and its output buffers can be freed', async () => {
   const inputs = [Buffer.from('x'), Buffer.alloc(300_000, text), seededRandom(5).bytes(100_000)]
   for (const input of inputs) {
     const before = Buffer.from(input)
@@ -59,7 +59,7 @@ test('data that is compressed in the thread pool is restored, and its pieces can
   }
 })
 
-test('random bytes are restored by every codec', () => {
+test('random bytes round-trip with every codec', () => {
   const input = fc.uint8Array({ maxLength: 5000 }).map((array) => Buffer.from(array))
   const property = fc.property(fc.constantFrom(...CODECS), input, (codec, bytes) =>
     open(codec, compress(codec, bytes)).equals(bytes),
@@ -67,7 +67,7 @@ test('random bytes are restored by every codec', () => {
   fc.assert(property, { numRuns: 300 })
 })
 
-test('the compression level changes only the size', () => {
+test('the compression level affects the compressed size, but not the decompressed data', () => {
   for (const [codec, low, high] of [
     ['gzip', 1, 9],
     ['zstd', 1, 19],
@@ -78,7 +78,7 @@ test('the compression level changes only the size', () => {
   }
 })
 
-test('data is decompressed if maxBytes is its exact size, and rejected if it is one byte less', () => {
+test('decompression succeeds if maxBytes equals the uncompressed size, and fails if maxBytes is one byte less', () => {
   for (const codec of ['none', ...CODECS] as const) {
     const blob = compress(codec, text)
     assert.deepEqual(open(codec, blob, text.length), text)
@@ -86,7 +86,7 @@ test('data is decompressed if maxBytes is its exact size, and rejected if it is 
   }
 })
 
-// Bombs: each stands, or claims to stand, for a gibibyte or more. ------------------------------------------------------
+// Decompression bombs: each expands, or claims to expand, to a gibibyte or more.
 
 function gzipBomb(): Buffer {
   const zeros = gzipSync(Buffer.alloc(64 * MEBI), { level: 9 })
@@ -144,7 +144,7 @@ const BOMBS: Record<string, { codec: Codec; make: () => Buffer; maxBytes: number
   'lz4 blocks of zeros': { codec: 'lz4', make: lz4Bomb, maxBytes: 32 * MEBI },
 }
 const BLOCKED_MS_MAX = 500
-/** This includes blocks and outgrown buffers that are not collected yet. The bombs are 30 times the bound. */
+/** The bound includes blocks and outgrown buffers that are not garbage-collected yet. Each bomb expands to 30 times the bound. */
 const HELD_SHARE_MAX = 4
 
 /** This thread's CPU time, which excludes other processes. */
@@ -159,7 +159,7 @@ function heldBytes(): number {
 }
 
 for (const [name, { codec, make, maxBytes }] of Object.entries(BOMBS)) {
-  test(`a bomb is stopped before it costs memory or time: ${name}`, () => {
+  test(`rejects a decompression bomb within bounded memory and time: ${name}`, () => {
     const bomb = make()
     assert.throws(() => open(codec, Buffer.from('warm')), DecompressionError)
     const heldBefore = heldBytes()
@@ -170,7 +170,7 @@ for (const [name, { codec, make, maxBytes }] of Object.entries(BOMBS)) {
   })
 }
 
-test('an announced size that the bytes cannot have causes no allocation', () => {
+test('allocates nothing for a declared size that the compressed bytes cannot possibly expand to', () => {
   const claims = Buffer.from('80808080' + '04' + '00', 'hex')
   const heldBefore = heldBytes()
   refuses('snappy', claims, 'corrupt', 2 ** 31)
@@ -192,7 +192,7 @@ test('a megabyte of tiny blocks does not block the event loop', () => {
   }
 })
 
-test('the pieces of lz4 records are full blocks, within the bound, or one piece', () => {
+test('lz4 records are decompressed either into full blocks within the size limit, or into a single buffer', () => {
   const blob = compress('lz4', Buffer.alloc(150_000, text))
   const pieces = decompressInPieces('lz4', blob, { maxBytes: 150_000 })
   assert.deepEqual(
@@ -205,7 +205,7 @@ test('the pieces of lz4 records are full blocks, within the bound, or one piece'
   assert.deepEqual(decompressInPieces('lz4', tiny, { maxBytes: MEBI }), [Buffer.alloc(17)])
 })
 
-test('damaged data gives bytes or a DecompressionError, and no other error', () => {
+test('corrupt data either decompresses or throws a DecompressionError, and never throws another error', () => {
   const random = numbersFrom(17)
   for (const codec of CODECS) {
     for (const blob of [compress(codec, text), compress(codec, Buffer.from('hello hello hello'))]) {
@@ -221,14 +221,14 @@ test('damaged data gives bytes or a DecompressionError, and no other error', () 
   }
 })
 
-test('data that is truncated at any position is corrupt', () => {
+test('data that is truncated at any position is rejected as corrupt', () => {
   for (const codec of ['gzip', 'lz4', 'zstd'] as const) {
     const blob = compress(codec, text)
     for (let cut = 0; cut < blob.length; cut++) refuses(codec, blob.subarray(0, cut), 'corrupt')
   }
 })
 
-test('several gzip members or zstd frames are read as one stream', () => {
+test('concatenated gzip members or zstd frames are decompressed as one stream', () => {
   for (const codec of ['gzip', 'zstd'] as const) {
     const twice = Buffer.concat([compress(codec, text), compress(codec, text)])
     assert.deepEqual(open(codec, twice), Buffer.concat([text, text]))
@@ -251,7 +251,7 @@ test('bytes after the compressed data are handled as in Kafka, or rejected', () 
   refuses('snappy', Buffer.concat([compress('snappy', text), junk]), 'corrupt')
 })
 
-test('snappy is read as one or several xerial streams, and as a bare block', () => {
+test('decompresses snappy data in one or several xerial streams, and as a raw block', () => {
   const stream = compress('snappy', Buffer.concat(Array(20).fill(text)))
   assert.equal(stream.toString('hex', 0, 16), '82534e41505059000000000100000001')
   const short = compress('snappy', text)
@@ -291,7 +291,7 @@ test('an lz4 block larger than the maximum of its frame is rejected', () => {
   assert.ok(open('lz4', lz4Frame({ descriptor: 0x50, body })).length > 64 * 1024)
 })
 
-test('lz4 block checksums are verified, content size and content checksum skipped', () => {
+test('lz4 block checksums are verified, while the content size and content checksum are ignored', () => {
   const block = lz4Block(1000)
   const checksum = Buffer.alloc(4)
   checksum.writeUInt32LE(xxh32(block, 4, block.length))
@@ -302,7 +302,7 @@ test('lz4 block checksums are verified, content size and content checksum skippe
   refuses('lz4', frame, 'corrupt')
 })
 
-test('a Scratch gives the same result as new memory, and does not change the input', () => {
+test('decompressing into a Scratch buffer gives the same result as into new memory, and does not modify the input', () => {
   const scratch = new Scratch()
   const texts = ['a'.repeat(300_000), 'Ottla '.repeat(20), '', Array.from({ length: 9000 }, (_, i) => i).join()]
   for (const codec of ['lz4', 'snappy', 'gzip', 'zstd'] as const) {
@@ -315,7 +315,7 @@ test('a Scratch gives the same result as new memory, and does not change the inp
   }
 })
 
-test('the input is unchanged after a block that cannot be decompressed', () => {
+test('a failed block decompression leaves the input unchanged', () => {
   const input = compress('lz4', Buffer.from('Ottla '.repeat(200)))
   input.fill(0xff, 11, input.length - 4)
   const before = Buffer.from(input)
@@ -323,7 +323,7 @@ test('the input is unchanged after a block that cannot be decompressed', () => {
   assert.deepEqual(input, before)
 })
 
-test('a Scratch frees memory that a decompression bomb has used', () => {
+test('a Scratch buffer frees the memory that a decompression bomb has used', () => {
   const scratch = new Scratch()
   for (const codec of ['gzip', 'snappy', 'lz4', 'zstd'] as const) {
     decompress(codec, compress(codec, Buffer.alloc(16 << 20)), { maxBytes: 64 << 20, scratch })
@@ -331,10 +331,10 @@ test('a Scratch frees memory that a decompression bomb has used', () => {
   }
 })
 
-test('decompression with a Scratch frees the memory of its last result', () => {
+test('decompressing into a Scratch buffer frees the memory of the previous result', () => {
   const scratch = new Scratch()
   const content = Buffer.alloc(32 * 1024, 'Ottla ')
-  // Some clients send snappy as a bare block: what follows the header and the size of the only chunk.
+  // Some clients send snappy as a raw block, which equals a single-chunk xerial stream without its header and chunk size.
   const bareBlock = compress('snappy', content).subarray(20)
   const inputs = [
     ['gzip', compress('gzip', content)],

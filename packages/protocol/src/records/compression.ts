@@ -27,10 +27,10 @@ export type Compression = Exclude<Codec, 'none'>
 
 const zlibModule = new LazyModule<typeof Zlib>('node:zlib')
 
-/** Node decompresses into pieces of this size. Even small data needs one whole piece. */
+/** The smallest output chunk size that is passed to Node's decompressors. Even small data allocates one whole chunk. */
 const PIECE_BYTES_MIN = 1024
 const PIECE_BYTES_MAX = 256 * 1024
-/** For a result that is freed soon. A single piece is not copied. */
+/** The largest output chunk size for a result that is freed soon. A result that fits into a single chunk is not copied. */
 const FREED_PIECE_BYTES_MAX = 4 * 1024 * 1024
 const EXPECTED_EXPANSION = 4
 /** The maximum number of zstd frames in a batch, because each is decompressed separately. Known clients write one. */
@@ -48,8 +48,10 @@ export function compressionNumber(codec: Codec): number {
   return CODECS.indexOf(codec)
 }
 
-/** `level`: −1 to 9 for gzip, −131072 to 22 for zstd. The other codecs ignore it. Default: that of the codec.
- * Throws MissingModuleError. */
+/**
+ * Compresses the input. `level` is −1 to 9 for gzip, and −131072 to 22 for zstd; the other codecs ignore it. It defaults to the codec's own
+ * default. Throws MissingModuleError.
+ */
 export function compress(codec: Codec, input: Buffer, level?: number): Buffer {
   if (codec === 'none') return input
   const pieces = compressInPieces(codec, input, level)
@@ -93,7 +95,7 @@ export async function compressInPool(codec: Compression, input: Buffer, level?: 
 
 export interface DecompressOptions {
   readonly maxBytes: number
-  /** With a Scratch, the result is valid only until its next use. */
+  /** Reusable memory for the result, which is then valid only until the Scratch is used again. */
   readonly scratch?: Scratch | undefined
 }
 
@@ -103,7 +105,7 @@ export interface DecompressOptions {
  */
 export function decompress(codec: Codec, input: Buffer, options: DecompressOptions): Buffer {
   const { maxBytes, scratch } = options
-  assert(Number.isSafeInteger(maxBytes) && maxBytes > 0, 'A bound on decompression is positive')
+  assert(Number.isSafeInteger(maxBytes) && maxBytes > 0, 'The decompression limit must be a positive integer')
   scratch?.freeLast()
   switch (codec) {
     case 'none':
@@ -133,7 +135,10 @@ function gzipOptions(input: Buffer, level?: number): Zlib.ZlibOptions {
   return level === undefined ? { chunkSize } : { chunkSize, level }
 }
 
-/** With the content size in the frame header, readers allocate no more than that. In the thread pool, Node does not set it by itself. */
+/**
+ * Puts the content size into the frame header, so that readers allocate no more than they need. Node does not set it automatically when it
+ * compresses in the thread pool.
+ */
 function zstdOptions(input: Buffer, level?: number): Zlib.ZstdOptions {
   const { ZSTD_c_compressionLevel } = zlibModule.load().constants
   const options = { chunkSize: pieceBytes(input.length), pledgedSrcSize: input.length }
@@ -157,7 +162,7 @@ function unzstd(input: Buffer, maxBytes: number, scratch?: Scratch): Buffer {
   if (frames === null)
     throw new DecompressionError('zstd', 'corrupt', { reason: 'it does not consist of complete frames' })
   if (frames.length === 1) return unzstdFrame(frames[0]!, maxBytes, scratch)
-  // Many versions of Node stop after the first frame, without an error.
+  // Decompress each frame separately, because many versions of Node silently stop after the first frame.
   const parts: Buffer[] = []
   let bytes = 0
   for (const frame of frames) {
@@ -187,7 +192,7 @@ function inflateOptions(input: Buffer, maxBytes: number, scratch?: Scratch) {
 function inflateWith(codec: Codec, scratch: Scratch | undefined, inflate: () => Buffer): Buffer {
   try {
     const result = inflate()
-    // Frees the whole underlying buffer: no chunk is small enough to come from Node's pool.
+    // Freeing the whole underlying buffer is safe, because no chunk is small enough to come from Node's shared pool.
     scratch?.freeLater(Buffer.from(result.buffer))
     return result
   } catch (cause) {

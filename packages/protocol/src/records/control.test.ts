@@ -11,13 +11,13 @@ function controlBatch(...records: { key: Buffer | null; value: Buffer | null }[]
   return builder.build({ control: true })
 }
 
-test('the end marker of a transaction is read', () => {
+test('decodes a transaction end marker', () => {
   const common = { kind: 'end-transaction', offset: 100, coordinatorEpoch: 2 }
   assert.deepEqual(readControlRecord(goldenCommit), { ...common, commit: true })
   assert.deepEqual(readControlRecord(goldenAbort), { ...common, commit: false })
 })
 
-test('control records of other types keep their type and value', () => {
+test('decoding a control record of another type returns its type and raw value', () => {
   const value = Buffer.from('00000001', 'hex')
   assert.deepEqual(readControlRecord(controlBatch({ key: Buffer.from('00000002', 'hex'), value })), {
     kind: 'other',
@@ -27,7 +27,7 @@ test('control records of other types keep their type and value', () => {
   })
 })
 
-test('a malformed marker is a typed error', () => {
+test('decoding a malformed marker fails with a typed error', () => {
   const key = Buffer.from('00000001', 'hex')
   const value = Buffer.from('000000000002', 'hex')
   const malformed = [

@@ -46,7 +46,10 @@ export type ControlRecord =
 
 /** Reads the record of the control batch at the start of the buffer. Throws RecordFormatError if it is malformed. */
 export function readControlRecord(batch: Buffer): ControlRecord {
-  assert(batch.length >= BATCH_OVERHEAD && isControl(batchAttributes(batch, 0)), 'This is a control batch')
+  assert(
+    batch.length >= BATCH_OVERHEAD && isControl(batchAttributes(batch, 0)),
+    'The buffer must start with a control batch',
+  )
   const [record, ...others] = readRecords(batch)
   if (record === undefined || others.length > 0) throw malformed('it does not have exactly one record')
   const { key, value, offset } = record
@@ -85,7 +88,9 @@ export function endedMirrorOf(batch: Buffer): string | null | undefined {
   return record.value === null ? null : record.value.toString('latin1', VERSION_BYTES)
 }
 
-/** Whether the control batch at the start of the buffer is the one that `buildMirrorEndBatch` makes. Throws as `readControlRecord`. */
+/**
+ * Whether the control batch at the start of the buffer is a mirror end marker (see `buildMirrorEndBatch`). Throws like `readControlRecord`.
+ */
 export function isMirrorEnd(batch: Buffer): boolean {
   return endedMirrorOf(batch) !== undefined
 }

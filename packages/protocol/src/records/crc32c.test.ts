@@ -11,7 +11,7 @@ test('the checksum matches the published test vectors of CRC-32C', () => {
   assert.equal(crc32c(Buffer.alloc(0)), 0)
 })
 
-test('the tables and the native module agree at every length and position', () => {
+test('the table-based and native implementations agree for every length and start position', () => {
   const random = numbersFrom(7)
   const bytes = Buffer.from(Array.from({ length: 2000 }, () => random() & 0xff))
   for (let length = 0; length < 1500; length += 13) {

@@ -25,8 +25,8 @@ const POLYNOMIAL = 0x82f63b78
 const SLICES = 8
 const TABLES = buildTables()
 /**
- * Version 1.10.7 ends the process on x64 processors without SSE 4. Version 1.10.8 runs there, but has a fifth of the speed on all others,
- * so package.json names 1.10.7.
+ * Version 1.10.7 of the module crashes the process on x64 processors without SSE 4. Version 1.10.8 runs on them, but is five times slower
+ * on all other processors, so package.json pins 1.10.7.
  */
 const crc32Module = new LazyModule<Crc32Module>('@node-rs/crc32', () => WebAssembly.validate(SIMD_MODULE))
 
@@ -39,7 +39,7 @@ export function crc32c(buffer: Buffer, start = 0, end = buffer.length): number {
   return native.crc32c(whole ? buffer : buffer.subarray(start, end))
 }
 
-/** The same in JavaScript. Handles eight bytes in each step, with one table for each byte ("slicing by 8"). */
+/** Computes CRC-32C in JavaScript. Handles eight bytes in each step, with one table for each byte ("slicing by 8"). */
 export function crc32cPlain(buffer: Buffer, start: number, end: number): number {
   let crc = -1
   let at = start

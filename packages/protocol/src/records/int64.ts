@@ -11,12 +11,12 @@ const TWO_TO_32 = 0x1_0000_0000
 const SAFE_HIGH_MIN = -0x20_0000
 const SAFE_HIGH_MAX = 0x1f_ffff
 const INT64_MIN = -(2 ** 63)
-/** The largest number that fits: the next one is 2^63. */
+/** The largest JavaScript number that fits into an int64. The next representable number is 2^63. */
 const INT64_MAX = 2 ** 63 - 1024
 
 /**
- * Like `buffer.readInt32BE`, whose check of its argument is so large that V8 stops inlining the callers. The broker reads about 40 header
- * fields for each batch.
+ * Equivalent to `buffer.readInt32BE`, but without its argument validation, which is so large that V8 stops inlining the callers. This
+ * matters because the broker reads about 40 header fields for each batch.
  */
 export function readInt32(buffer: Buffer, at: number): number {
   const first = buffer[at]
@@ -32,7 +32,7 @@ export function readUint16(buffer: Buffer, at: number): number {
   return first === undefined || last === undefined ? buffer.readUInt16BE(at) : (first << 8) | last
 }
 
-/** Reads a big-endian int64, limited to the safe integers. */
+/** Reads a big-endian int64, clamped to the safe integer range. */
 export function readInt64(buffer: Buffer, at: number): number {
   const high = readInt32(buffer, at)
   if (high > SAFE_HIGH_MAX) return Number.MAX_SAFE_INTEGER
@@ -46,7 +46,7 @@ export function readTimestamp(buffer: Buffer, at: number): number {
   return Math.min(readInt32(buffer, at) * TWO_TO_32 + (readInt32(buffer, at + 4) >>> 0), INT64_MAX)
 }
 
-/** Writes a whole number as a big-endian int64, limited to what fits, or a bigint exactly. */
+/** Writes a big-endian int64. A number must be an integer, and is clamped to the int64 range. A bigint is written exactly. */
 export function writeTimestamp(buffer: Buffer, value: number | bigint, at: number): void {
   if (typeof value === 'bigint') buffer.writeBigInt64BE(BigInt.asIntN(64, value), at)
   else writeInt64(buffer, Math.max(INT64_MIN, Math.min(value, INT64_MAX)), at)

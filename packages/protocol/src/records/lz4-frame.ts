@@ -27,7 +27,7 @@ const PRIME_4 = 0x27d4eb2f
 const PRIME_5 = 0x165667b1
 const STRIPE_BYTES = 16
 
-/** Its blocks begin with their decompressed size, as a little-endian uint32. */
+/** The native LZ4 module. Its compressed blocks begin with their decompressed size, as a little-endian uint32. */
 interface Lz4Module {
   compressSync(block: Buffer): Buffer
   /** Runs in Node's thread pool. */
@@ -54,10 +54,10 @@ const BD_AT = 5
 const CONTENT_SIZE_BYTES = 8
 const CHECKSUM_BYTES = 4
 const WORD_BYTES = 4
-/** The header that is written: magic, FLG, BD, HC. */
+/** The size of the header that this module writes: magic, FLG, BD and HC. */
 const HEADER_BYTES = 7
 const WRITTEN_BLOCK_BYTES_MAX = 64 * 1024
-/** One byte of an LZ4 block gives at most 255 bytes. With this limit a tiny block cannot cause a large allocation. */
+/** One byte of an LZ4 block expands to at most 255 bytes. This limit prevents a tiny block from causing a large allocation. */
 const EXPANSION_MAX = 255
 const EXPECTED_EXPANSION = 4
 
@@ -96,8 +96,9 @@ export function decompressLz4(input: Buffer, maxBytes: number, scratch?: Scratch
 }
 
 /**
- * Like `decompressLz4`, without a copy: returns the blocks, each with memory of its own. Writers fill each block but the last. If a frame
- * has other blocks, the result is one piece, because thousands of tiny blocks would need much more memory than their bytes.
+ * Like `decompressLz4`, but avoids a copy by returning each block in its own buffer. Writers normally fill every block except the last. If
+ * a frame has other partly filled blocks, the result is a single buffer, because thousands of tiny buffers would need far more memory than
+ * their content.
  */
 export function decompressLz4Blocks(input: Buffer, maxBytes: number): readonly Buffer[] {
   const blocks: Buffer[] = []
@@ -216,9 +217,9 @@ function checkBlock(input: Buffer, start: number, end: number): void {
 }
 
 /**
- * Decompresses the block between its size field at `at` and `end`. An optimization: the native module needs the decompressed size before
- * the block, where the frame has the compressed size. So this function overwrites the field during the call. That saves a copy
- * and new memory for each block of 64 KiB, and is 1.4 to 2.5 times as fast.
+ * Decompresses the block between its size field at `at` and `end`. The native module expects the decompressed size in front of the block,
+ * where the frame stores the compressed size. As an optimization, this function overwrites that field for the duration of the call. This
+ * avoids an allocation and a copy for each block of 64 KiB, and is 1.4 to 2.5 times as fast.
  */
 function uncompressBlock(input: Buffer, at: number, { end, bytesMax }: { end: number; bytesMax: number }): Buffer {
   const word = input.readUInt32LE(at)
@@ -244,7 +245,7 @@ export function xxh32(buffer: Buffer, start: number, end: number): number {
   return avalanche(hashTail((seeded + (end - start)) | 0, buffer.subarray(stripesEnd, end)))
 }
 
-/** The hash of whole stripes uses four accumulators, one for each word of a stripe. */
+/** Hashes the complete stripes with four accumulators, one for each word of a stripe. */
 function hashStripes(buffer: Buffer, start: number, end: number): number {
   let a = (PRIME_1 + PRIME_2) | 0
   let b = PRIME_2

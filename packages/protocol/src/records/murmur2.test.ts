@@ -13,12 +13,12 @@ const VECTORS: [string, number][] = [
   ['é', 186971271],
 ]
 
-test('the hash is the one that Java computes', () => {
+test('murmur2 returns the same hash as Kafka’s Java implementation', () => {
   for (const [text, hash] of VECTORS) assert.equal(murmur2(Buffer.from(text)), hash, text)
 })
 
-test('a key gets the same partition as in the clients of Kafka', () => {
+test('a key maps to the same partition as in Kafka’s clients', () => {
   assert.equal(partitionForKey(Buffer.from('abc'), 50), 479470107 % 50)
   assert.equal(partitionForKey(Buffer.from('a'), 7), (-1563381124 & 0x7fffffff) % 7)
-  assert.throws(() => partitionForKey(Buffer.from('a'), 0), /partitions/)
+  assert.throws(() => partitionForKey(Buffer.from('a'), 0), /partition count/)
 })

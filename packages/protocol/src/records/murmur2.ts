@@ -18,11 +18,11 @@ export function murmur2(key: Uint8Array): number {
 
 /** The partition that Kafka's default partitioner chooses for this key. */
 export function partitionForKey(key: Uint8Array, partitionCount: number): number {
-  assert(partitionCount > 0, 'A topic has partitions')
+  assert(partitionCount > 0, 'The partition count must be positive')
   return (murmur2(key) & 0x7fffffff) % partitionCount
 }
 
-/** The last one to three bytes as a little-endian number. */
+/** Mixes the last one to three bytes into the hash, as a little-endian number. */
 function mixTail(hash: number, key: Uint8Array, wordsEnd: number): number {
   if (wordsEnd === key.length) return hash
   let tail = 0

@@ -1,12 +1,12 @@
 /**
- * Validates plain records quickly. The broker does this for each produced batch. A record is plain if it has no headers and all its
- * integers have one or two bytes. The cursor (record-cursor.ts) validates all other records, and reports all faults. This optimized
- * loop keeps everything in local variables. It takes 8 ns for a record, the cursor 40 ns.
+ * The fast path for record validation, which the broker runs on each produced batch. It handles plain records: records without headers
+ * whose varints all have one or two bytes. The cursor (record-cursor.ts) validates all other records, and reports all errors. This loop
+ * keeps its state in local variables, and takes 8 ns per record, compared with 40 ns for the cursor.
  */
 
 /** The position and the results of a scan. */
 export interface ScanState {
-  /** The start of the record with this index. */
+  /** The position at which the record with index `index` starts. */
   at: number
   index: number
   minTimestampDelta: number
@@ -15,12 +15,12 @@ export interface ScanState {
   nullKeyIndex: number
 }
 
-/** The most bytes that are read between two checks for the end: six integers of two bytes, and one byte. */
+/** The maximum number of bytes that are read between two bounds checks: six varints of two bytes each, and one single byte. */
 const LOOKAHEAD_BYTES = 13
-/** The length of the value, and the header count after the value. */
+/** The minimum size of the fields after the key: the value length and the header count. */
 const TAIL_BYTES_MIN = 2
 
-/** Moves the state over the next plain records, at most to the record with index `count`. */
+/** Advances the state past consecutive plain records, but not beyond the record with index `count`. */
 export function passPlainRecords(buffer: Buffer, end: number, count: number, state: ScanState): void {
   let { at, index, minTimestampDelta, maxTimestampDelta } = state
   for (; index < count && at + LOOKAHEAD_BYTES <= end; index++) {
@@ -42,7 +42,7 @@ export function passPlainRecords(buffer: Buffer, end: number, count: number, sta
     if (raw >= 0x80) raw = (raw & 0x7f) | (buffer[next++]! << 7)
     const hasKey = (raw & 1) === 0
     if (raw >= 0x4000 || (!hasKey && raw !== 1)) break
-    // A null key or value has the raw length 1, which skips no byte.
+    // A null key or value has the zigzag-encoded length 1, so the shift skips no bytes for it.
     next += raw >>> 1
     if (next + TAIL_BYTES_MIN > recordEnd) break
     raw = buffer[next++]!

@@ -1,7 +1,7 @@
 /**
- * A cursor over uncompressed records (record.ts has the format). One object moves from record to record and has the positions of the
- * fields. The bytes may come from a hostile client: for any input the cursor stays inside its bounds, moves forward or stops with
- * a fault, and never throws.
+ * A cursor over uncompressed records (record.ts describes the format). A single object moves from record to record, and holds the positions
+ * of the current record's fields. The bytes may come from a malicious client. For any input, the cursor stays within its bounds, either
+ * advances or stops with a fault, and never throws.
  */
 
 /** Why the bytes are not valid records. */
@@ -11,14 +11,14 @@ const FAULTS = {
   'records-missing': 'the section ends before the last record',
   'bytes-left': 'bytes follow the last record',
   'varint-overflow': 'a variable-length integer is too long or truncated',
-  'record-length': 'its length is impossible or reaches past the section',
+  'record-length': 'its length is invalid or extends past the end of the records',
   'length-mismatch': 'its fields do not fill its length exactly',
-  'offset-delta': 'its offset does not follow the one before',
-  'key-length': 'its key length is impossible',
-  'value-length': 'its value length is impossible',
-  'header-count': 'its header count is impossible',
-  'header-key-length': 'a header key is null or its length impossible',
-  'header-value-length': 'a header value length is impossible',
+  'offset-delta': 'its offset does not follow that of the previous record',
+  'key-length': 'its key length is invalid',
+  'value-length': 'its value length is invalid',
+  'header-count': 'its header count is invalid',
+  'header-key-length': 'a header key is null or has an invalid length',
+  'header-value-length': 'a header value has an invalid length',
 } as const
 
 /** The bytes are not valid records. */
@@ -35,20 +35,20 @@ export function faultText(fault: RecordFault): string {
   return FAULTS[fault]
 }
 
-/** attributes, timestampDelta, offsetDelta, keyLength, valueLength, headerCount: a byte each at least. */
+/** The minimum size of a record body: one byte each for attributes, timestampDelta, offsetDelta, keyLength, valueLength and headerCount. */
 const RECORD_BODY_BYTES_MIN = 6
-/** keyLength and valueLength: a byte each at least. */
+/** The minimum size of a header: one byte each for keyLength and valueLength. */
 const HEADER_BYTES_MIN = 2
-/** Up to the key, a plain record has four integers of at most two bytes, and the attributes. */
+/** The maximum size of a plain record up to its key: four varints of at most two bytes each, and the attributes byte. */
 const PLAIN_HEAD_BYTES_MAX = 9
-/** The length of the value, and the header count after the value. */
+/** The minimum size of the fields after the key: the value length and the header count. */
 const TAIL_BYTES_MIN = 2
 
 type ViewConstructor = new (memory: ArrayBufferLike, at: number, length: number) => Buffer
 
 /**
- * Like every typed array, `Buffer` exposes its view constructor as its species. `subarray` looks up the memory on each call, and takes 50 %
- * longer.
+ * The constructor that creates a Buffer view, which `Buffer` exposes as its species like every typed array. Calling it directly avoids
+ * `subarray`, which looks up the underlying memory on each call and takes 50 % longer.
  */
 const BufferView = (Buffer as unknown as { readonly [Symbol.species]: ViewConstructor })[Symbol.species]
 
@@ -59,19 +59,22 @@ export class RecordCursor {
   timestampDelta = 0
   offsetDelta = 0
   keyAt = 0
-  /** −1: null. The same for valueLength. */
+  /** −1 for a null key. `valueLength` uses the same convention. */
   keyLength = -1
   valueAt = 0
   valueLength = -1
   headerCount = 0
   headersAt = 0
-  /** The first fault. After it the cursor does not move. */
+  /** The first fault that was found. The cursor does not advance after a fault. */
   fault: RecordFault | undefined = undefined
 
   /** The end of the section. */
   readonly end: number
   #at: number
-  /** The memory of which `key`, `value` and `headers` return views, and where `buffer` would begin there. Null: that of `buffer`. */
+  /**
+   * The memory that `key`, `value` and `headers` return views of, and the position that the start of `buffer` corresponds to in it. Null
+   * means the memory of `buffer` itself.
+   */
   #memory: ArrayBufferLike | null = null
   #memoryAt = 0
   /** The limit for reading: the end of the current record, or of the section between two records. */
@@ -154,7 +157,7 @@ export class RecordCursor {
     return true
   }
 
-  /** From now on keys, values and headers are views of this copy of a part of `buffer`, which has the current record. */
+  /** Makes subsequent keys, values and headers views of `copy`, a copy of the part of `buffer` that contains the current record. */
   viewCopy(copy: Buffer, at: number): void {
     this.#memory = copy.buffer
     this.#memoryAt = copy.byteOffset - at
@@ -200,7 +203,7 @@ export class RecordCursor {
   }
 
   #skipHeaders(count: number): boolean {
-    // Check the count first, so that a huge count with few bytes costs no time.
+    // Validate the count first, so that a huge count in a short record is rejected without a long loop.
     if (count < 0 || count > (this.#limit - this.#at) / HEADER_BYTES_MIN) return this.#fail('header-count')
     for (let i = 0; i < count; i++) {
       const keyLength = this.#varint()
@@ -239,7 +242,9 @@ export class RecordCursor {
     return false
   }
 
-  /** Nearly all varints of a record have one or two bytes. For an invalid one the result is 0, and `fault` is set. */
+  /**
+   * Reads a varint, with a fast path for one or two bytes, which covers nearly all of them. If it is invalid, sets `fault` and returns 0.
+   */
   #varint(): number {
     const at = this.#at
     if (at >= this.#limit) return this.#longVarint()
@@ -260,7 +265,7 @@ export class RecordCursor {
     let raw = 0
     for (let shift = 0; shift < 35 && this.#at < this.#limit; shift += 7) {
       const byte = this.buffer[this.#at++]!
-      // The fifth byte has only four bits of an int32.
+      // The fifth byte holds only the last four bits of an int32.
       if (shift === 28 && byte > 0x0f) break
       raw |= (byte & 0x7f) << shift
       if (byte < 0x80) return (raw >>> 1) ^ -(raw & 1)
@@ -282,8 +287,8 @@ export class RecordCursor {
   }
 
   /**
-   * A varlong can have 64 bits, more than a number. So this computes half the zigzag value, which is the magnitude. Beyond the safe
-   * integers its last digits are rounded, as those of other timestamps (int64.ts).
+   * A varlong can have 64 bits, which is more than a JavaScript number holds exactly. So this method accumulates half the zigzag value,
+   * which is the magnitude. Beyond the safe integer range the last digits are rounded, as for other timestamps (int64.ts).
    */
   #longVarlong(): number {
     let half = 0
@@ -291,7 +296,7 @@ export class RecordCursor {
     let odd = false
     for (let i = 0; i < 10 && this.#at < this.#limit; i++) {
       const byte = this.buffer[this.#at++]!
-      // The tenth byte has only one bit of an int64.
+      // The tenth byte holds only the last bit of an int64.
       if (i === 9 && byte > 1) break
       odd ||= i === 0 && (byte & 1) === 1
       half += (i === 0 ? byte & 0x7e : byte & 0x7f) * scale

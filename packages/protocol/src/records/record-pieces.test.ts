@@ -20,7 +20,7 @@ function batchOf(valueBytes: readonly number[]): Buffer {
   return Buffer.from(builder.build())
 }
 
-/** The same batch, with its records compressed, whatever they are. */
+/** Returns the same batch with its record bytes compressed, whether or not they are valid. */
 function withLz4(batch: Buffer): Buffer {
   const packed = Buffer.concat([batch.subarray(0, BATCH_OVERHEAD), compress('lz4', batch.subarray(BATCH_OVERHEAD))])
   packed.writeInt32BE(packed.length - LOG_OVERHEAD, BATCH_LENGTH_AT)
@@ -36,7 +36,7 @@ function outcomeOf(batch: Buffer): unknown {
   }
 }
 
-test('a record is read wherever a piece boundary splits it, even within its length field', () => {
+test('decodes a record that spans two decompressed blocks at any split point, even within its length field', () => {
   for (let shift = 0; shift < 60; shift++) {
     // The second record begins up to 30 bytes before or after the end of the first piece.
     const batch = batchOf([BLOCK_BYTES - 50 + shift, 300, 10, 2 * BLOCK_BYTES, 3, 0])
@@ -46,7 +46,7 @@ test('a record is read wherever a piece boundary splits it, even within its leng
   }
 })
 
-test('damaged records in pieces give the records or the error that they give in one piece', () => {
+test('corrupt records yield the same records or error whether they are decompressed into several blocks or one buffer', () => {
   const random = numbersFrom(34)
   const batch = batchOf([BLOCK_BYTES - 100, 40, 30, 20, 10, 50, 60, BLOCK_BYTES, 5])
   const near = BATCH_OVERHEAD + BLOCK_BYTES - 100
@@ -61,7 +61,7 @@ test('damaged records in pieces give the records or the error that they give in 
   assert.ok(errors > 100)
 })
 
-test('bytes after the last record are rejected, even if they are a separate piece', () => {
+test('trailing bytes after the last record are rejected, even if they are in a separate decompressed block', () => {
   const batch = batchOf([BLOCK_BYTES - 50])
   for (const more of [1, 100, BLOCK_BYTES]) {
     const longer = Buffer.concat([batch, Buffer.alloc(more)])

@@ -29,8 +29,8 @@ export class RecordPieces {
   }
 
   /**
-   * Continues after an exhausted cursor: returns a cursor for the current record if it crosses a boundary, or else for the next piece.
-   * Returns null at the end, or if the record is malformed.
+   * Returns the cursor that follows an exhausted cursor. It covers the current record if that record crosses a buffer boundary, and
+   * otherwise the next buffer. Returns null at the end, or if the record is malformed.
    */
   after({ buffer, end, fault, startAt, position }: RecordCursor): RecordCursor | null {
     const rest = buffer.subarray(fault === undefined ? position : startAt, end)

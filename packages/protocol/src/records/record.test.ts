@@ -41,13 +41,13 @@ function scan(section: Buffer, count: number): ScanVerdict {
   return scanRecords(section, 0, section.length, count)
 }
 
-test('records written by Kafka are read, with any codec', () => {
+test('decodes records written by Kafka with every compression codec', () => {
   for (const batch of [goldenPlain, goldenTransactional, ...Object.values(goldenCompressed)]) {
     assert.deepEqual(readRecords(batch), goldenRead)
   }
 })
 
-test('with LogAppendTime every record has the time of the batch', () => {
+test('with LogAppendTime, every record has the timestamp of the batch', () => {
   const batch = Buffer.from(goldenPlain)
   setMaxTimestamp(batch, 0, { timestampMs: 77, logAppendTime: true })
   assert.deepEqual(
@@ -66,7 +66,7 @@ test('a scan returns the smallest and largest timestamp delta, and the first rec
   })
 })
 
-test('the visitor gets the position of each record', () => {
+test('a scan passes the position of each record to the visitor', () => {
   const seen: unknown[] = []
   scanRecords(goldenPlain, BATCH_OVERHEAD, goldenPlain.length, 3, (record) => {
     seen.push([record.offsetDelta, record.key()?.toString(), record.valueLength, record.headerCount])
@@ -78,7 +78,7 @@ test('the visitor gets the position of each record', () => {
   ])
 })
 
-test('each kind of malformed record has its own reason', () => {
+test('a scan reports a distinct reason for each kind of malformed record', () => {
   const cases: [string, number, string][] = [
     ['', 1, 'records-missing'],
     ['0c00000001010000', 1, 'bytes-left'],
@@ -107,14 +107,14 @@ test('each kind of malformed record has its own reason', () => {
   }
 })
 
-test('the result has the index of the malformed record', () => {
+test('a scan reports the index of the malformed record', () => {
   const section = sectionOf([0, 1, 2, 3].map((n) => ({ timestampMs: n, key: null, value: 'v' })))
   const third = (section.length / 4) * 2
   section[third + 3] = 8
   assert.deepEqual(scan(section, 4), { ok: false, index: 2, reason: 'offset-delta' })
 })
 
-test('a huge record count with few bytes costs no time', () => {
+test('a short batch that declares a huge record count is rejected quickly', () => {
   assert.deepEqual(scan(Buffer.from('0c000000010100', 'hex'), 2147483647), {
     ok: false,
     index: 1,
@@ -123,7 +123,7 @@ test('a huge record count with few bytes costs no time', () => {
   assert.equal(scan(Buffer.alloc(0), -5).ok, true)
 })
 
-test('a timestamp delta beyond the safe integers becomes the nearest number', () => {
+test('a timestamp delta beyond the safe integer range is rounded to the nearest number', () => {
   const least = Buffer.from('1e00ffffffffffffffffff0100010100', 'hex')
   const verdict = scan(least, 1)
   assert.equal(verdict.ok && verdict.minTimestampDelta, -(2 ** 63))
@@ -133,7 +133,7 @@ test('a timestamp delta beyond the safe integers becomes the nearest number', ()
   }
 })
 
-/** Plain records, records with headers and long ones, so that both ways of scanning take their turns. */
+/** Mixes plain records, records with headers and long records, so that both scan implementations are exercised. */
 function mixedRecords(count: number): NewRecord[] {
   return Array.from({ length: count }, (_, n) => ({
     timestampMs: GOLDEN_TIME_MS + ((n * 7919) % 20_000) - 10_000,
@@ -143,7 +143,7 @@ function mixedRecords(count: number): NewRecord[] {
   }))
 }
 
-test('passPlainRecords and the cursor agree on valid and damaged bytes, and never throw', () => {
+test('passPlainRecords and the record cursor agree on valid and corrupt bytes, and never throw', () => {
   const random = numbersFrom(11)
   const section = sectionOf(mixedRecords(60))
   assert.equal(scan(section, 60).ok, true)
@@ -158,7 +158,7 @@ test('passPlainRecords and the cursor agree on valid and damaged bytes, and neve
   assert.ok(refused > MUTATIONS / 4, `${refused} refused`)
 })
 
-test('reading a damaged batch gives records or a typed error', () => {
+test('reading a corrupt batch either returns records or fails with a typed error', () => {
   const random = numbersFrom(13)
   for (const batch of [goldenPlain, ...Object.values(goldenCompressed)]) {
     for (let i = 0; i < MUTATIONS / 8; i++) {
@@ -171,7 +171,7 @@ test('reading a damaged batch gives records or a typed error', () => {
   }
 })
 
-test('a batch with a codec that does not exist is rejected', () => {
+test('a batch with an unknown compression codec is rejected', () => {
   const batch = Buffer.from(goldenPlain)
   batch[22] = 5
   assert.throws(() => readRecords(batch), DecompressionError)

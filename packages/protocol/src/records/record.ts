@@ -37,12 +37,12 @@ import { RecordPieces } from './record-pieces.ts'
 export type ScanVerdict =
   | {
       readonly ok: true
-      /** Both deltas are in ms. Without records they are Infinity and -Infinity. */
+      /** The smallest and largest timestamp deltas, in ms. They are Infinity and -Infinity if there are no records. */
       readonly minTimestampDelta: number
       readonly maxTimestampDelta: number
-      /** The first record with the largest timestamp. */
+      /** The index of the first record with the largest timestamp. */
       readonly maxTimestampIndex: number
-      /** The first record without a key, or −1. */
+      /** The index of the first record without a key, or −1 if there is none. */
       readonly nullKeyIndex: number
     }
   | { readonly ok: false; readonly index: number; readonly reason: RecordFault }
@@ -64,18 +64,18 @@ export interface LogRecord {
 export interface ReadRecordsOptions {
   /** The largest allowed size of the decompressed records of a batch. */
   readonly decompressedBytesMax?: number
-  /** Reused memory for decompressed records. What was read is then valid until its next use. */
+  /** Reusable memory for decompressed records. The returned records are then valid only until the Scratch is used again. */
   readonly scratch?: Scratch | undefined
 }
 
-/** The default limit for decompressed records in a client. Much larger than the default limit for requests of a broker. */
+/** The default size limit for decompressed records in a client. It is much larger than a broker's default request size limit. */
 export const DECOMPRESSED_BYTES_MAX = 256 * 1024 * 1024
 
 const NO_HEADERS: readonly RecordHeader[] = Object.freeze([])
 
 /**
- * Validates `count` uncompressed records as a producer must send them, with the offset deltas 0 to count − 1. Calls the visitor for
- * each record, always with the same cursor object. Skips the bytes of keys and values, and allocates nothing for a record.
+ * Validates `count` uncompressed records as a producer must send them, with the offset deltas 0 to count − 1. Calls the visitor for each
+ * record, always with the same cursor object. Skips the bytes of keys and values, and does no per-record allocation.
  */
 export function scanRecords(
   buffer: Buffer,

@@ -33,12 +33,12 @@ const HEADER = Buffer.from('82534e4150505900' + '00000001' + '00000001', 'hex')
 const MAGIC_BYTES = 8
 const COMPATIBLE_VERSION_AT = 12
 const VERSION = 1
-/** The first four bytes of the magic. As the size of a chunk they would be negative, so a header differs from a chunk. */
+/** The first four bytes of the magic. They would be negative if read as a chunk size, which distinguishes a header from a chunk. */
 const MAGIC_WORD = HEADER.readInt32BE(0)
 const WORD_BYTES = 4
 const WRITTEN_BLOCK_BYTES_MAX = 32 * 1024
 const SIZE_BYTES_MAX = 5
-/** The densest element of a block has 3 bytes and gives 64 bytes. */
+/** The maximum expansion factor of a snappy block: its densest element takes 3 bytes and expands to 64 bytes. */
 const EXPANSION_MAX = 22
 
 /** Writes a xerial stream with 32 KiB blocks, like the Java client. Returns consecutive chunks. */
@@ -137,7 +137,8 @@ function decompressedSize(block: Buffer): number {
 
 /** Rejects a block that declares more than its bytes can expand to, before memory is allocated for it. */
 function checkExpansion(block: Buffer): void {
-  if (decompressedSize(block) > block.length * EXPANSION_MAX) throw corrupt('a block claims more than it can hold')
+  if (decompressedSize(block) > block.length * EXPANSION_MAX)
+    throw corrupt('a block declares a larger size than its bytes can expand to')
 }
 
 function uncompressBlock(block: Buffer): Buffer {

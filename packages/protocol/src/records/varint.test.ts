@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import * as fc from '@ottla/base/testing/fast-check.ts'
 import { readVarlong64, varintBytes, varlongBytes, writeVarint, writeVarlong, writeVarlong64 } from './varint.ts'
 
-/** Zigzag LEB128 by the definition, in exact arithmetic. */
+/** A reference implementation of zigzag LEB128, in exact arithmetic. */
 function reference(value: bigint): string {
   let raw = value < 0n ? -value * 2n - 1n : value * 2n
   const bytes = []
@@ -39,7 +39,7 @@ test('int32 and safe integers are written as zigzag LEB128', () => {
   fc.assert(fc.property(safe, (value) => written(writeVarlong, varlongBytes, value) === reference(BigInt(value))))
 })
 
-test('a bigint keeps all 64 bits', () => {
+test('a bigint varint preserves all 64 bits', () => {
   const buffer = Buffer.alloc(10)
   fc.assert(
     fc.property(fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }), (value) => {

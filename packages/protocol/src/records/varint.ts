@@ -39,7 +39,7 @@ export function writeVarint(buffer: Buffer, value: number, at: number): number {
 /** Writes a safe integer and returns the position after it. */
 export function writeVarlong(buffer: Buffer, value: number, at: number): number {
   if (value >= SMALL_MIN && value <= SMALL_MAX) return writeVarint(buffer, value, at)
-  // Twice a safe integer may not be safe. So first write the sign and the lowest six bits as the first byte.
+  // Doubling a safe integer may exceed the safe range. So the sign and the lowest six bits are written separately, as the first byte.
   const half = magnitude(value)
   let rest = Math.floor(half / 0x40)
   let next = at

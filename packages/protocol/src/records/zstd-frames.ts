@@ -29,8 +29,8 @@ const BLOCK_HEADER_BYTES = 3
 const RUN_LENGTH_BLOCK = 1
 
 /**
- * The frames of the input without the skippable ones. Null if it is not one or more complete frames, or if it has more than `framesMax`.
- * Checks their headers and sizes only.
+ * Returns the frames of the input, except for skippable frames. Returns null unless the input consists of one or more complete frames, and
+ * at most `framesMax`. Only the headers and sizes of the frames are checked.
  */
 export function zstdFrames(input: Buffer, framesMax: number): Buffer[] | null {
   const frames: Buffer[] = []

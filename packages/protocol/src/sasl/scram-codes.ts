@@ -1,4 +1,4 @@
-/** The codes of SCRAM mechanisms in Kafka's requests about credentials (50 and 51). */
+/** The wire codes of SCRAM mechanisms in DescribeUserScramCredentials and AlterUserScramCredentials. */
 import type { ScramMechanism } from './scram.ts'
 
 export const SCRAM_CODES: { readonly [M in ScramMechanism]: number } = { 'SCRAM-SHA-256': 1, 'SCRAM-SHA-512': 2 }

@@ -20,7 +20,7 @@ export interface ScramCredential {
 
 export const SCRAM_ITERATIONS_MIN = 4096
 export const SCRAM_ITERATIONS_MAX = 16_384
-/** A malicious server could request more iterations, to exhaust the client's CPU. */
+/** The maximum iteration count that a client accepts. A malicious server could otherwise exhaust the client's CPU. */
 const CLIENT_ITERATIONS_MAX = 1_000_000
 
 const HASHES: { readonly [M in ScramMechanism]: { readonly name: string; readonly bytes: number } } = {
@@ -32,7 +32,7 @@ export function isScram(mechanism: string): mechanism is ScramMechanism {
   return Object.hasOwn(HASHES, mechanism)
 }
 
-/** What a client sends instead of the password when it sets one. */
+/** Computes the salted password, which a client sends instead of the password when it sets SCRAM credentials. */
 export function saltedPassword(
   mechanism: ScramMechanism,
   { password, salt, iterations }: { password: string; salt: Buffer; iterations: number },
@@ -72,7 +72,7 @@ function xor(one: Buffer, other: Buffer): Buffer {
   return Buffer.from(one.map((byte, i) => byte ^ other[i]!))
 }
 
-/** The fields of a message, such as `r=…,s=…`, by their letters. */
+/** Parses a message such as `r=…,s=…` into its attributes, keyed by letter. */
 export function scramFields(message: string): ReadonlyMap<string, string> {
   return new Map(message.split(',').map((field) => [field.slice(0, 1), field.slice(2)]))
 }
@@ -109,7 +109,7 @@ export class ScramClient {
     return `n,,${this.#first}`
   }
 
-  /** Throws ScramError. */
+  /** Returns the client-final message for the server-first message. Throws ScramError. */
   final(serverFirst: string): string {
     const fields = scramFields(serverFirst)
     const [nonce = '', salt = '', iterations = 0] = [fields.get('r'), fields.get('s'), Number(fields.get('i'))]

@@ -1,4 +1,4 @@
-/** For tests: the tables of Kafka's APIs by their keys. The files with five digits are Ottla's own APIs. */
+/** For tests: the definitions of Kafka's APIs, by API key. Files with a five-digit key define Ottla's own APIs. */
 import { join } from 'node:path'
 import { NodeDisk } from '@ottla/base/disk'
 import type { AnyApi } from '../codec.ts'

@@ -35,7 +35,7 @@ export function versionsOf(message: AnyMessage): number[] {
   return Array.from({ length: last - first + 1 }, (_, index) => first + index)
 }
 
-/** Values that the version can carry; fields that it lacks are omitted, and now and then those that may be. */
+/** Generates values that the version can encode. Fields that the version lacks are always omitted, and optional fields sometimes. */
 export function arbitraryOf(table: Table, version: number): fc.Arbitrary<Value> {
   const rows = Object.entries(table).filter(([, field]) => isCarried(field, version))
   const fields = rows.map(([name, field]) => {
@@ -49,7 +49,10 @@ function mayBeLeftOut(field: Field<unknown, unknown, boolean>, version: number):
   return standIn(field, version) !== undefined
 }
 
-/** What a reader makes of a written value: absent fields have their defaults, omitted ones what they count as. */
+/**
+ * Returns the value that a reader should decode from a written value. Fields that the version lacks get their defaults, and omitted fields
+ * get the value that the writer substitutes.
+ */
 export function completed(table: Table, version: number, value: Value): Value {
   const rows = Object.entries(table).map(([name, field]) => {
     const given = value[name] === undefined ? standIn(field, version) : value[name]

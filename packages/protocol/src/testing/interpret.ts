@@ -35,7 +35,7 @@ export function interpretWrite(form: Form, writer: Writer, value: Value): void {
   if (form.flexible) writeTagged(form, writer, value)
 }
 
-/** The default of the field, which absent fields get. */
+/** Returns the default value that a field has when it is absent. */
 export function zeroOf(field: AnyField): unknown {
   const given = field.rules.default
   if (given !== undefined) return Array.isArray(given) ? [...given] : given
@@ -105,7 +105,7 @@ function readPayload(form: Form, field: AnyField, payload: Buffer): unknown {
   const { type } = field
   const isNull = type.kind === 'struct' && mayBeNull(field, form.version) && inner.uvarint() === 0
   const value = isNull ? null : type.kind === 'struct' ? readBody(form, type, inner) : readField(form, field, inner)
-  if (inner.remaining !== 0) throw new DecodeError('a tag was longer than its field')
+  if (inner.remaining !== 0) throw new DecodeError('a tagged field is shorter than its declared size')
   return value
 }
 

@@ -1,4 +1,4 @@
-/** Damages bytes for tests. The same seed gives the same damage, so that a failure can be repeated. */
+/** Corrupts bytes for tests. The same seed gives the same corruption, so that a failure can be reproduced. */
 
 /** A small generator of 32-bit numbers (xorshift). The seed must not be 0. */
 export function numbersFrom(seed: number): () => number {

@@ -1,6 +1,6 @@
 /**
- * The fields of a message as lines of text, made from our table or from Kafka's schema, so that the two can be compared. A line has
- * everything that decides the bytes of a field, or what happens if it is omitted.
+ * Renders the fields of a message as lines of text, from either Ottla's table or Kafka's schema, so that the two can be compared. A line
+ * contains everything that determines the encoding of a field, and its handling when it is omitted.
  */
 import { createHash } from 'node:crypto'
 import type { AnyApi } from '../codec.ts'
@@ -9,7 +9,7 @@ import { everyApi } from './every-api.ts'
 import { type AnyMessage, everyData } from './every-message.ts'
 import { zeroOf } from './interpret.ts'
 
-/** A file of Kafka's `common/message`, as far as it is needed here. */
+/** The parts of a schema file in Kafka's `common/message` that are needed here. */
 export interface Schema {
   readonly name: string
   readonly type: string
@@ -25,7 +25,7 @@ export interface Schema {
 interface SchemaField {
   readonly name: string
   readonly type: string
-  /** A tagged field may have only `taggedVersions`. */
+  /** Absent for a tagged field that declares only `taggedVersions`. */
   readonly versions?: string
   readonly nullableVersions?: string
   readonly taggedVersions?: string
@@ -40,10 +40,10 @@ type Range = readonly [number, number]
 
 const NEVER: Range = [Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY]
 const PRIMITIVES = new Set('bool int8 int16 uint16 int32 uint32 int64 float64 string bytes records uuid'.split(' '))
-/** Tagged fields of Ottla's own begin here. Kafka's readers skip them. */
+/** The lowest tag of Ottla's own tagged fields. Kafka's readers skip those fields. */
 const OWN_TAGS_MIN = 1000
 
-/** By the names of the messages. */
+/** Returns the lines of each of Ottla's tables, keyed by message name. */
 export function linesOfTables(): ReadonlyMap<string, readonly string[]> {
   const apis = [...everyApi.values()].flatMap((api) => [
     [api.request, headOf(api)] as const,
@@ -53,7 +53,7 @@ export function linesOfTables(): ReadonlyMap<string, readonly string[]> {
   return new Map([...apis, ...stored].map(([message, head]) => [message.name, linesOfTable(message, head)]))
 }
 
-/** The same lines, if our table is right. */
+/** Returns the lines of a Kafka schema. They equal the lines of Ottla's table if that table is correct. */
 export function linesOfSchema(schema: Schema): string[] {
   const { type, apiKey = -1, listeners = [], latestVersionUnstable = false } = schema
   const versions = rangeOf(schema.validVersions)
@@ -65,7 +65,7 @@ export function linesOfSchema(schema: Schema): string[] {
   ]
 }
 
-/** Twelve digits that stand for the lines. */
+/** Returns a twelve-digit hash of the lines. */
 export function fingerprintOf(lines: readonly string[]): string {
   return createHash('sha256').update(lines.join('\n')).digest('hex').slice(0, 12)
 }
@@ -103,7 +103,7 @@ function fieldsOfTable(table: Table, within: Range, path = ''): string[] {
   })
 }
 
-/** Nested fields, too, each with the versions in which it really occurs. */
+/** Returns a line for each field, including nested fields, with the versions in which the field actually occurs. */
 function fieldsOfSchema(schema: Schema, fields: readonly SchemaField[], within: Range, path = ''): string[] {
   return fields.flatMap((field) => {
     const versions = meet(within, rangeOf(field.versions ?? field.taggedVersions))
@@ -160,7 +160,7 @@ function tagOf(rules: Rules, versions: Range): string {
   return rules.tag === null ? 'none' : `${rules.tag} from ${Math.max(versions[0], rules.tagFrom)}`
 }
 
-/** Kafka writes `3`, `3+`, `3-5` and `none`. */
+/** Parses a version range, which Kafka writes as `3`, `3+`, `3-5` or `none`. */
 function rangeOf(text = 'none'): Range {
   const match = /^(\d+)(\+|-(\d+))?$/.exec(text)
   if (!match) return NEVER

@@ -1,17 +1,17 @@
-/** Bounds the memory that one service's request and response bodies use outside its thread, which is the broker's memory. */
+/** Bounds the memory that a service's request and response bodies use outside the service's thread, where they take the broker's memory. */
 import type { HttpRequest } from '@ottla/base/http'
 import { HttpError } from '@ottla/service/host'
 
-/** Large enough for a record of the default maximum size, even in base64. */
+/** The maximum size of a request body. It fits a record of the default maximum size, even in base64. */
 const BODY_BYTES_MAX = 16 * 1024 * 1024
-/** The total for all requests, from their arrival until the thread has responded. */
+/** The maximum total size of all request bodies. A body counts from its arrival until the thread has responded. */
 const BODIES_BYTES_MAX = 64 * 1024 * 1024
 /** An extra allowance for small requests, so that large records cannot block a configuration change. */
 const SMALL_BYTES_MAX = 64 * 1024
 const SMALL_BODIES_BYTES_MAX = 4 * 1024 * 1024
 /** A caller may send slowly, so each caller gets only a part of the budget. */
 const CALLER_DIVISOR = 2
-/** The total for all responses that callers have not read yet. A larger response is sent only when no other is pending. */
+/** The maximum total size of the responses that callers have not read yet. A larger response is sent only when no other is pending. */
 const ANSWERS_LENGTH_MAX = 256 * 1024 * 1024
 
 interface Reservation {
@@ -57,7 +57,7 @@ export class BodyBudget {
     }
   }
 
-  /** Idempotent. */
+  /** Releases the budget that a request holds. Calling it again has no effect. */
   release(id: number): void {
     const known = this.#bodies.get(id)
     if (known !== undefined) this.#charge(known.caller, -known.bytes)

@@ -12,7 +12,7 @@ import { listenerForUsers, passwordMechanisms } from './client-listeners.ts'
 
 const PROTOCOLS = 'PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL'
 
-test('users authenticate on the client listener, with TLS if there is a choice', () => {
+test('console users authenticate on a client listener, preferring one with TLS', () => {
   const rows: [listeners: string, between: string, expected: string][] = [
     ['SASL_SSL://:1,SASL_PLAINTEXT://:2', 'SASL_PLAINTEXT', 'SASL_SSL'],
     ['SASL_PLAINTEXT://:1,SASL_SSL://:2', 'SASL_SSL', 'SASL_PLAINTEXT'],
@@ -32,7 +32,7 @@ test('users authenticate on the client listener, with TLS if there is a choice',
   }
 })
 
-test('a user from `ottla user set` authenticates on the first attempt, whatever mechanisms the listener accepts', () => {
+test('a user created with `ottla user set` authenticates on the first attempt, whichever mechanisms the listener accepts', () => {
   const config = brokerConfig({
     listeners: 'SASL_PLAINTEXT://:1',
     'inter.broker.listener.name': 'SASL_PLAINTEXT',
@@ -41,7 +41,7 @@ test('a user from `ottla user set` authenticates on the first attempt, whatever 
   assert.equal(passwordMechanisms(config, config.listeners[0]!)[0], 'SCRAM-SHA-256')
 })
 
-test('the console URL is one that a browser can use', () => {
+test('the console URL has an address that a browser can connect to', () => {
   const urlOf = (listeners: string, more = {}) =>
     consoleUrl({ settings: { listeners, 'inter.broker.listener.name': listeners.split(':')[0]!, ...more } }, 9092)
   assert.equal(urlOf('PLAINTEXT://127.0.0.1:0'), 'http://127.0.0.1:9092')
@@ -54,7 +54,7 @@ test('the console URL is one that a browser can use', () => {
   assert.equal(urlOf('PLAINTEXT://127.0.0.1:9092,SASL_PLAINTEXT://127.0.0.1:9095'), 'http://127.0.0.1:9095')
 })
 
-test('there is no console URL if every request would be rejected', () => {
+test('no console URL is reported if the console would reject every request', () => {
   const urlOf = (listeners: string, more = {}) => {
     const advertised = { 'advertised.listeners': listeners.replace('//:', '//kafka1:') }
     const settings = { listeners, 'inter.broker.listener.name': listeners.split(':')[0]!, ...advertised, ...more }
@@ -79,7 +79,7 @@ test('with several brokers the console uses the SASL listener, even if it is not
   assert.equal(addressesOf({ settings }, brokers, 1).bootstrap, '127.0.0.1:6,127.0.0.1:8')
 })
 
-test('a client certificate for the HTTP endpoint is valid for the listener if both trust the same CAs', async () => {
+test('a client certificate accepted by the HTTP endpoint is valid for the Kafka listener if both trust the same CAs', async () => {
   const [own, other] = [selfSigned('own'), selfSigned('other')]
   const settings = {
     listeners: 'SASL_SSL://127.0.0.1:5',
@@ -105,7 +105,7 @@ test('a client certificate for the HTTP endpoint is valid for the listener if bo
   }
 })
 
-test('a changed certificate reaches the console without a restart', async () => {
+test('the console picks up a changed certificate without a restart', async () => {
   const [first, second] = [selfSigned('first'), selfSigned('second')]
   const time = new FakeTime({ wallMs: new X509Certificate(second.chain).validFromDate.getTime() })
   const disk = new MemoryDisk({ clock: time })

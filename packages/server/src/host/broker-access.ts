@@ -58,7 +58,7 @@ export class BrokerAccess implements Disposable {
     this.#certificates = certificates
   }
 
-  /** Returns new objects after the certificates have changed. */
+  /** The addresses and TLS settings for services. Returns new objects after the certificates have changed. */
   get addresses(): Addresses {
     const tls = [...this.#certificates.values()].map(({ visitor }) => visitor)
     const isSame = this.#current?.tls.every((one, i) => one === tls[i]) === true
@@ -66,7 +66,7 @@ export class BrokerAccess implements Disposable {
     return this.#current!.addresses
   }
 
-  /** For a service's own client. It uses the inter-broker listener, on which every broker can reach every other. */
+  /** The address for a service's own client. It uses the inter-broker listener, on which every broker can reach every other broker. */
   get clusterForServices(): ClusterAddress {
     const { config } = configFor(this.#options)
     const listener =
@@ -84,8 +84,8 @@ export class BrokerAccess implements Disposable {
   }
 
   /**
-   * For callers at an address other than a client listener. They have presented no certificate to a listener, but may have presented one to
-   * the HTTP endpoint.
+   * Returns the address for callers that did not connect to a client listener. They have presented no certificate to a listener, but may
+   * have presented one to the HTTP endpoint.
    */
   #clusterForOthers(config: BrokerConfig): ClusterAddress {
     const listener = listenerForUsers(config)
@@ -96,7 +96,8 @@ export class BrokerAccess implements Disposable {
 
   #clusterAt(config: BrokerConfig, listener: Listener): ClusterAddress {
     const certificates = this.#certificates.get(listener.name)
-    // If a client certificate is only requested, a SASL user may have none, and the brokers may not trust the listener's own.
+    // If the listener only requests a client certificate, none is sent for SASL users: a user may have no certificate, and the brokers may
+    // not trust the listener's own certificate.
     const isShown = !hasSasl(listener) || wantsCertificate(config, listener)
     return {
       ...addressesOf(this.#options, this.#brokers, config.listeners.indexOf(listener)),
@@ -113,7 +114,7 @@ export class BrokerAccess implements Disposable {
   }
 }
 
-/** The broker itself logs certificate problems. */
+/** A logger that discards everything, because the broker itself already logs certificate problems. */
 const SILENT: Logger = { debug() {}, info() {}, warn() {}, error() {}, child: () => SILENT }
 
 async function certificatesOf(

@@ -7,22 +7,23 @@ import type { SaslMechanism } from '@ottla/service/host'
 /** The HTTP endpoint takes TLS settings as if it were a listener with this name. */
 const HTTP = 'HTTP'
 /**
- * The mechanisms that authenticate by user name and password, in order of preference. Those that do not transmit the password come first,
- * led by the one for which `ottla user set` creates credentials: every other attempt would log a failed authentication.
+ * The mechanisms that authenticate by user name and password, in order of preference. Mechanisms that do not transmit the password come
+ * first. SCRAM-SHA-256 leads because `ottla user set` creates credentials for it, and trying another first would log a failed
+ * authentication.
  */
 const MECHANISMS: readonly SaslMechanism[] = ['SCRAM-SHA-256', 'SCRAM-SHA-512', 'PLAIN']
 
 /**
- * The inter-broker listener is not offered to users if there is another one: different principals authenticate there, and a firewall may
- * block it.
+ * Returns the listeners for clients. The inter-broker listener is excluded if another listener exists, because different principals
+ * authenticate on it, and a firewall may block it.
  */
 export function forClients(config: BrokerConfig): Listener[] {
   return config.listeners.filter(({ name }) => !config.isOnlyForBrokers(name))
 }
 
 /**
- * If a listener has SASL, browser users authenticate with it too, over TLS if there is a choice. A client certificate may then be absent,
- * because few browsers have one.
+ * Returns the listener for browser users. A SASL listener is preferred, with TLS if there is a choice. A client certificate may then be
+ * absent, because few browsers have one.
  */
 export function listenerForUsers(config: BrokerConfig): Listener {
   return byPreference(config)[0]!

@@ -10,7 +10,7 @@ import { ServiceHost } from './service-host.ts'
 
 const ORDER = { type: 'record', name: 'Order', fields: [{ name: 'book', type: 'string' }] }
 
-test('the console decodes with the built-in registry as its caller, and does not start an unused one', async () => {
+test('the console decodes records through the built-in registry as the user, and does not start an unused registry', async () => {
   const users = ['admin', 'ann']
   const settings = {
     listeners: 'SASL_PLAINTEXT://127.0.0.1:0',

@@ -1,4 +1,4 @@
-/** Owns the threads of the services that have been used in this process, and what this process's brokers provide to them. */
+/** Owns the threads of the services that have been used in this process, and connects the services to this process's brokers. */
 
 import type { HttpRequest } from '@ottla/base/http'
 import { type Logger, NodeLogger } from '@ottla/base/logging'
@@ -18,7 +18,7 @@ const THIS_MACHINE = ['127.0.0.1', '::1']
 
 export interface ServingBrokers extends ServingAddresses {
   readonly traffic: () => Promise<Traffic>
-  /** Provided by a broker in this process. The supervisor has no broker, and serves only local callers. */
+  /** Provided by a broker in this process. It is absent in the supervisor, which has no broker and serves only local callers. */
   readonly signPrincipal?: Broker['signPrincipal']
 }
 
@@ -42,7 +42,10 @@ export class HostedServices implements AsyncDisposable {
     this.#access = this.#stack.use(access)
   }
 
-  /** Returns a new thread after the certificates have changed. The old thread completes its responses, and exits when it is idle. */
+  /**
+   * Returns the service's thread, and starts a new one after the certificates have changed. The old thread completes its responses, and
+   * exits when it is idle.
+   */
   threadOf(service: ServiceEntry): ServiceThread {
     const { addresses } = this.#access
     const known = this.#threads.get(service.name)
@@ -62,7 +65,7 @@ export class HostedServices implements AsyncDisposable {
     return thread
   }
 
-  /** Returns the port for schema id validation. The caller keeps it, because it has a cache. */
+  /** Returns the schema id validator. The caller should retain it, because it holds a cache. */
   registeredIds(registry: ServiceEntry): RegisteredIds {
     const query = async (url: string): Promise<unknown> => await this.threadOf(registry).query(url)
     return new RegisteredIds({ query, clock: systemClock, logger: this.#logger })
@@ -76,7 +79,7 @@ export class HostedServices implements AsyncDisposable {
     return (await Promise.all(Array.from(this.#threads.values(), (thread) => thread.metrics()))).join('')
   }
 
-  /** The supervisor cannot sign, so its services are anonymous clients. */
+  /** Returns the identity of the service's own client. The supervisor cannot sign principals, so its services connect anonymously. */
   #identityOf({ name, owns }: ServiceEntry): OwnIdentity | undefined {
     const principal = owns && servicePrincipal(name, owns)
     const signed = principal && this.#brokers.signPrincipal?.({ address: THIS_MACHINE[0]!, principal })
@@ -84,7 +87,7 @@ export class HostedServices implements AsyncDisposable {
   }
 
   #callerOf({ remoteAddress: address, principal }: HttpRequest): ForwardedCaller | null {
-    // The brokers see this address anyway.
+    // There is no need to forward the caller, because the brokers see this machine's address anyway.
     if (principal === null && THIS_MACHINE.includes(address)) return null
     const signed = this.#brokers.signPrincipal?.({ address, principal }) ?? null
     return signed && { address, principal, signed }

@@ -16,7 +16,7 @@ function fixture(value: SchemaRules['value'] = 'TopicNameStrategy') {
   return { registry, check: () => ids.check({ batchIndex: 0, part: 'value', id: 1 }, { topic: 't', key: null, value }) }
 }
 
-test('concurrent checks share a query, and a valid id is cached until its deletion is noticed', async () => {
+test('concurrent validations share one registry query, and a valid schema id is cached until its deletion is detected', async () => {
   const { registry, check } = fixture()
   assert.deepEqual([await Promise.all([check(), check()]), check(), registry.queries], [[null, null], null, 1])
   Object.assign(registry, { subjects: [], nowMs: 10_000 })
@@ -25,7 +25,7 @@ test('concurrent checks share a query, and a valid id is cached until its deleti
   assert.match((await check())!, /not registered under the subject "t-value"/)
 })
 
-test('during an outage a cached id stays valid for ten minutes, and is then neither valid nor invalid', async () => {
+test('during a registry outage, a cached schema id stays valid for ten minutes, after which its validity is unknown', async () => {
   const { registry, check } = fixture()
   await check()
   Object.assign(registry, { isDown: true, nowMs: 599_000 })
@@ -35,7 +35,7 @@ test('during an outage a cached id stays valid for ten minutes, and is then neit
   await assert.rejects(check()!, /unavailable/)
 })
 
-test('the subject of a topic may be an alias', async () => {
+test('validation accepts a topic whose subject is an alias', async () => {
   const { registry, check } = fixture()
   Object.assign(registry, { subjects: ['shared'], alias: 'other' })
   assert.match((await check())!, /not registered/)
@@ -43,7 +43,7 @@ test('the subject of a topic may be an alias', async () => {
   assert.equal(await check(), null)
 })
 
-test('each strategy accepts only its own subjects', async () => {
+test('each subject name strategy accepts only the subjects that match it', async () => {
   const subjects = ['t-value', 't-key', 'shop.Order', 't-shop.Order', 't-dlq-shop.Order']
   const expected = {
     TopicNameStrategy: ['t-value'],

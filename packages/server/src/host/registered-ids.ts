@@ -1,17 +1,17 @@
 /**
- * The broker's port for schema id validation, implemented by queries to the built-in registry. Valid ids are cached. Invalid ids are not,
- * so that a producer can use a schema as soon as it is registered.
+ * Validates schema ids for the broker by querying the built-in registry. Valid ids are cached. Invalid ids are not, so that a producer can
+ * use a schema as soon as it is registered.
  */
 import { getOrInsert } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import type { Clock } from '@ottla/base/time'
 import type { SchemaIds, SchemaRules, SchemaUse } from '@ottla/broker/options'
 
-/** After this time, the next use of an id verifies it again in the background. So a deleted schema is rejected soon after. */
+/** After this time, the next use of a cached id verifies it again in the background, so that a deleted schema is soon rejected. */
 const FRESH_MS_MAX = 10_000
-/** After this time without a verification, a batch waits for the registry. */
+/** If an id has not been verified for this long, a batch that uses it must wait for the registry. */
 const USABLE_MS_MAX = 10 * 60_000
-/** The oldest entry is evicted. */
+/** The maximum number of cached ids. Beyond it, the oldest entry is evicted. */
 const CACHED_IDS_MAX = 100_000
 const WARNING_INTERVAL_MS = 60_000
 
@@ -24,7 +24,7 @@ export interface RegisteredIdsOptions {
 
 export class RegisteredIds implements SchemaIds {
   readonly #options: RegisteredIdsOptions
-  /** When each valid use was last verified. */
+  /** The time at which each cached use of a schema id was last verified. */
   readonly #verifiedMs = new Map<string, number>()
   readonly #verifying = new Map<string, Promise<string | null>>()
   #warnedMs = Number.NEGATIVE_INFINITY
@@ -87,7 +87,10 @@ export class RegisteredIds implements SchemaIds {
   }
 }
 
-/** Record names are not compared with the schema. A name is any text without a hyphen, which excludes the subjects of other topics. */
+/**
+ * Returns the subjects that the topic's naming strategy allows. Record names are not compared with the schema. Any text without a hyphen is
+ * accepted as a record name, which excludes the subjects of other topics.
+ */
 function expectedSubject({ part }: SchemaUse, rules: SchemaRules) {
   const prefix = rules[part] === 'RecordNameStrategy' ? '' : `${rules.topic}-`
   if (rules[part] === 'TopicNameStrategy') {

@@ -1,4 +1,4 @@
-/** The registry in its threads, on listeners with authentication and ACLs. */
+/** Tests the schema registry in its worker threads, on listeners with authentication and ACLs. */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { test } from 'node:test'
@@ -80,7 +80,7 @@ function allow(user: string, operation: Acl['operation'], resource: Partial<Acl>
   }
 }
 
-test('a subject has the ACLs of its topic, and callers get no access to the registry’s topic', async () => {
+test('a subject is authorized by the ACLs of its topic, and callers get no access to the registry’s internal topic', async () => {
   await using cluster = await startCluster(SASL, 2)
   await using client = await openClient({ bootstrap: cluster.bootstrap, sasl: as('admin') })
   await createAcls(client, [
@@ -139,7 +139,7 @@ test('no response contains parts of a referenced schema that the caller may not 
   for (const [line, body, expected] of cases) assert.deepEqual(await ann!(line, body), expected, line)
 })
 
-test('a service’s principal needs a broker’s signature, and may use only what it owns', async () => {
+test('a service principal is accepted only with a broker’s signature, and may access only the service’s own resources', async () => {
   await using cluster = await startCluster(SASL, 1)
   const signed = cluster.first.signPrincipal({
     address: '127.0.0.1',
@@ -207,7 +207,7 @@ test('a standalone registry needs only the ACLs that the manual lists, and autho
   )
 })
 
-test('a topic that requires schema ids accepts only those of its subject, with every codec and in a header', async () => {
+test('a topic with schema validation accepts only the ids of its subject, with every codec and with the id in a header', async () => {
   await using cluster = await startCluster(SASL, 1)
   await using client = await openClient({ bootstrap: cluster.bootstrap, sasl: as('admin') })
   await createTopics(client, [{ name: 'orders', configs: { 'confluent.value.schema.validation': 'true' } }])

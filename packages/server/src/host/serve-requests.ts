@@ -1,4 +1,7 @@
-/** The in-thread counterpart of service-thread.ts: passes its messages to the service, and the service's log entries and queries back. */
+/**
+ * The counterpart of service-thread.ts inside the thread. Passes the host's messages to the service, and sends the service's log entries
+ * and queries back to the host.
+ */
 import { type Deferred, deferred, freeBuffer } from '@ottla/base'
 import type { HttpReply } from '@ottla/base/http'
 import type { LogFields, Logger, LogLevel } from '@ottla/base/logging'
@@ -14,7 +17,7 @@ interface Open {
   stream: AsyncIterator<string | Uint8Array> | null
 }
 
-/** The default reason of an abort would capture a stack trace for each request. */
+/** A shared abort reason. The default reason would capture a stack trace for each request. */
 const DONE = new DOMException('The response has ended', 'AbortError')
 
 function end({ stream }: Open): void {
@@ -22,8 +25,8 @@ function end({ stream }: Open): void {
 }
 
 /**
- * Garbage collection would be too late: unauthenticated callers can send many large bodies, which are rejected only after they have
- * arrived.
+ * Frees a request body immediately. Waiting for garbage collection would use too much memory, because unauthenticated callers can send many
+ * large bodies, which are rejected only after they have arrived.
  */
 function free({ buffer, byteOffset, length }: Uint8Array): void {
   freeBuffer(Buffer.from(buffer as ArrayBuffer, byteOffset, length))
@@ -34,7 +37,7 @@ function forwardingLogger(send: (message: FromThread) => void, own: LogFields = 
     try {
       send({ kind: 'log', level, message, fields: { ...own, ...fields } })
     } catch {
-      // A log field, such as a function, cannot be cloned to another thread.
+      // Some log field, such as a function, could not be cloned to the other thread, so send the message without its fields.
       send({ kind: 'log', level, message, fields: {} })
     }
   }
@@ -42,7 +45,7 @@ function forwardingLogger(send: (message: FromThread) => void, own: LogFields = 
   return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error'), child }
 }
 
-/** The thread's requests to other services, until the host has replied. */
+/** Tracks the thread's requests to other services until the host has responded. */
 class PendingCalls {
   readonly #post: (message: FromThread) => void
   readonly #replies = new Map<number, Deferred<HttpReply>>()

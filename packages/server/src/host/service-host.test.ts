@@ -15,7 +15,7 @@ import { SERVICES } from '../services.ts'
 import { trafficOf } from '../supervisor/traffic-counts.ts'
 import { ServiceHost } from './service-host.ts'
 
-/** A broker as `ottla start` starts it. */
+/** Starts a broker in the same way as `ottla start`. */
 async function withConsole(settings: Record<string, string>, options: { port?: number } = { port: 0 }) {
   await using stack = new AsyncDisposableStack()
   const [logger, log] = [new MemoryLogger(), new MemoryLogger()]
@@ -61,7 +61,7 @@ test('serves the console on the client port, and logs only this address', async 
   assert.equal((await httpGet(broker.port, '/ready')).body, 'ready\n')
 })
 
-test('still serves the console’s old port, and tolerates it being in use', async () => {
+test('also serves the console on its former port, and starts even if that port is in use', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0 })
   const { bootstrap, port } = broker
   const brokers = { bootstrap, port, traffic: async () => trafficOf([broker]) }
@@ -106,11 +106,7 @@ const ALICE = `Authorization: Basic ${Buffer.from('alice:right').toString('base6
 const { 'ssl.truststore.type': _, 'ssl.truststore.certificates': __, ...TLS_ONLY } = TLS
 
 const secured: [name: string, settings: Record<string, string>, user: string | null][] = [
-  [
-    'TLS and no trust store',
-    { listeners: 'SSL://127.0.0.1:0', 'inter.broker.listener.name': 'SSL', ...TLS_ONLY },
-    null,
-  ],
+  ['TLS and no truststore', { listeners: 'SSL://127.0.0.1:0', 'inter.broker.listener.name': 'SSL', ...TLS_ONLY }, null],
   ['TLS', { listeners: 'SSL://127.0.0.1:0', 'inter.broker.listener.name': 'SSL', ...TLS }, null],
   [
     'TLS and SASL, advertised at a name that resolves elsewhere',
@@ -192,11 +188,11 @@ test('a listener that requires client certificates authenticates the browser by 
   const { status, body } = await ask(ann, '/cluster')
   assert.deepEqual([status, JSON.parse(body).user], [200, 'ann'], body)
   assert.equal((await ask(own, '/acls')).status, 200)
-  assert.equal((await ask(ann, '/acls')).status, 403, 'She has her own permissions, not those of the broker')
+  assert.equal((await ask(ann, '/acls')).status, 403, 'Ann has her own permissions, not those of the broker')
   for (const identity of [null, stranger]) assert.notEqual((await ask(identity, '/cluster')).status, 200)
 })
 
-test('a listener that requires a certificate and SASL requires both from the browser, and other addresses are rejected', async () => {
+test('a listener that requires a certificate and SASL demands both from the browser, and other addresses are rejected', async () => {
   const [laptop, stranger] = [selfSigned('laptop'), selfSigned('stranger')]
   const settings = {
     listeners: 'SASL_SSL://127.0.0.1:0',
@@ -231,7 +227,7 @@ test('a listener that requires a certificate and SASL requires both from the bro
   assert.match(String(elsewhere.body), /open https:\/\/127\.0\.0\.1:\d+ in a browser that has one/)
 })
 
-test('the brokers see the console user’s address, in their log and for ACLs', async () => {
+test('brokers use the console user’s IP address for logging and for ACL checks', async () => {
   const settings = {
     'listener.security.protocol.map': 'PLAINTEXT:SASL_PLAINTEXT',
     'sasl.enabled.mechanisms': 'PLAIN',
@@ -289,7 +285,7 @@ test('the brokers see the console user’s address, in their log and for ACLs', 
   assert.ok(log.lines.some(({ message }) => /Authentication failed for user "alice" at 10\.0\.0\.8/.test(message)))
 })
 
-test('the console of several brokers authenticates users, and connects to the brokers with TLS', async () => {
+test('in a multi-broker cluster, the console authenticates users and connects to the brokers with TLS', async () => {
   const settings = {
     listeners: 'SASL_SSL://127.0.0.1:0',
     'inter.broker.listener.name': 'SASL_SSL',
@@ -310,7 +306,7 @@ test('the console of several brokers authenticates users, and connects to the br
   }
 })
 
-test('the HTTP endpoint serves the console beside its own pages', async () => {
+test('the HTTP endpoint serves the console in addition to its own pages', async () => {
   await using console = new ServiceHost({ port: 0 }, SERVICES)
   await using broker = await Broker.start({
     storage: 'memory',
@@ -326,7 +322,7 @@ test('the HTTP endpoint serves the console beside its own pages', async () => {
   assert.equal((await httpGet(broker.httpPort!, '/api/v1/topics')).body, '[]')
 })
 
-test('the HTTP endpoint supports TLS, with its own certificates or those of all listeners', async () => {
+test('the HTTP endpoint supports TLS with either its own certificates or the default certificates of the listeners', async () => {
   const http = { host: '127.0.0.1', port: 0, tls: true }
   const other = selfSigned('http')
   const ownSettings = {

@@ -11,7 +11,10 @@ import type { HostedServices, ServingBrokers } from './hosted-services.ts'
 
 const text = (status: number, body: string): HttpAnswer => ({ status, contentType: 'text/plain', body })
 
-/** A listener responds only while its broker is serving. */
+/**
+ * The responses for operational endpoints on a client listener. They are constant, because a listener responds only while its broker is
+ * serving.
+ */
 const PAGES_OF_OPERATORS: ReadonlyMap<string, HttpAnswer> = new Map([
   ['/live', text(200, 'live\n')],
   ['/ready', text(200, 'ready\n')],
@@ -20,7 +23,7 @@ const PAGES_OF_OPERATORS: ReadonlyMap<string, HttpAnswer> = new Map([
 
 const NOT_SERVING: HttpAnswer = {
   status: 503,
-  // The same format as all service errors.
+  // The body has the same format as all other service errors.
   contentType: 'application/json',
   headers: { 'retry-after': '1' },
   body: '{"message":"The broker is starting or stopping"}\n',
@@ -29,12 +32,14 @@ const NOT_SERVING: HttpAnswer = {
 export class ServiceHost implements HttpServices, AsyncDisposable {
   readonly schemaIds: SchemaIds | undefined
   readonly #options: StartOptions
-  /** The longest path first. At the same path, a service that takes only some requests comes first. */
+  /**
+   * The services in routing order, longest path first. Among services with the same path, one that accepts only some requests comes first.
+   */
   readonly #services: readonly ServiceEntry[]
   #brokers: ServingBrokers | null = null
   #hosted: Promise<HostedServices> | null = null
   #webApps: Promise<typeof import('@ottla/service/host')> | null = null
-  /** By the name of the service. */
+  /** The allowed origins, keyed by service name. */
   readonly #origins = new Map<string, readonly string[]>()
   /** Null until a topic has required a schema id. */
   #registeredIds: SchemaIds | null = null
@@ -53,7 +58,7 @@ export class ServiceHost implements HttpServices, AsyncDisposable {
     }
   }
 
-  /** The options of a broker that passes its HTTP requests to this host. */
+  /** Returns the options with which a broker passes its HTTP requests to this host. */
   added(options: StartOptions): StartOptions {
     return this.#services.length === 0 ? options : { ...options, services: this }
   }
@@ -115,7 +120,7 @@ export class ServiceHost implements HttpServices, AsyncDisposable {
         HostedServices.open(this.#options, { ...brokers, dispatch: this.answer.bind(this) }),
       )
       .catch((error) => {
-        // The next request retries.
+        // Discard the failed attempt, so that the next request retries.
         this.#hosted = null
         throw error
       })

@@ -21,7 +21,7 @@ interface Options {
   readonly mechanisms?: ClusterAddress['mechanisms']
 }
 
-/** Both ends in this thread. */
+/** Runs both the host side and the service side in the test's thread. */
 function open(handler: Runtime['answer'], { traffic, token = null, mechanisms = [] }: Options = {}) {
   const [time, logger] = [new FakeTime(), new MemoryLogger()]
   const started: BackgroundThreadOptions[] = []
@@ -71,7 +71,7 @@ function request(gone = new AbortController().signal, body: Buffer | null = Buff
   }
 }
 
-/** The same request from another caller. */
+/** Returns the same request, sent by another caller. */
 const from = (caller: number, same: HttpRequest): HttpRequest => ({ ...same, remoteAddress: `127.0.1.${caller}` })
 
 const text = (body: HttpAnswer['body']): HttpAnswer => ({ status: 200, contentType: 'text/plain', body })
@@ -119,7 +119,7 @@ test('reads the body only after the brokers have accepted the credentials', asyn
   assert.deepEqual(await ask(ANN, { method: 'GET', body }), [200, ''])
 })
 
-test('stops the work in the thread when the browser disconnects', async () => {
+test('cancels the request in the service thread when the browser disconnects', async () => {
   const leaving = new AbortController()
   const stopped = deferred<void>()
   async function* endless(signal: AbortSignal) {
@@ -152,7 +152,7 @@ test('frees the resources of a request even if its stream has failed', async () 
   await freed.promise
 })
 
-test('a failing thread fails its requests, and the next request starts a new one', async () => {
+test('a thread failure fails the requests in flight, and the next request starts a new thread', async () => {
   const [never, asked] = [deferred<HttpAnswer>(), deferred<void>()]
   let isBroken = true
   const { console, started } = open(async () => {
@@ -169,7 +169,7 @@ test('a failing thread fails its requests, and the next request starts a new one
   assert.equal(started.length, 2)
 })
 
-test('bounds the memory of requests that are still arriving', async () => {
+test('bounds the memory used by request bodies that are still being received', async () => {
   const { console } = open(async () => text('well'))
   const arrived = deferred<Buffer>()
   const large = { ...request(), headers: { 'content-length': '16000000' }, body: async () => await arrived.promise }
@@ -181,7 +181,7 @@ test('bounds the memory of requests that are still arriving', async () => {
   assert.equal((await console.answer(large)).status, 200)
 })
 
-test('a chunked body is charged for the bytes that have arrived', async () => {
+test('a chunked request body counts against the memory budget only with the bytes received so far', async () => {
   const { console } = open(async () => text('well'))
   const arrived = deferred<Buffer>()
   const statusOf = async (bytes: number): Promise<number> => {
@@ -194,7 +194,7 @@ test('a chunked body is charged for the bytes that have arrived', async () => {
   assert.deepEqual(new Set(await Promise.all(waiting)), new Set([200]))
 })
 
-test('a caller that sends large requests slowly leaves budget for others', async () => {
+test('a caller that sends large requests slowly cannot exhaust the memory budget of other callers', async () => {
   const { console } = open(async () => text('well'))
   const arrived = deferred<Buffer>()
   const large = { ...request(), headers: { 'content-length': '16777216' }, body: async () => await arrived.promise }
@@ -211,13 +211,18 @@ test('many concurrent DELETE requests use none of the body budget', async () => 
     await answered.promise
     return text('well')
   })
-  const deletion = { ...request(), method: 'DELETE', headers: {}, body: async () => assert.fail('There is none') }
+  const deletion = {
+    ...request(),
+    method: 'DELETE',
+    headers: {},
+    body: async () => assert.fail('A DELETE request has no body to read'),
+  }
   const waiting = Array.from({ length: 40 }, async () => (await console.answer(deletion)).status)
   answered.resolve()
   assert.deepEqual(new Set(await Promise.all(waiting)), new Set([200]))
 })
 
-test('bounds the memory of large responses that browsers do not read', async () => {
+test('bounds the memory used by large responses that browsers do not read', async () => {
   const { console } = open(async ({ url }) => text('x'.repeat(url === '/small' ? 1_000 : 100_000_000)))
   const leaving = new AbortController()
   const statusOf = async (url: string, gone?: AbortSignal) => (await console.answer({ ...request(gone), url })).status
@@ -227,7 +232,7 @@ test('bounds the memory of large responses that browsers do not read', async () 
   assert.equal(await statusOf('/'), 200)
 })
 
-test('records that are still arriving do not block a small change', async () => {
+test('slow uploads of records do not block a small write request', async () => {
   const { console } = open(async () => text('well'))
   const arrived = deferred<Buffer>()
   const whole = { ...request(), headers: { 'content-length': '16777216' }, body: async () => await arrived.promise }
@@ -238,7 +243,7 @@ test('records that are still arriving do not block a small change', async () => 
   assert.deepEqual(await Promise.all(waiting), [200, 200, 200, 200])
 })
 
-test('bodies count against the budget until the response, even if their callers disconnect', async () => {
+test('a request body counts against the memory budget until the response is ready, even if its caller disconnects', async () => {
   const [checked, asked] = [deferred<void>(), deferred<void>()]
   let count = 0
   const { console } = open(async ({ body }) => {
@@ -264,7 +269,7 @@ test('bodies count against the budget until the response, even if their callers 
   while ((await console.answer(other)).status !== 200);
 })
 
-test('delays and limits the responses to invalid tokens, and logs their source', async () => {
+test('delays and rate-limits the responses to invalid tokens, and logs the source address', async () => {
   const { console, time, logger } = open(async () => text('well'), { token: 'right' })
   const ask = async (token: string, remoteAddress = '192.0.2.7') => {
     const headers = { authorization: `Bearer ${token}` }
@@ -289,7 +294,7 @@ test('delays and limits the responses to invalid tokens, and logs their source',
   )
 })
 
-test('counts the broker’s traffic only on demand, and once for concurrent requests', async () => {
+test('collects the broker’s traffic statistics only on demand, and only once for concurrent requests', async () => {
   let counts = 0
   const { console, ports } = open(async () => text('well'), {
     traffic: async () => ({ brokers: ++counts, inBytes: 0, outBytes: 0 }),
@@ -299,7 +304,7 @@ test('counts the broker’s traffic only on demand, and once for concurrent requ
   assert.deepEqual([counts, ...(await Promise.all([count(), count()])), await count()], [0, 1, 1, 2])
 })
 
-test('a scrape starts no thread, and does not wait for a blocked one', async () => {
+test('a metrics scrape does not start the service thread, and does not wait for a blocked thread', async () => {
   const { console, started, time, block } = open(async () => text('well'))
   assert.doesNotMatch(await console.metrics(), /^of the service/m)
   assert.equal(started.length, 0)
@@ -311,7 +316,7 @@ test('a scrape starts no thread, and does not wait for a blocked one', async () 
   assert.match(await scraped, /ottla_console_thread_failures_total 0\n$/)
 })
 
-test('a stream whose thread has failed does not appear complete', async () => {
+test('a streamed response ends with an error if its thread fails', async () => {
   async function* parts() {
     yield 'one'
     yield 'two'
@@ -324,7 +329,7 @@ test('a stream whose thread has failed does not appear complete', async () => {
   await assert.rejects(read.next(), /has exited/)
 })
 
-test('a stopped console starts no thread for pages that are still open', async () => {
+test('after the console has stopped, requests from open browser pages do not start a new thread', async () => {
   const { console, started } = open(async () => text('well'))
   await console.answer(request())
   await console[Symbol.asyncDispose]()
@@ -332,7 +337,7 @@ test('a stopped console starts no thread for pages that are still open', async (
   assert.equal(started.length, 1)
 })
 
-test('a shutdown waits for the response to a change, but not for a read', async () => {
+test('shutdown waits for write requests in flight, but not for read requests', async () => {
   const stored = deferred<HttpAnswer>()
   const { console, time, ended } = open(({ method }) => (method === 'GET' ? new Promise(() => {}) : stored.promise))
   const [change, read] = [console.answer(request()), console.answer({ ...request(), method: 'GET' })]
@@ -346,7 +351,7 @@ test('a shutdown waits for the response to a change, but not for a read', async 
   assert.deepEqual([(await change).body, (await read).status, ended()], ['stored', 503, 1])
 })
 
-test('a change that outlasts the shutdown is reported with an unknown outcome', async () => {
+test('a write request that is still in flight when shutdown ends is reported as having an unknown outcome', async () => {
   const { console, time, logger } = open(() => new Promise(() => {}))
   const change = console.answer(request())
   await time.settle()
@@ -381,7 +386,7 @@ test('cancels a stream if the browser disconnects before the response begins', a
   await ended.promise
 })
 
-test('a thread exits after 15 idle minutes', async () => {
+test('a service thread exits after 15 idle minutes', async () => {
   const { console, time, ended } = open(async () => text('well'))
   const leaving = new AbortController()
   await console.answer(request(leaving.signal))

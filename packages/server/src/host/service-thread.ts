@@ -1,7 +1,7 @@
 /**
- * One service as its host sees it: a function that handles requests. The work runs in a dedicated thread, so it does not block the broker's
- * event loop. The thread starts on the first request that passes the guard, and exits when it is idle, which frees its memory. If it fails,
- * its requests fail, and the next request starts a new thread.
+ * The host's handle on one service, which it uses to handle requests. The work runs in a dedicated thread, so it does not block the
+ * broker's event loop. The thread starts on the first request that passes the guard, and exits when it is idle, which frees its memory. If
+ * the thread fails, its requests fail, and the next request starts a new thread.
  */
 import { type Deferred, deferred, freeBuffer } from '@ottla/base'
 import type { HttpAnswer, HttpReply, HttpRequest } from '@ottla/base/http'
@@ -32,7 +32,7 @@ const METRICS_MS_MAX = 1_000
 export const DRAIN_MS_MAX = 2_000
 const NO_BODY = new Uint8Array()
 
-/** What the host reports for every service, after the prefix `ottla_SERVICE_`. */
+/** The metrics that the host reports for every service. Their names get the prefix `ottla_SERVICE_`. */
 export const HOST_METRICS = {
   http_requests_total: {
     type: 'counter',
@@ -47,7 +47,7 @@ export interface ServiceThreadOptions {
   readonly threads: BackgroundThreads
   readonly timers: Timers
   readonly logger: Logger
-  /** These three are absent if the service runs standalone. */
+  /** This callback and the next two are absent if the service runs standalone. */
   readonly traffic?: () => Promise<Traffic>
   readonly callerOf?: (request: HttpRequest) => ForwardedCaller | null
   readonly call?: (call: ServiceCall) => Promise<HttpReply>
@@ -59,7 +59,7 @@ export class ServiceThread implements AsyncDisposable {
   readonly #logger: Logger
   readonly #guesses: TokenGuesses
   readonly #budget: BodyBudget
-  /** Each request waits for one reply at a time. */
+  /** The pending replies from the thread, by request id. Each request waits for one reply at a time. */
   readonly #waiting = new Map<number, Deferred<Reply>>()
   /** The pending responses to requests other than GET and HEAD. */
   readonly #changes = new Set<Promise<Reply>>()
@@ -67,10 +67,10 @@ export class ServiceThread implements AsyncDisposable {
   #failures = 0
   #thread: BackgroundThread | null = null
   #idle: Timer | null = null
-  /** Requests whose response is not complete. */
+  /** The number of requests whose response is not complete. */
   #open = 0
   #lastId = 0
-  /** `load` reports a failure to its caller instead of the log. */
+  /** Whether `load` is running. It reports a failure to its caller, so the failure is not logged. */
   #isLoading = false
   #isDisposed = false
 
@@ -106,7 +106,10 @@ export class ServiceThread implements AsyncDisposable {
     }
   }
 
-  /** A GET request of the host itself. Resolves to the JSON response, or to null for the status 404. Rejects for any other error. */
+  /**
+   * Sends a GET request on behalf of the host itself. Resolves to the JSON response, or to null for status 404. Rejects for any other
+   * error.
+   */
   async query(url: string): Promise<unknown> {
     const done = new AbortController()
     try {
@@ -179,7 +182,7 @@ export class ServiceThread implements AsyncDisposable {
 
   /** Sends the request to the thread, and resolves when its response begins. */
   async #exchange(request: ServiceRequest, { id, gone }: { id: number; gone: AbortSignal }): Promise<HttpAnswer> {
-    // An open page keeps polling until the HTTP server stops too. A new thread would delay the shutdown of the brokers.
+    // An open browser page keeps polling until the HTTP server stops too. Starting a new thread for it would delay the brokers' shutdown.
     if (this.#isDisposed || gone.aborted) this.#budget.release(id)
     if (this.#isDisposed) return errorAnswer(new HttpError(503, `The ${this.config.name} has stopped`))
     gone.throwIfAborted()
@@ -189,7 +192,7 @@ export class ServiceThread implements AsyncDisposable {
     this.#thread ??= this.#start()
     const thread = this.#thread
     const replying = this.#ask(thread, { kind: 'request', id, request })
-    // The thread has a copy.
+    // The thread has its own copy of the body, so this buffer can be freed.
     if (Buffer.isBuffer(request.body)) freeBuffer(request.body)
     if (request.method !== 'GET' && request.method !== 'HEAD') this.#changes.add(replying)
     const first = await replying
@@ -220,7 +223,7 @@ export class ServiceThread implements AsyncDisposable {
     { id, gone }: { id: number; gone: AbortSignal },
   ): AsyncGenerator<string | Uint8Array, void, void> {
     while (!gone.aborted) {
-      // A new thread does not know this response, which would then appear complete.
+      // A restarted thread does not know this stream and would report its end, so a truncated response would appear complete.
       if (this.#thread !== thread) throw new Error(`The ${this.config.name} thread has exited`)
       const reply = await this.#ask(thread, { kind: 'next', id })
       if (reply.kind === 'failed') throw new Error(reply.message)
@@ -263,7 +266,7 @@ export class ServiceThread implements AsyncDisposable {
     if (message.kind === 'log') return this.#logger[message.level](message.message, message.fields)
     if (message.kind === 'count-traffic') return void this.#sendTraffic()
     if (message.kind === 'call') return void this.#sendReply(message)
-    // Even if the caller has disconnected: the thread has held the body until now.
+    // Release the budget only now, even if the caller disconnected earlier, because the thread has held the body until now.
     this.#budget.release(message.id)
     this.#resolve(message)
   }
@@ -276,7 +279,7 @@ export class ServiceThread implements AsyncDisposable {
   async #sendReply({ id, call }: FromThread & { kind: 'call' }): Promise<void> {
     const thread = this.#thread
     const reply = await this.#options.call!(call)
-    // A new thread uses the same ids for other calls.
+    // Send the result only to the thread that made the call, because a restarted thread reuses the same ids for other calls.
     if (this.#thread === thread) thread?.post({ kind: 'called', id, reply } satisfies ToThread)
   }
 

@@ -7,7 +7,7 @@ import type { HttpAnswer, HttpReply } from '@ottla/base/http'
 import type { LogFields, LogLevel } from '@ottla/base/logging'
 import type { ServiceCall, ServiceRequest, Traffic } from '@ottla/service/host'
 
-/** Each message gets one Reply with its id. */
+/** A message to the thread, which responds with exactly one Reply that has the same id. */
 export type Question =
   | { readonly kind: 'request'; readonly id: number; readonly request: ServiceRequest }
   /** Requests the next chunk of a streamed response. */
@@ -31,9 +31,9 @@ export type ToThread =
 export type FromThread =
   | Reply
   | { readonly kind: 'log'; readonly level: LogLevel; readonly message: string; readonly fields: LogFields }
-  /** The response is `traffic`. */
+  /** The host responds with a `traffic` message. */
   | { readonly kind: 'count-traffic' }
-  /** The response is `called`. The thread assigns these ids. */
+  /** The host responds with a `called` message. The thread assigns the ids of these calls. */
   | { readonly kind: 'call'; readonly id: number; readonly call: ServiceCall }
 
 /** A null body means that the response is streamed. */

@@ -70,7 +70,7 @@ channel.listen((received) => {
   if (message.type === 'count') return traffic.reportOwn()
   if (message.type === 'all-traffic') return traffic.learnAll(message.traffic)
   if (message.type === 'start') return started.resolve(message)
-  // Has no effect once the broker has been started.
+  // This has no effect if the broker has already been started.
   started.resolve(null)
   stopped.resolve('the cluster is shutting down')
 })

@@ -23,7 +23,7 @@ export interface BrokerReady {
 
 export interface StartBroker {
   readonly type: 'start'
-  /** For the log. */
+  /** The broker's name in log messages. */
   readonly name: string
   readonly options: StartOptions
   readonly log: LogSettings
@@ -39,9 +39,9 @@ export type ToBroker =
   | StartBroker
   | { readonly type: 'stop' }
   | { readonly type: 'store'; readonly reply: StoreReply }
-  /** The response is `alive`. */
+  /** The broker responds with an `alive` message. */
   | { readonly type: 'ping' }
-  /** The response is `traffic`. */
+  /** The broker responds with a `traffic` message. */
   | { readonly type: 'count' }
   /** The total traffic of all brokers, in response to `count-all`. */
   | { readonly type: 'all-traffic'; readonly traffic: Traffic }
@@ -49,9 +49,9 @@ export type ToBroker =
 export type FromBroker =
   | { readonly type: 'ready'; readonly ready: BrokerReady }
   | { readonly type: 'store'; readonly question: StoreRequest }
-  /** `isDebugged`: a debugger may pause this process at any time. */
+  /** The response to `ping`. `isDebugged` is true if a debugger may pause this process at any time. */
   | { readonly type: 'alive'; readonly isDebugged: boolean }
   | { readonly type: 'traffic'; readonly traffic: Traffic }
   | { readonly type: 'count-all' }
-  /** The last message. The failure is null if the broker was stopped. */
+  /** The last message of a broker process. `why` explains the failure, and is null if the broker was stopped on request. */
   | { readonly type: 'ended'; readonly why: Explanation | null }

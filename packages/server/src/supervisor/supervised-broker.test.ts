@@ -26,7 +26,7 @@ function keep() {
   return { time, children, broker, logger }
 }
 
-test('restarts an exited broker on its port: immediately, and with backoff if it keeps exiting', async () => {
+test('restarts an exited broker on the same port, immediately at first and with backoff if it keeps exiting', async () => {
   const { time, children, broker } = keep()
   await time.settle()
   children.all[0]!.tells({ type: 'ready', ready: READY })
@@ -63,14 +63,14 @@ test('does not restart a broker that fails its first start, and reports the reas
   assert.equal(children.all.length, 1)
 })
 
-test('names the process if it exits during startup without a reason', async () => {
+test('the error names the broker process if it exits during startup without reporting a reason', async () => {
   const { time, children, broker } = keep()
   await time.settle()
   children.all[0]!.ends('SIGKILL')
   await assert.rejects(broker.ready, { message: 'The process of broker-1 exited with SIGKILL' })
 })
 
-test('a process that does not stop is killed', async () => {
+test('kills a broker process that does not stop when requested', async () => {
   const { time, children, broker } = keep()
   await time.settle()
   children.all[0]!.tells({ type: 'ready', ready: READY })
@@ -88,7 +88,7 @@ test('kills and replaces an unresponsive process, but not one that a debugger ha
   await time.run(10_000)
   first!.hangs = true
   await time.run(600_000)
-  assert.equal(children.all.length, 1, 'it is at a breakpoint')
+  assert.equal(children.all.length, 1, 'the process is paused at a breakpoint')
   Object.assign(first!, { hangs: false, isDebugged: false })
   await time.run(10_000)
   first!.hangs = true
@@ -100,7 +100,7 @@ test('kills and replaces an unresponsive process, but not one that a debugger ha
   broker.stop()
 })
 
-test('no process is killed for a pause of the whole machine, however long', async () => {
+test('does not kill a broker process after the whole machine was suspended, however long', async () => {
   const { time, children, broker } = keep()
   await time.settle()
   const [first] = children.all
@@ -117,7 +117,7 @@ test('no process is killed for a pause of the whole machine, however long', asyn
   broker.stop()
 })
 
-test('starts no other process on the directory while a hung process cannot be killed', async () => {
+test('does not start a second process on a data directory while a hung process cannot be killed', async () => {
   const { time, children, broker, logger } = keep()
   await time.settle()
   const [first] = children.all

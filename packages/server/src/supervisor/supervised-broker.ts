@@ -20,14 +20,14 @@ export interface SupervisedBrokerOptions {
   readonly name: string
   /** Plain data, without `ports`. */
   readonly options: StartOptions
-  /** For the broker's process. */
+  /** The log settings of the broker's process. */
   readonly log: LogSettings
   readonly serviceNames: readonly string[]
   /** How many brokers share the memory of the container or machine. */
   readonly brokers: number
-  /** The process starts immediately; the broker in it starts after this has resolved. */
+  /** The process is spawned immediately, but its broker starts only after this promise has resolved. */
   readonly mayStart: Promise<void>
-  /** Outlives this broker. Null if the broker opens its own store. */
+  /** The supervisor's metadata store, which outlives this broker. Null if the broker opens its own store. */
   readonly store: MetadataStore | null
   readonly children: ChildProcesses
   readonly clock: Clock
@@ -41,7 +41,7 @@ export interface SupervisedBrokerOptions {
 
 /** The shutdown timeout of a broker. After it the process is killed, which loses no acknowledged record. */
 const STOP_MS_MAX = 60_000
-/** A broker that has run for this long is restarted immediately; otherwise after an exponential backoff. */
+/** A broker that has run for this long is restarted immediately. A broker that exits sooner is restarted with exponential backoff. */
 const STEADY_MS = 10_000
 const PAUSE_MS_MIN = 250
 const PAUSE_MS_MAX = 10_000
@@ -54,7 +54,7 @@ export class SupervisedBroker implements AsyncDisposable {
   readonly #stopping = new AbortController()
   readonly #ended: Promise<void>
   #child: ChildProcess | null = null
-  /** What the first process reported when it became ready. */
+  /** The addresses that the first process reported when it became ready. */
   #place: BrokerReady | null = null
   /** Whether the broker in the current or most recent process became ready. */
   #hasServed = false
@@ -138,7 +138,7 @@ export class SupervisedBroker implements AsyncDisposable {
     this.#child = child
     logger.info('Started broker process', { event: 'supervisor.broker-started', process: name, pid: child.pid })
     const reply = (reply: StoreReply): void => child.channel.post({ type: 'store', reply } satisfies ToBroker)
-    // Disposed when the process has exited. That ends the broker's session in the store, so the next process can open one.
+    // The server is disposed when the process has exited. That ends the broker's store session, so that the next process can open one.
     await using server = store === null ? null : new StoreServer({ store, timers, reply })
     const ping = (): void => child.channel.post({ type: 'ping' } satisfies ToBroker)
     using watchdog = new Watchdog({ name, child, ping, timers, logger })
@@ -187,7 +187,10 @@ export class SupervisedBroker implements AsyncDisposable {
     }
   }
 
-  /** Clients know the ports, even if the operating system chose them. */
+  /**
+   * Returns the options for the next process. It must reuse the previous ports, even if the operating system chose them, because clients
+   * already know them.
+   */
   #startOptions(): StartOptions {
     const { options } = this.#options
     if (this.#place === null) return options

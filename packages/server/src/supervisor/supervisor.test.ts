@@ -34,7 +34,7 @@ test('does not restart brokers that were signalled together with the supervisor'
   await cluster[Symbol.asyncDispose]()
 })
 
-test('the supervisor exits when no broker can restart, but not while one is serving', async () => {
+test('the supervisor exits when no broker can be restarted, but keeps running while any broker is serving', async () => {
   const { time, children, starting } = await startTwo()
   for (const child of children.all) child.tells({ type: 'ready', ready: READY })
   const cluster = await starting
@@ -53,7 +53,7 @@ test('the supervisor exits when no broker can restart, but not while one is serv
   assert.equal(isFailed, false)
   children.all[0]!.ends('exit code 1')
   await time.run(10_000)
-  assert.equal(isFailed, false, 'it may start again')
+  assert.equal(isFailed, false, 'the broker may still restart')
   await endFrom(7)
   assert.equal(isFailed, true)
   const disposed = cluster[Symbol.asyncDispose]()
@@ -82,7 +82,7 @@ test('sums the traffic of all brokers for the console, excluding an unresponsive
   await cluster[Symbol.asyncDispose]()
 })
 
-test('a stop request aborts startup with its own reason, not with that of a broker', async () => {
+test('a stop request aborts startup with the reason for the stop, not with the error of a broker', async () => {
   const { time, children, stopping, starting } = await startTwo()
   children.all[0]!.tells({ type: 'ready', ready: READY })
   await time.settle()
@@ -96,7 +96,7 @@ test('a stop request aborts startup with its own reason, not with that of a brok
   await assert.rejects(starting, (error) => error === stopping.signal.reason)
 })
 
-test('starts the brokers of an existing cluster concurrently, and those of a new one after the first', async () => {
+test('starts all brokers of an existing cluster concurrently, but starts the first broker of a new cluster before the others', async () => {
   const started = async (disk: MemoryDisk) => {
     const { children, stopping, starting } = await startTwo(disk)
     const counted = children.all.filter(({ told }) => told[0]?.type === 'start').length

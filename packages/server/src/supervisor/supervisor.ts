@@ -25,7 +25,7 @@ import type { BrokerReady, LogSettings } from './ipc-messages.ts'
 import { SupervisedBroker } from './supervised-broker.ts'
 
 export interface SupervisorOptions extends LocalClusterOptions {
-  /** For the broker processes. This process uses `ports.logger`. */
+  /** The log settings of the broker processes. The supervisor itself uses `ports.logger`. */
   readonly log: LogSettings
   readonly serviceNames: readonly string[]
   readonly children: ChildProcesses
@@ -82,8 +82,9 @@ export class Supervisor implements AsyncDisposable {
         countAll,
         onFailedStart,
       }
-      // The first broker formats a new cluster, which the others then join; their processes load the code meanwhile. On later startups all
-      // start at once: each may have a long recovery, and a partition whose leader starts late elects another one.
+      // The first broker formats a new cluster, and the other brokers join it afterwards; their processes load the code meanwhile. An
+      // existing cluster starts all brokers at once, because each may have a long recovery, and a partition whose leader starts late would
+      // elect another leader.
       const formatted = deferred<void>()
       if (isFormatted(options)) formatted.resolve()
       const supervised: readonly SupervisedBroker[] = Array.from({ length: count }, (_, index) => {

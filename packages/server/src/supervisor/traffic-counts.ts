@@ -22,12 +22,12 @@ export class TrafficCounts {
     this.#brokers.push(broker)
   }
 
-  /** Returns this broker's traffic, for the supervisor. */
+  /** Sends this broker's traffic statistics to the supervisor. */
   reportOwn(): void {
     this.#tell({ type: 'traffic', traffic: trafficOf(this.#brokers) })
   }
 
-  /** The supervisor queries all brokers, and always responds. */
+  /** Requests the total traffic from the supervisor, which queries all brokers and always responds. */
   readonly all = async (): Promise<Traffic> => {
     if (this.#asked === null) {
       this.#asked = deferred()

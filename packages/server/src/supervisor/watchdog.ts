@@ -13,7 +13,10 @@ import type { Logger } from '@ottla/base/logging'
 import type { Timer, Timers } from '@ottla/base/time'
 
 const PING_INTERVAL_MS = 5_000
-/** One minute. The cluster has moved the broker's leaderships to other brokers long before. */
+/**
+ * The number of missed pings after which a process is killed, which takes one minute. The cluster has moved the broker's partition
+ * leaderships to other brokers long before that.
+ */
 const UNANSWERED_MAX = 12
 /** A killed process that still exists after this many further pings is blocked on disk I/O. */
 const UNENDED_MAX = 2
@@ -37,13 +40,16 @@ export class Watchdog implements Disposable {
     this.#options = options
   }
 
-  /** Called when the process has sent a message. Monitoring begins with the first one: until then the process is loading its code. */
+  /**
+   * Called when the process has sent a message. Monitoring begins with the first message, because until then the process is loading its
+   * code.
+   */
   received(): void {
     this.#unanswered = 0
     if (this.#timer === null) this.#pingLater()
   }
 
-  /** Called with the response to `ping`. `isDebugged`: a debugger may pause the process at any time. */
+  /** Called with the response to `ping`. `isDebugged` is true if a debugger may pause the process at any time. */
   answered({ isDebugged }: { isDebugged: boolean }): void {
     this.#isDebugged = isDebugged
   }

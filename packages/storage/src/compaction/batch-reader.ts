@@ -14,7 +14,7 @@ export class BatchReader {
   bytesRead = 0
 
   constructor(disk: Disk, readBytes: number) {
-    assert(readBytes >= BATCH_OVERHEAD, 'The read buffer can hold a batch header')
+    assert(readBytes >= BATCH_OVERHEAD, 'The read buffer must be large enough for a batch header')
     this.#disk = disk
     this.#buffer = Buffer.allocUnsafeSlow(readBytes)
   }
@@ -64,7 +64,7 @@ function visitBatches(piece: Buffer, at: Piece, visit: BatchVisitor): { used: nu
   return { used, stopped: false }
 }
 
-/** Checks that the rest of a piece can be the beginning of a batch that ends inside the segment. */
+/** Checks that the unconsumed bytes of a chunk can be the beginning of a batch that ends inside the segment. */
 function checkRest(piece: Buffer, used: number, { path, position, bytes }: Piece): void {
   const left = piece.length - used
   if (left === 0) return

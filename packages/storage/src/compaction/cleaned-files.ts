@@ -28,7 +28,7 @@ export interface CleanedFilesOptions {
   readonly indexIntervalBytes: number
   /** The size of the write buffer. */
   readonly writeBytes: number
-  /** Whether a source has a transaction index. If so, a new one replaces it, even if it is empty. */
+  /** Whether any source segment has a transaction index. If so, a new index replaces it, even if the new index is empty. */
   readonly hasTransactionIndex: boolean
 }
 
@@ -56,7 +56,7 @@ export class CleanedFiles {
 
   append(batch: Buffer): void {
     const position = this.bytes
-    assert(position + batch.length <= POSITION_MAX, 'A position in a cleaned segment fits into an index entry')
+    assert(position + batch.length <= POSITION_MAX, 'A position in a cleaned segment must fit into an index entry')
     this.#indexes.add(indexedBatch(batch, 0), position, this.#options.indexIntervalBytes)
     if (this.#buffered + batch.length > this.#buffer.length) this.#flush()
     if (batch.length > this.#buffer.length) {
@@ -90,7 +90,7 @@ export class CleanedFiles {
     const paths = { offset: this.#path(OFFSET_INDEX_SUFFIX), time: this.#path(TIME_INDEX_SUFFIX) }
     syncAndClose(this.#indexes.flush(disk, paths))
     if (hasTransactionIndex) syncAndClose([this.#writeTransactionIndex()])
-    // Otherwise a crash could undo some of the later renames, and leave an index without its segment.
+    // Without this fsync, a crash could undo some of the later renames, and leave an index without its segment.
     disk.syncDirectory(directory)
     yield { cost: 0 }
   }

@@ -18,7 +18,7 @@ export class CleanedTransactions {
   /** Sorted by first offset. The entries from `#next` on begin after the batches read so far. */
   readonly #aborted: readonly AbortedTransaction[]
   #next = 0
-  /** By producer id: the open aborted transactions, and whether they have a batch in the log. */
+  /** The aborted transactions whose marker has not been read yet, by producer id, and whether each has a batch in the log. */
   readonly #openAborted = new Map<number, { readonly transaction: AbortedTransaction; hasBatches: boolean }>()
   /** Producer ids with transactional batches since their last marker. */
   readonly #openCommitted = new Set<number>()

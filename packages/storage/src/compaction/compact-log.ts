@@ -20,10 +20,14 @@ export interface CompactLogOptions {
   /** `log.cleaner.io.max.bytes.per.second`, for reads and writes together. */
   readonly bytesPerSecondMax: number
   readonly signal: AbortSignal
-  /** Whether the topic is still compacted. Once it is not, nothing more is removed, and the outcome is `overtaken`. Defaults to true. */
+  /**
+   * Whether the topic's cleanup policy still includes compaction. Once this returns false, no more records are removed, and the outcome is
+   * `overtaken`. Defaults to true.
+   */
   readonly isWanted?: () => boolean
   /**
-   * Called before a segment is replaced by one from which tombstones below `endOffset` were removed. Resolves when that fact is durable.
+   * Called before a segment is replaced by a cleaned segment from which tombstones below `endOffset` were removed. Resolves when
+   * `endOffset` is durably recorded.
    */
   readonly onTombstonesRemoved: (endOffset: number) => Promise<void>
 }
@@ -32,13 +36,10 @@ export type CompactionOutcome =
   | ({ readonly kind: 'compacted' } & CompactionResult)
   /** The log's segments were deleted or truncated meanwhile, or the log is no longer in use. */
   | { readonly kind: 'overtaken' }
-  /** The signal aborted. */
+  /** The compaction was cancelled through the abort signal. */
   | { readonly kind: 'stopped' }
 
-/**
- * When the promise settles, the job has ended and its temporary files are removed. Rejects with JobError,
- * LogOfflineError.
- */
+/** When the promise settles, the job has ended and its temporary files are removed. Rejects with JobError or LogOfflineError. */
 export async function compactLog(log: Log, options: CompactLogOptions): Promise<CompactionOutcome> {
   const { threads, limits, firstDirtyOffset, nowMs, tombstonesDueMs, signal, bytesPerSecondMax } = options
   const plan = log.compactableBelow(options.belowOffset)
@@ -60,7 +61,8 @@ export async function compactLog(log: Log, options: CompactLogOptions): Promise<
     replaced.catch(() => overtaken.abort())
   }
   try {
-    // Remove files left by an earlier compaction whose log failed. Recovery would conclude from them that this compaction had not finished.
+    // Remove the files that an earlier compaction left when its log failed. Otherwise recovery would conclude from those files that this
+    // compaction had not finished.
     log.changes.removeCleanedFiles()
     const input = {
       ...limits,
@@ -89,7 +91,7 @@ export async function compactLog(log: Log, options: CompactLogOptions): Promise<
   }
 }
 
-/** Whether a source was deleted before it was read. */
+/** Whether the error means that a source segment was deleted before it was read. */
 function isMissing(error: unknown): boolean {
   return error instanceof JobError && error.code === 'ENOENT'
 }

@@ -31,7 +31,7 @@ import { DIRECTORY, type LogFixture, NOW_MS } from '../testing/log-fixture.ts'
 import { compactLog } from './compact-log.ts'
 
 const FRESH = { leaderEpoch: 0, appendTimeMs: NOW_MS }
-/** All delete horizons have passed. */
+/** A time at which all delete horizons have passed. */
 const RETAINING_TOMBSTONES = { nowMs: NOW_MS + 10_000, tombstonesDueMs: Number.NEGATIVE_INFINITY }
 
 function put(log: Log, batch: Buffer): number {
@@ -60,12 +60,12 @@ test('retains the latest record of each key, with its offset, in order', async (
   const outcome = await compacted(log, fixture)
   assert.equal(outcome.kind === 'compacted' && outcome.nextDirtyOffset, 6)
   assert.deepEqual(await contents(log, fixture), ['2 a=2', '3 c=1', '4 b=2', '5 d=1'])
-  assert.equal(log.segmentCount, 2, 'the sealed segments have become one')
+  assert.equal(log.segmentCount, 2, 'the sealed segments were merged into one')
   assert.equal(log.logEndOffset, 6)
   log.verify()
 })
 
-/** Calls back right before a cleaned segment is swapped in. */
+/** Sets a callback that runs right before a cleaned segment is swapped in. */
 class TellingThreads extends EventLoopThreads {
   onCleaned = (): void => {}
 
@@ -86,7 +86,7 @@ test('a read after a large gap returns the next batches, even while the earlier 
   const fixture = compactionFixture()
   const { disk, time } = fixture
   const log = await logOf(fixture, ['a=1', 'a=2'])
-  // As a replica fetches it from a leader that has compacted it.
+  // Append the batch as a follower would receive it from a leader that has already compacted its log.
   const offset = 1_000_000
   log.appendAsFollower(keyedBatch([record('b=1')], { baseOffset: offset }), 0)
   await fixture.finished(log.whenSynced())
@@ -102,7 +102,7 @@ test('a read after a large gap returns the next batches, even while the earlier 
   assert.deepEqual(await fixture.finished(Promise.all(reads)), [1])
 })
 
-test('the active segment is not touched, and its records do not supersede older ones', async () => {
+test('compaction does not modify the active segment, whose records do not supersede older records', async () => {
   const fixture = compactionFixture()
   const log = await logOf(fixture, ['a=1', 'a=2'])
   put(log, keyedBatch([record('a=3')]))
@@ -111,7 +111,7 @@ test('the active segment is not touched, and its records do not supersede older 
   assert.deepEqual(await contents(log, fixture), ['1 a=2', '2 a=3'])
 })
 
-test('a batch that keeps all of its records keeps its bytes', async () => {
+test('a batch from which no record is removed is copied byte for byte', async () => {
   const fixture = compactionFixture()
   const log = await logOf(fixture, ['a=1 b=1', 'c=1 d=1'], { codec: 'gzip' })
   const before = await storedBatches(log, fixture)
@@ -120,7 +120,7 @@ test('a batch that keeps all of its records keeps its bytes', async () => {
 })
 
 for (const codec of ['none', 'gzip', 'snappy', 'lz4', 'zstd'] satisfies Codec[]) {
-  test(`a ${codec} batch that loses records remains ${codec}, with its offsets, timestamps and producer`, async () => {
+  test(`a ${codec} batch that loses records in a compaction keeps its codec, offsets, timestamps and producer`, async () => {
     const fixture = compactionFixture()
     const log = await fixture.finished(fixture.open())
     const records = ['a=old', 'b=stays', 'c=old'].map((text, index) => ({
@@ -152,7 +152,7 @@ test('records without a key are removed and counted', async () => {
   assert.equal(outcome.kind === 'compacted' && outcome.stats.recordsWithoutKey, 1)
 })
 
-test('a tombstone removes older records immediately, gets a delete horizon, and is removed after it', async () => {
+test('a tombstone removes older records of its key immediately, and is itself removed after its delete horizon', async () => {
   const fixture = compactionFixture()
   const log = await logOf(fixture, ['a=1 b=1', 'a= c=1', 'd=1'])
   await compacted(log, fixture)
@@ -166,15 +166,23 @@ test('a tombstone removes older records immediately, gets a delete horizon, and 
     'the records keep their timestamps',
   )
   await compacted(log, fixture, { firstDirtyOffset: 5, nowMs: NOW_MS + 999 })
-  assert.deepEqual(await contents(log, fixture), ['1 b=1', '2 a=', '3 c=1', '4 d=1'], 'it is not due')
+  assert.deepEqual(
+    await contents(log, fixture),
+    ['1 b=1', '2 a=', '3 c=1', '4 d=1'],
+    'the delete horizon has not passed',
+  )
   await compacted(log, fixture, { ...RETAINING_TOMBSTONES, firstDirtyOffset: 5 })
-  assert.deepEqual(await contents(log, fixture), ['1 b=1', '2 a=', '3 c=1', '4 d=1'], 'a replica still needs it')
+  assert.deepEqual(
+    await contents(log, fixture),
+    ['1 b=1', '2 a=', '3 c=1', '4 d=1'],
+    'a replica still needs the tombstone',
+  )
   await compacted(log, fixture, { firstDirtyOffset: 5, nowMs: NOW_MS + 1000 })
   assert.deepEqual(await contents(log, fixture), ['1 b=1', '3 c=1', '4 d=1'])
   assert.equal(readRecords((await storedBatches(log, fixture))[1]!)[0]!.timestamp, NOW_MS)
 })
 
-test('with LogAppendTime a delete horizon changes no timestamp', async () => {
+test('setting a delete horizon does not change the timestamps of a LogAppendTime batch', async () => {
   const fixture = compactionFixture()
   const log = await logOf(fixture, ['a= b=1', 'c=1'], { logAppendTimeMs: NOW_MS + 5 })
   await compacted(log, fixture)
@@ -205,7 +213,7 @@ test('nanosecond timestamps are preserved exactly, with and without a delete hor
     const [kept] = await storedBatches(log, fixture)
     const cursor = new RecordCursor(kept!, BATCH_OVERHEAD, kept!.length)
     const times: bigint[] = []
-    // After the length and the attributes, which take one byte each.
+    // The timestamp delta follows the length and the attributes, which take one byte each.
     while (cursor.next()) times.push(kept!.readBigInt64BE(27) + readVarlong64(kept!, cursor.startAt + 2) - nanoseconds)
     assert.deepEqual([times, kept!.readBigInt64BE(35) - nanoseconds], [left, left.at(-1)])
   }
@@ -237,7 +245,7 @@ async function reopened(log: Log, fixture: LogFixture): Promise<Log> {
   return fixture.open()
 }
 
-test('a segment whose records are all removed retains its last batch, so that it ends where the next begins', async () => {
+test('a segment whose records are all removed retains its last batch, so that no offset gap precedes the next segment', async () => {
   const fixture = compactionFixture()
   const log = await logOf(fixture, ['a=1', 'a=2 b=1', 'a=3 b=2'])
   await compacted(log, fixture, { limits: { segmentBytes: 1 } })
@@ -246,13 +254,13 @@ test('a segment whose records are all removed retains its last batch, so that it
   assert.deepEqual(await contents(again, fixture), ['3 a=3', '4 b=2'])
 })
 
-test('keys that do not fit into the map are left for the next pass, which resumes there', async () => {
+test('keys that do not fit into the offset map are compacted by the next pass, which resumes at the first of them', async () => {
   const fixture = compactionFixture()
   const log = await logOf(fixture, ['a=1 b=1 c=1', 'd=1 a=2 e=1', 'c=2 f=1'])
   const limits = { mapBytesMax: 24 * 4, mapLoadFactor: 0.5 }
   const first = await compacted(log, fixture, { limits })
   assert.equal(first.kind === 'compacted' && first.nextDirtyOffset, 2)
-  assert.deepEqual((await contents(log, fixture)).length, 8, 'a and b are known up to offset 1 only')
+  assert.deepEqual((await contents(log, fixture)).length, 8, 'a and b are mapped only up to offset 1')
   let firstDirtyOffset = 2
   for (let passes = 0; firstDirtyOffset < 8; passes++) {
     assert.ok(passes < 4, 'each pass makes progress')
@@ -263,7 +271,7 @@ test('keys that do not fit into the map are left for the next pass, which resume
   assert.deepEqual(await contents(log, fixture), ['1 b=1', '3 d=1', '4 a=2', '5 e=1', '6 c=2', '7 f=1'])
 })
 
-test('batches larger than one read step are compacted too', async () => {
+test('compacts batches that are larger than the bytes read in one step', async () => {
   const fixture = compactionFixture()
   const log = await fixture.finished(fixture.open())
   for (const round of [1, 2]) {
@@ -344,7 +352,7 @@ test('aborted records are removed immediately and supersede nothing; the marker 
   assert.ok(!fixture.disk.exists(path), 'the transaction index is deleted with its last entry')
 })
 
-test('an aborted transaction whose marker is gone does not remove records of the producer’s next transactions', async () => {
+test('an aborted transaction whose marker was removed does not cause the producer’s later transactions to be discarded', async () => {
   const fixture = compactionFixture()
   const log = await fixture.finished(fixture.open())
   put(log, keyedBatch([record('a=1')]))
@@ -394,12 +402,12 @@ test('a compacted log can be read from any offset: a read in a gap returns the n
   assert.deepEqual(await fixture.finished(log.maxTimestampOffset()), { offset: 3, timestamp: NOW_MS })
 })
 
-test('a reader of a replaced segment continues in the new one', async () => {
+test('a consumer that is reading a replaced segment continues in the compacted segment', async () => {
   const fixture = compactionFixture()
   const log = await logOf(fixture, ['a=1 b=1', 'a=2', 'c=1'])
   forgetTails(fixture)
   const lease = log.read({ offset: 0, maxOffset: 4, maxBytes: 1 << 20, minOneBatch: true })
-  assert.ok(lease instanceof Promise, 'it comes from the file')
+  assert.ok(lease instanceof Promise, 'the read is served from the file')
   await compacted(log, fixture)
   const { parts, release } = await fixture.finished(lease)
   assert.ok([...batchesIn(Buffer.concat(parts))].every((batch) => batchProducerId(batch, 0) === -1))
@@ -427,7 +435,7 @@ test('a compaction completes even if retention deletes segments at any point dur
   const overtaken = kinds.filter((kind) => kind === 'overtaken').length
   assert.ok(
     overtaken <= 6,
-    `${overtaken} of ${kinds.length} were overtaken: expected only while that segment is rewritten`,
+    `${overtaken} of ${kinds.length} compactions were aborted: expected only if the deleted segment was being rewritten`,
   )
 })
 
@@ -443,7 +451,7 @@ test('a stopped compaction leaves no files, and leaves the log unchanged', async
   assert.ok(!fixture.disk.list(DIRECTORY).some(({ name }) => name.endsWith('.cleaned')))
 })
 
-test('a compaction is aborted if the segment that it is reading is truncated, and the next one runs', async () => {
+test('a compaction is aborted if the segment that it is reading is truncated, and the next compaction succeeds', async () => {
   for (const waitMs of [0, 3, 12, 30]) {
     const fixture = compactionFixture()
     const { disk, time } = fixture
@@ -489,7 +497,7 @@ class EndingThreads extends EventLoopThreads {
   }
 }
 
-test('a compaction is aborted by a truncation right after its last step, and nothing is marked clean', async () => {
+test('a truncation right after the last step of a compaction aborts the compaction, and no offset is marked clean', async () => {
   const fixture = compactionFixture()
   const { disk, time } = fixture
   const log = await logOf(fixture, ['a=1', 'a=2', 'a=3'])

@@ -77,7 +77,7 @@ class Compaction {
     keys: 0,
   }
   readonly #deletions: RemovedTombstones
-  /** The map has all keys up to this offset, inclusive. */
+  /** The offset map contains all keys up to and including this offset. */
   #mappedOffset: number
 
   constructor(input: CompactionInput, disk: BlockingDisk) {
@@ -231,7 +231,7 @@ class Compaction {
     return { ...source, offsetIndexBytes, timeIndexBytes: bytesOf(TIME_INDEX_SUFFIX) }
   }
 
-  /** Retention may have removed the segment since. It then needs no compaction. */
+  /** Whether the segment still exists. Retention may have deleted it since the compaction was planned, so that it needs no compaction. */
   #isThere(source: SourceSegment): boolean {
     return this.#disk.exists(this.#path(source, LOG_SUFFIX))
   }
@@ -247,7 +247,7 @@ class Compaction {
   }
 }
 
-/** The state of the transactions continues from one group to the next, but each group writes its own index. */
+/** Carries transaction state from one group of segments to the next. Each group writes its own transaction index. */
 class Transactions {
   readonly seen: CleanedTransactions
   onRetainedAbort: (transaction: AbortedTransaction) => void = () => {}

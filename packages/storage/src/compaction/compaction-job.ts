@@ -5,7 +5,7 @@ import type { LastOfProducer } from '../producers/producer-state.ts'
 export interface CompactionLimits {
   /** `segment.bytes`: the maximum total size of the source segments of one cleaned segment. */
   readonly segmentBytes: number
-  /** `segment.index.bytes`: the same limit for each of their indexes. */
+  /** `segment.index.bytes`: the maximum total size of the source segments' indexes, for each kind of index. */
   readonly segmentIndexBytes: number
   readonly indexIntervalBytes: number
   /** `delete.retention.ms` */
@@ -43,9 +43,9 @@ export interface CompactionInput extends CompactionLimits {
 }
 
 /**
- * Replaces all of its `sources`. Its files are complete and durable, and have names that end with `.cleaned`. Cleaned
- * segments must replace their sources in the order in which they are reported: a tombstone may only be removed when the
- * records that it deletes are gone.
+ * A compacted segment that replaces all of its `sources`. Its files are complete and durable, and have names that end with `.cleaned`.
+ * Cleaned segments must replace their sources in the order in which they are reported, because a tombstone may only be removed after the
+ * records that it deletes.
  */
 export interface CleanedSegment {
   readonly baseOffset: number
@@ -60,9 +60,9 @@ export interface CompactionStats {
   bytesWritten: number
   recordsRead: number
   recordsKept: number
-  /** Records without a key, which a compacted log cannot keep. */
+  /** The number of records that were removed because they have no key. */
   recordsWithoutKey: number
-  /** Tombstones and markers that are retained past their delete horizon, because a replica may need them. */
+  /** The number of tombstones and markers that are retained past their delete horizon, because a replica may need them. */
   deletionsKept: number
   keys: number
 }

@@ -80,8 +80,11 @@ class Model {
 
   /** Records that were not fsynced may be gone. */
   settleAt(logEndOffset: number): void {
-    assert.ok(logEndOffset >= this.syncedOffset, `everything synced is there: ${logEndOffset} < ${this.syncedOffset}`)
-    assert.ok(logEndOffset <= this.logEndOffset, 'no record is invented')
+    assert.ok(
+      logEndOffset >= this.syncedOffset,
+      `all fsynced records must survive: ${logEndOffset} < ${this.syncedOffset}`,
+    )
+    assert.ok(logEndOffset <= this.logEndOffset, 'the log contains only records that were appended')
     this.cutTo(logEndOffset)
   }
 
@@ -135,7 +138,7 @@ class Life {
     else await this.#truncate()
   }
 
-  /** As after an unclean election. */
+  /** Truncates the log, as a follower does after an unclean leader election. */
   async #truncate(): Promise<void> {
     const model = this.#model
     const { logStartOffset, logEndOffset, random } = model
@@ -310,8 +313,8 @@ class Life {
       for (const { offset, key, value } of readRecords(batch).toReversed()) {
         // Deleted records are no longer checked.
         if (offset >= endOffset || offset < this.#log.logStartOffset) continue
-        assert.ok(!(isDue && value === null), `the tombstone at ${offset} was due`)
-        assert.ok(!seen.has(String(key)), `offset ${offset} is not its key's newest below ${endOffset}`)
+        assert.ok(!(isDue && value === null), `the tombstone at ${offset} has expired and should have been removed`)
+        assert.ok(!seen.has(String(key)), `offset ${offset} is not the latest record of its key below ${endOffset}`)
         seen.add(String(key))
       }
     }
@@ -347,7 +350,7 @@ function checkRead(batches: readonly Buffer[], model: Model, { from, nowMs }: Re
   for (const record of model.records) {
     if (record.offset < Math.max(from, model.logStartOffset) || found.has(record.offset)) continue
     if (record.offset > model.cutAfter) continue
-    assert.ok(mayBeGone(record, model, nowMs), `the record at ${record.offset} is there`)
+    assert.ok(mayBeGone(record, model, nowMs), `the record at ${record.offset} must not have been removed`)
     model.recordsGone++
   }
 }
@@ -372,7 +375,11 @@ async function opened(model: Model, fixture: LogFixture, journal: Journal): Prom
   checkRead(batches, model, { from: log.logStartOffset, nowMs: fixture.time.wallMs() })
   for (const batch of model.lastBatch.values()) {
     if (batchBaseOffset(batch, 0) < log.logStartOffset) continue
-    assert.equal(log.producers.check(batch, 0, NOW_MS).kind, 'duplicate', 'a producer’s last batch is known')
+    assert.equal(
+      log.producers.check(batch, 0, NOW_MS).kind,
+      'duplicate',
+      'a retry of a producer’s last batch is detected as a duplicate',
+    )
   }
   return log
 }
@@ -434,5 +441,5 @@ test('a log that is compacted during writes, reads and crashes retains all requi
   })
   if (!isWhole) return
   assert.ok(compactions >= SEEDS, `${compactions} compactions completed`)
-  assert.ok(recordsGone > SEEDS, 'readers have found gaps')
+  assert.ok(recordsGone > SEEDS, 'readers have encountered offsets that compaction removed')
 })

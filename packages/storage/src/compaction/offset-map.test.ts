@@ -6,7 +6,7 @@ function key(index: number): Buffer {
   return Buffer.from(`key ${index}`)
 }
 
-test('returns the latest offset of each key, and none for unknown keys, at any load', () => {
+test('returns the latest offset of each key, and no offset for unknown keys, at any load factor', () => {
   const map = new OffsetMap({ bytesMax: 1 << 20, loadFactor: 1, keysMax: 5000 })
   for (let round = 0; round < 2; round++) {
     for (let i = 0; i < 5000; i++) assert.ok(map.put(key(i), round * 5000 + i))
@@ -32,7 +32,7 @@ test('stores offset 0 and offsets beyond 32 bits', () => {
   map.put(key(2), 2 ** 52)
   map.put(Buffer.alloc(0), 17)
   assert.deepEqual([map.get(key(0)), map.get(key(1)), map.get(key(2))], [0, 0xffff_ffff, 2 ** 52])
-  assert.equal(map.get(Buffer.alloc(0)), 17, 'the empty key is a key')
+  assert.equal(map.get(Buffer.alloc(0)), 17, 'the empty key is a valid key')
 })
 
 test('a map holds at least one key, so that every pass makes progress', () => {

@@ -16,7 +16,7 @@ import { assert } from '@ottla/base'
 
 const SLOT_WORDS = 6
 export const SLOT_BYTES = SLOT_WORDS * 4
-/** As in Kafka, any buffer space beyond this is unused. */
+/** The maximum size of the map. As in Kafka, a larger configured buffer is not fully used. */
 const BYTES_MAX = 0x7fff_ffff
 const TWO_TO_32 = 0x1_0000_0000
 
@@ -25,7 +25,7 @@ export interface OffsetMapOptions {
   readonly bytesMax: number
   /** `log.cleaner.io.buffer.load.factor`: the fraction of the slots that may be occupied. */
   readonly loadFactor: number
-  /** An upper bound on the number of keys. The map allocates no memory for more. */
+  /** An upper bound on the number of keys. The map allocates only as much memory as this many keys need. */
   readonly keysMax: number
 }
 
@@ -71,7 +71,7 @@ export class OffsetMap {
     return this.#words[at + 4]! * TWO_TO_32 + this.#words[at + 5]! - 1
   }
 
-  /** The first word of the slot with the key, or of the empty slot for it. */
+  /** Returns the index of the first word of the key's slot, or of the empty slot in which the key would be stored. */
   #find(digest: string): number {
     const words = this.#words
     const w0 = wordOf(digest, 0)

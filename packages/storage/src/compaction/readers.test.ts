@@ -27,12 +27,12 @@ function linesOf(batches: Iterable<Buffer>): string[] {
   return [...batches].flatMap((batch) => readRecords(batch).map(({ key, value }) => `${key}=${value ?? ''}`))
 }
 
-/** Reads the records from wherever they are now, without evicting the tail first. */
+/** Reads the records from memory or from the files, without evicting the tail cache first. */
 async function linesRead(log: Log, fixture: LogFixture): Promise<string[]> {
   return linesOf(await fixture.finished(readBatches(log)))
 }
 
-test('a deleted key does not reappear for a reader whose first records are still in memory', async () => {
+test('a deleted key does not reappear for a consumer that starts reading while the oldest records are still cached', async () => {
   const fixture = compactionFixture()
   const log = await fixture.finished(fixture.open())
   put(log, 'user', 'alive')
@@ -52,7 +52,7 @@ test('a deleted key does not reappear for a reader whose first records are still
   assert.ok(!seen.includes('user=alive'), `read: ${seen.join(', ')}`)
 })
 
-test('a tombstone is retained for delete.retention.ms even if the earlier keys did not fit into one pass', async () => {
+test('a tombstone is retained for delete.retention.ms even if the keys before it need more than one compaction pass', async () => {
   const fixture = compactionFixture()
   const log = await fixture.finished(fixture.open())
   put(log, 'user', 'alive')
@@ -74,7 +74,7 @@ test('a tombstone is retained for delete.retention.ms even if the earlier keys d
   assert.deepEqual(await linesRead(log, fixture), ['a=1', 'b=1', 'c=1', 'other=1'])
 })
 
-test('a follower keeps a tombstone for delete.retention.ms after it has removed the deleted records, however old the tombstone is', async () => {
+test('a follower retains even an old tombstone for delete.retention.ms after compacting away the records that it deletes', async () => {
   const fixture = compactionFixture()
   const leader = await fixture.finished(fixture.open())
   const follower = await fixture.finished(fixture.open({ directory: '/data/follower' }))
@@ -97,7 +97,7 @@ test('a follower keeps a tombstone for delete.retention.ms after it has removed 
   assert.deepEqual(await linesRead(follower, fixture), [])
 })
 
-test('a reader gets the one version that compaction has left of a key, and new records from memory', async () => {
+test('after a compaction, a read returns only the surviving version of a key, and serves newer records from memory', async () => {
   const fixture = compactionFixture()
   const log = await fixture.finished(fixture.open())
   for (let version = 0; version <= 300; version++) put(log, 'a', `${version}`)
@@ -109,12 +109,12 @@ test('a reader gets the one version that compaction has left of a key, and new r
   assert.deepEqual(await linesRead(log, fixture), ['a=300', 'b=1'])
   assert.ok(fixture.tail.liveBytes < bytes, 'memory that can no longer be read is released immediately')
   const newest = log.read({ offset: 301, maxOffset: 302, maxBytes: 1, minOneBatch: true })
-  assert.ok(!(newest instanceof Promise), 'what was not compacted is read from memory')
+  assert.ok(!(newest instanceof Promise), 'records that were not compacted are read from memory')
   newest.release()
   log.verify()
 })
 
-test('the bytes of a lease do not change while its records are compacted, and are accounted until it is released', async () => {
+test('leased bytes stay unchanged while their records are compacted, and count against the memory budget until released', async () => {
   const fixture = compactionFixture()
   const log = await fixture.finished(fixture.open())
   put(log, 'a', '1')
@@ -125,7 +125,7 @@ test('the bytes of a lease do not change while its records are compacted, and ar
   const lease = await readAt(log, 0)
   const held = Buffer.concat(lease.parts)
   await compacted(log, fixture)
-  assert.ok(fixture.tail.liveBytes > 0, 'its memory is in use')
+  assert.ok(fixture.tail.liveBytes > 0, 'the memory of the lease is still in use')
   for (let i = 0; i < 100; i++) put(log, 'b', 'x'.repeat(100))
   assert.deepEqual(Buffer.concat(lease.parts), held)
   lease.release()
@@ -134,7 +134,7 @@ test('the bytes of a lease do not change while its records are compacted, and ar
   assert.equal(fixture.tail.liveBytes, 0)
 })
 
-test('a log truncated below its compacted offset serves its next records from memory before they are written', async () => {
+test('after a truncation below the compacted offset, new records are served from memory before they are written to the file', async () => {
   const fixture = compactionFixture()
   const log = await fixture.finished(fixture.open())
   for (const value of ['1', '2', '3']) {
@@ -176,7 +176,11 @@ class Reader {
     lease.release()
     if (this.#offset < this.#log.logEndOffset) return
     if (nowMs - this.#startedMs < deleteRetentionMs) {
-      assert.deepEqual([...this.#state].sort(), [...expected].sort(), 'a reader at the end knows each key’s last state')
+      assert.deepEqual(
+        [...this.#state].sort(),
+        [...expected].sort(),
+        'a reader that reaches the end has the latest value of each key',
+      )
       this.ends++
     }
     this.#offset = 0
@@ -232,5 +236,5 @@ test('a consumer that reads the whole log within delete.retention.ms gets the la
   const isWhole = await eachSeed({ file: import.meta.url, count: 40 }, async (seed) => {
     ends += await readWhileCompacted(seededRandom(`readers ${seed}`))
   })
-  if (isWhole) assert.ok(ends > 400, `readers have come to the end ${ends} times`)
+  if (isWhole) assert.ok(ends > 400, `readers reached the end of the log ${ends} times`)
 })

@@ -1,6 +1,6 @@
 /**
- * Decides which tombstones, and markers of empty transactions, a compaction removes. Records the offset up to which it has removed any,
- * because a replica that has missed them must not continue past them.
+ * Decides which tombstones, and markers of empty transactions, a compaction removes. Also records the offset below which they were removed,
+ * because a replica that has missed them must not resume replication past them.
  */
 import { batchAttributes, batchBaseTimestamp, batchLastOffset, hasDeleteHorizon } from '@ottla/protocol/records'
 import type { CompactionInput, CompactionStats } from './compaction-job.ts'
@@ -16,7 +16,9 @@ export class RemovedTombstones {
     this.#stats = stats
   }
 
-  /** Whether a tombstone or marker in this batch is removed. The caller has established that no record in this log needs it. */
+  /**
+   * Whether the tombstones or the marker in this batch may be removed. The caller has checked that no record in this log depends on them.
+   */
   removes(batch: Buffer): boolean {
     const { nowMs, tombstonesDueMs } = this.#input
     const horizonMs = batchBaseTimestamp(batch, 0)

@@ -41,7 +41,7 @@ import type { CompactionStats } from './compaction-job.ts'
 import type { OffsetMap } from './offset-map.ts'
 import type { RemovedTombstones } from './removed-tombstones.ts'
 
-/** A record can grow by a longer size (varint), and by the longest timestamp delta (varlong) in place of one byte. */
+/** A record can grow in two places: its size field (a varint) can get longer, and a one-byte timestamp delta can become a full varlong. */
 const RECORD_GROWTH_BYTES_MAX = 5 + 10
 const VARLONG_BYTES_MAX = 10
 
@@ -49,7 +49,7 @@ export interface RetentionOptions {
   readonly map: OffsetMap
   /** Below this offset, an earlier compaction has removed the records that tombstones delete. */
   readonly firstDirtyOffset: number
-  /** The map has all keys up to this offset, inclusive. */
+  /** The offset map contains all keys up to and including this offset. */
   readonly mappedOffset: number
   readonly nowMs: number
   readonly deleteRetentionMs: number
@@ -60,7 +60,7 @@ export interface RetentionOptions {
 
 /** What compaction decides about a batch before it reads the records. */
 export interface BatchFate {
-  /** Whether all its records are removed. */
+  /** Whether all records of the batch are removed. */
   readonly discards: boolean
   /** Whether the batch is retained even if empty, because it is the last one of its producer or of its segment. */
   readonly keepsEmpty: boolean
@@ -95,8 +95,8 @@ export class BatchRetention {
   }
 
   /**
-   * Whether this compaction removes the records that the tombstones delete, or an earlier one did without setting a
-   * horizon.
+   * Whether the batch gets a new delete horizon. It does if this compaction removes the records that its tombstones delete, or if an
+   * earlier compaction removed them without setting a horizon.
    */
   #beginsHorizon(batch: Buffer): boolean {
     const { mappedOffset } = this.#options
@@ -166,7 +166,7 @@ class RetainedRecords {
   count = 0
   hasTombstone = false
 
-  /** Relative to the base timestamp of the batch. */
+  /** The largest timestamp of the retained records, relative to the base timestamp of the batch. */
   get maxDeltaMs(): number {
     return this.#maxDeltaMs
   }
@@ -189,7 +189,7 @@ class RetainedRecords {
     this.count++
   }
 
-  /** The bytes of the records, back to back. */
+  /** Returns the concatenated bytes of the retained records. */
   joined(): Buffer {
     const parts: Buffer[] = []
     for (let run = 0; run < this.#runs.length; run += 2) {
@@ -227,8 +227,8 @@ function writeRecord(
   const restAt = afterVarint(buffer, deltaAt)
   const bodyBytes = 1 + delta.length + (position - restAt)
   let at = writeVarint(into, bodyBytes, start)
-  assert(at === start + varintBytes(bodyBytes), 'A varint has its computed size')
-  // The attributes.
+  assert(at === start + varintBytes(bodyBytes), 'A written varint must have its precomputed size')
+  // Copy the record's attributes byte.
   into[at++] = buffer[deltaAt - 1]!
   at += delta.copy(into, at)
   buffer.copy(into, at, restAt, position)
@@ -255,7 +255,7 @@ function retainedHeader(batch: Buffer, kept: RetainedRecords): NewBatchHeader {
 
 function assemble(batch: Buffer, records: Buffer, header: NewBatchHeader): Buffer {
   const codec = codecOf(compressionOf(batchAttributes(batch, 0)))
-  assert(codec !== undefined, 'A batch that was read has a codec')
+  assert(codec !== undefined, 'A batch that was read successfully must have a known codec')
   const section = compress(codec, records)
   const built = Buffer.allocUnsafe(BATCH_OVERHEAD + section.length)
   section.copy(built, BATCH_OVERHEAD)

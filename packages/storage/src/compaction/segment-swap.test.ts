@@ -46,13 +46,13 @@ function addAborted(fixture: LogFixture): void {
   fixture.disk.syncAll()
 }
 
-/** Every record was written, the records are in order, and the latest of each key is present. */
+/** Checks that the log contains only records that were written, in order, including the latest record of each key. */
 async function check(log: Log, fixture: LogFixture, written: Written): Promise<number> {
   log.verify()
   assert.equal(log.logEndOffset, written.endOffset)
   const found = await contents(log, fixture)
   const places = found.map((line) => written.lines.indexOf(line))
-  assert.ok(!places.includes(-1), 'no record is invented')
+  assert.ok(!places.includes(-1), 'the log contains only records that were appended')
   assert.deepEqual(
     places,
     places.toSorted((left, right) => left - right),
@@ -134,7 +134,7 @@ test('a power failure during the recovery from a kill loses no segment', async (
     const { disk } = fixture
     const log = await fixture.finished(fixture.open())
     const written = await write(log, fixture)
-    // The process ends with the `.swap` names in place, and not durable.
+    // The process is killed after the files were renamed to `.swap`, but before the renames are durable.
     const { syncNames } = disk
     disk.syncNames = async (path) => {
       if (disk.list(path).some(({ name }) => name.endsWith('.log.swap'))) throw new DiskError('Killed', 'EIO')
@@ -150,7 +150,7 @@ test('a power failure during the recovery from a kill loses no segment', async (
   }
 })
 
-test('files left by a failed compaction do not affect the next one', async () => {
+test('files left by a failed compaction do not affect the next compaction', async () => {
   const points = (await operations()) + 2
   for (let point = 1; point <= points; point++) {
     for (let choice = 0; choice < CHOICES_PER_POINT; choice++) {

@@ -26,14 +26,14 @@ import {
 import type { LogFiles } from '../segment/log-files.ts'
 import type { Segment } from '../segment/segment.ts'
 
-/** The `.log` file comes last: until it has its new name, recovery can redo the other renames. */
+/** The `.log` file is renamed last, because recovery can redo the other renames as long as that file has its old name. */
 const SUFFIXES = [OFFSET_INDEX_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX, LOG_SUFFIX]
 
 export function hasCleanedFiles(disk: Disk, directory: string, baseOffset: number): boolean {
   return disk.exists(`${directory}/${fileName(baseOffset, LOG_SUFFIX)}${CLEANED_SUFFIX}`)
 }
 
-/** Step 1. Rejects with DiskError. */
+/** Performs step 1 of the swap: renames the `.cleaned` files to `.swap`. Rejects with DiskError. */
 export async function renameCleanedToSwap(logFiles: LogFiles, baseOffset: number): Promise<void> {
   const { disk, directory } = logFiles
   for (const suffix of SUFFIXES) {
@@ -43,7 +43,7 @@ export async function renameCleanedToSwap(logFiles: LogFiles, baseOffset: number
   await logFiles.syncNames()
 }
 
-/** The end of step 2, when the caller has renamed the sources, and step 3. Rejects with DiskError. */
+/** Completes step 2 of the swap, after the caller has renamed the sources, and then performs step 3. Rejects with DiskError. */
 export async function renameSwapToFinal(logFiles: LogFiles, segment: Segment): Promise<void> {
   const { disk, directory } = logFiles
   const { baseOffset } = segment
@@ -53,7 +53,7 @@ export async function renameSwapToFinal(logFiles: LogFiles, segment: Segment): P
     if (disk.exists(path + SWAP_SUFFIX)) disk.rename(path + SWAP_SUFFIX, path)
   }
   segment.named()
-  // An empty index was only needed to replace the old one. A segment without aborted transactions has no such file.
+  // An empty transaction index was needed only to replace the old index. A segment without aborted transactions has no such file.
   const aborted = `${directory}/${fileName(baseOffset, TRANSACTION_INDEX_SUFFIX)}`
   if (disk.stat(aborted)?.size === 0) disk.remove(aborted)
   await logFiles.syncNames()

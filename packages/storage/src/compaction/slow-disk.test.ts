@@ -42,7 +42,7 @@ async function atEachSync(fixture: LogFixture, running: Promise<unknown>, act: (
   }
 }
 
-test('records are appended and read while a slow disk makes a replaced segment durable', async () => {
+test('appends and reads proceed while the fsync of a segment swap is pending', async () => {
   const fixture = compactionFixture()
   const log = await logWithAborted(fixture)
   const aborted = (await log.abortedTransactions(0, 4))!
@@ -65,7 +65,7 @@ test('records are appended and read while a slow disk makes a replaced segment d
   reopened.verify()
 })
 
-test('a log is not truncated at either end before a replaced segment is durable', async () => {
+test('truncation and segment deletion wait until a segment swap is durable', async () => {
   for (const change of ['truncate', 'remove'] as const) {
     const fixture = compactionFixture()
     const log = await logWithAborted(fixture)

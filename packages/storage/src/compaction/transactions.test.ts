@@ -130,7 +130,7 @@ function nextEntry(random: Random, value: string): Entry {
   return { producerId, kind, key: KEYS[random.below(KEYS.length)]!, value: random.below(6) === 0 ? null : value }
 }
 
-test('a read_committed consumer sees the last committed value of each key, whatever was compacted or lost', async () => {
+test('a read_committed consumer sees the last committed value of each key after any sequence of compactions and failures', async () => {
   await eachSeed({ file: import.meta.url, count: SEEDS }, async (seed) => {
     const random = seededRandom(`compacted transactions ${seed}`)
     const fixture = compactionFixture({ random, settings: { segmentBytes: 500 } })

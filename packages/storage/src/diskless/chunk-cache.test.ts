@@ -26,7 +26,7 @@ function fixture(seed: number | string = 1) {
   return { disk, logger, open, sizes, bytes }
 }
 
-test('a chunk is read as it was written or not at all, and the newest chunks are cached', async () => {
+test('a read returns either the exact bytes that were cached or a miss, and the newest chunks are always cached', async () => {
   await eachSeed({ file: import.meta.url, count: 10 }, async (seed) => {
     const random = seededRandom(seed)
     const { open, bytes } = fixture(seed)
@@ -40,7 +40,8 @@ test('a chunk is read as it was written or not at all, and the newest chunks are
         const position = random.below(expected.length)
         const into = Buffer.alloc(expected.length - position)
         if (await cache.read(key, into, position)) assert.deepEqual(into, expected.subarray(position))
-        else assert.ok(Number(key) <= number - 2, `${key} is not here at ${number}`)
+        else
+          assert.ok(Number(key) <= number - 2, `chunk ${key} is missing from the cache after chunk ${number} was added`)
       }
       assert.ok(bytes() <= BYTES_MAX)
     }

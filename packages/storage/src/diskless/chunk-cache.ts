@@ -14,7 +14,7 @@ export const CACHE_PREFIX = '.ottla_diskless_cache'
 
 export interface ChunkCacheOptions {
   readonly disk: Disk
-  /** A log directory. */
+  /** The log directory in which the cache files are stored. */
   readonly directory: string
   readonly bytesMax: () => number
   readonly logger: Logger
@@ -23,9 +23,9 @@ export interface ChunkCacheOptions {
 /** The cache is split into at least this many files, which are the unit of eviction. */
 const FILES_MIN = 16
 const FILE_BYTES_MAX = 64 * 1024 * 1024
-/** Removing more in one call would block the event loop. */
+/** The maximum number of bytes evicted per call. Removing more at once would block the event loop. */
 const REMOVED_BYTES_MAX = 4 * FILE_BYTES_MAX
-/** The space that other files may need before the next call of `giveBack`. */
+/** The free disk space that is reserved for other files until the next call of `giveBack`. */
 const FREE_BYTES_MIN = REMOVED_BYTES_MAX
 
 interface CacheFile {
@@ -83,7 +83,7 @@ export class ChunkCache implements Disposable {
     }
   }
 
-  /** Evicts files if others need the space. Called every second. */
+  /** Evicts cache files if other files need the disk space. Called every second. */
   giveBack(): void {
     if (this.#bytes === 0) return
     try {
@@ -93,14 +93,14 @@ export class ChunkCache implements Disposable {
     }
   }
 
-  /** Returns false if more than one call is needed. */
+  /** Evicts files until the cache fits into `bytes`. Returns false if another call is needed to get there. */
   #shrinkTo(bytes: number): boolean {
     const least = this.#bytes - REMOVED_BYTES_MAX
     while (this.#bytes > bytes && this.#bytes > least) this.#removeOldest()
     return this.#bytes <= bytes
   }
 
-  /** Half of the space that would be free without the cache, because the logs also need space. */
+  /** The size limit of the cache: half of the disk space that would be free without it, because the logs also need space. */
   get #bytesMax(): number {
     const { disk, directory, bytesMax } = this.#options
     const freeBytes = this.#bytes + disk.space(directory).usableBytes
@@ -129,7 +129,7 @@ export class ChunkCache implements Disposable {
   #failed(error: unknown): void {
     if (!(error instanceof DiskError)) throw error
     this.#removeAll()
-    // A full disk is temporary, and is handled by the logs.
+    // A full disk is a temporary condition that the logs handle, so it does not disable the cache.
     if (error.code === 'ENOSPC' || this.#hasFailed) return
     this.#hasFailed = true
     const { logger, directory } = this.#options
@@ -149,7 +149,7 @@ export class ChunkCache implements Disposable {
       try {
         this.#removeOldest()
       } catch (error) {
-        // The next startup retries.
+        // The next startup retries the removal.
         if (!(error instanceof DiskError)) throw error
       }
     }

@@ -18,7 +18,7 @@ function add(objects: DeletedObjects, deleted: ReadonlyMap<string, number>): Pro
   return objects.update(1, () => ({ deleted, quarantined: new Map() }))
 }
 
-test('only references to objects that were deleted lose their records, and keep their offsets', async () => {
+test('only batches that reference a deleted object are emptied, and they keep their offsets', async () => {
   const store = new MemoryObjectStore()
   const open = () => new DeletedObjects({ store, clusterId: () => 'c' })
   await add(open(), new Map([[FIRST, 5]]))
@@ -41,7 +41,7 @@ test('only references to objects that were deleted lose their records, and keep 
   }
 })
 
-test('an unreadable ledger discards no records, and is rewritten', async () => {
+test('an unreadable ledger of deleted objects causes no records to be discarded, and is rewritten', async () => {
   const store = new MemoryObjectStore()
   const deleted = new DeletedObjects({ store, clusterId: () => 'c' })
   await store.put(deletedKey('c', 1), bytesSource(Buffer.from('{')))
@@ -51,7 +51,7 @@ test('an unreadable ledger discards no records, and is rewritten', async () => {
   assert.equal((await deleted.emptied([reference]))[0]!.length, 61)
 })
 
-test('the ledger retains the newest writers', async () => {
+test('a full ledger of deleted objects retains the entries of the newest writers', async () => {
   const deleted = new DeletedObjects({ store: new MemoryObjectStore(), clusterId: () => 'c' })
   const writers = Array.from({ length: 1001 }, (_, at) => String(at).padStart(21, 'A').padEnd(22, 'A'))
   await add(deleted, new Map(writers.map((writer) => [writer, 1])))

@@ -1,10 +1,11 @@
 /**
- * Records which shared objects were deleted. A replica that was offline may still have references to them. If it becomes leader in an
- * unclean election, and so did the previous leader, no broker has uploaded these records. They are lost, and the partition's upload
- * continues without them. A missing object alone does not prove this: `object.store` may point to the wrong location, and then nothing may
- * be discarded.
+ * Records which shared objects were deleted. A replica that was offline may still have references to deleted objects. If both this replica
+ * and the previous leader were elected uncleanly, no broker has uploaded the referenced records. The records are lost, and the partition's
+ * upload continues without them. A missing object alone does not prove such a loss: `object.store` may point to the wrong location, in
+ * which case nothing may be discarded.
  *
- * The object store holds one ledger per broker. The broker updates it, or the controller once the broker is removed:
+ * The object store holds one ledger per broker. The broker updates its own ledger, and the controller takes over once the broker is
+ * removed:
  * `{ "version": 1, "writers": [["writer", 17], …], "quarantined": [["writer", 40, 1700000000000], …] }`.
  *
  * - `writers`: this writer's objects below this number were deleted, or are about to be. New writers are appended.
@@ -17,11 +18,11 @@ import type { TimedStore } from '../remote/timed-store.ts'
 import { deletedKey, isReference, placeOf, withoutRecords } from '../segment/diskless-reference.ts'
 
 const VERSION = 1
-/** Each start of a broker with diskless topics adds a writer. The oldest are evicted. */
+/** The maximum number of writers in a ledger. Each start of a broker with diskless topics adds a writer, and the oldest are evicted. */
 const WRITERS_MAX = 1000
-/** The objects of additional writers are retained until the list has space for them. */
+/** The maximum number of quarantined writers. The objects of further writers are retained until the list has space for them. */
 export const QUARANTINED_MAX = 400
-/** Enough for both lists at their limits. Earlier releases read no more. */
+/** The maximum size of a ledger. It fits both lists at their limits, and earlier releases cannot read a larger ledger. */
 const BYTES_MAX = 64 * 1024
 
 export interface DeletedObjectsOptions {
@@ -37,7 +38,7 @@ export interface Quarantine {
 
 /** Both maps are keyed by writer. */
 export interface Ledger {
-  /** The number below which objects are deleted. */
+  /** For each writer, the object number below which its objects are deleted. */
   readonly deleted: ReadonlyMap<Uuid, number>
   readonly quarantined: ReadonlyMap<Uuid, Quarantine>
 }
@@ -120,7 +121,7 @@ function format({ deleted, quarantined }: Ledger): string {
   } satisfies LedgerDocument)
 }
 
-/** Empty if this release cannot read the ledger: then no record is treated as lost, and each quarantine starts again. */
+/** Returns an empty ledger if this release cannot parse the text. No record is then treated as lost, and each quarantine restarts. */
 function parse(text: string): Ledger {
   try {
     const { version, writers, quarantined = [] } = JSON.parse(text) as LedgerDocument

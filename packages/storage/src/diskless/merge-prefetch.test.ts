@@ -48,7 +48,7 @@ function fixture(count: number, valueBytes = 10) {
   return { time, store, run, upload, expected }
 }
 
-test('a merge reads a limited number of small objects, in parallel and before its upload', async () => {
+test('a merge prefetches a limited number of small objects in parallel before it starts its upload', async () => {
   const w = fixture(1500)
   const prefetched = await w.run()
   assert.deepEqual([prefetched.batches.length, w.store.reads, w.time.monotonicMs()], [1024, 1024, 64 * GET_MS])
@@ -56,7 +56,7 @@ test('a merge reads a limited number of small objects, in parallel and before it
   assert.equal(w.store.reads, 1024)
 })
 
-test('cached batches do not count towards the limit', async () => {
+test('cached batches do not count towards the prefetch limit', async () => {
   const w = fixture(1500)
   assert.deepEqual([(await w.run(0, true)).batches.length, w.store.reads], [1500, 0])
 })
@@ -67,7 +67,7 @@ test('a merge holds at most 16 MiB in memory', async () => {
   assert.ok(batches.length === loaded.size && bytes <= 2 ** 24 && bytes > 2 ** 24 - 61_000)
 })
 
-test('large batches stream into the upload in parallel', async () => {
+test('large batches are read in parallel and streamed into the upload', async () => {
   const w = fixture(32, 70_000)
   const prefetched = await w.run()
   assert.equal(w.store.reads, 0)
@@ -75,7 +75,7 @@ test('large batches stream into the upload in parallel', async () => {
   assert.equal(w.time.monotonicMs(), 2 * GET_MS)
 })
 
-test('a merge keeps what precedes a failed read, and the next one reports the failure', async () => {
+test('a merge uploads the batches that precede a failed read, and the next merge reports the failure', async () => {
   const w = fixture(100)
   w.store.absent = 37
   assert.ok((await w.upload(await w.run())).equals(w.expected(37)))

@@ -1,8 +1,9 @@
 /**
- * Decides how many batches one merge takes, and reads the small ones from the object store before the upload starts.
+ * Decides how many batches one merge includes, and prefetches the small batches from the object store before the upload starts.
  *
- * The timeout of an upload grows with its bytes. That covers large reads, which therefore stream into the upload, but not thousands of small
- * ones. A merge ends at its limits, or before the first read that fails: what was read until then is uploaded, so each attempt makes progress.
+ * The timeout of an upload grows with its size. That leaves enough time for large reads, which are therefore streamed into the upload, but
+ * not for thousands of small reads. A merge ends at its limits, or before the first read that fails. The batches read until then are
+ * uploaded, so each attempt makes progress.
  */
 import { ObjectSourceError } from '@ottla/base/objects'
 import type { WithProbes } from '@ottla/base/probes'
@@ -11,11 +12,14 @@ import { type BatchPlace, followsInObject, isReference, placeOf } from '../segme
 import { readInParallel } from './parallel-reads.ts'
 import { type ReadObject, ReferencedBatches } from './referenced-batches.ts'
 
-/** The maximum number of object store requests for one merged segment. Each object takes one. */
+/** The maximum number of object store requests for one merged segment. Each source object takes one request. */
 const READS_MAX = 1024
-/** A read of this size adds a quarter of a second to the timeout of the upload, and several run in parallel. */
+/**
+ * Reads of at least this size are streamed instead of prefetched. Such a read adds a quarter of a second to the timeout of the upload, and
+ * several of them run in parallel.
+ */
 const STREAMED_BYTES_MIN = 64 * 1024
-/** Prefetched bytes stay in memory until the upload ends. */
+/** The maximum size of the prefetched batches, which stay in memory until the upload ends. */
 const PREFETCHED_BYTES_MAX = 16 * 1024 * 1024
 
 export interface PrefetchOptions extends WithProbes {
@@ -28,7 +32,7 @@ export interface PrefetchOptions extends WithProbes {
 export interface Prefetched {
   /** A non-empty prefix of the given batches. */
   readonly batches: readonly Buffer[]
-  /** The batches that were read, by their references. */
+  /** The prefetched batches, keyed by their reference batch. */
   readonly loaded: ReadonlyMap<Buffer, Buffer>
 }
 
@@ -58,7 +62,7 @@ export async function prefetch(batches: readonly Buffer[], options: PrefetchOpti
   return { batches: batches.slice(0, readable), loaded }
 }
 
-/** Returns how many batches are within the limits, and which of their runs are read before the upload. */
+/** Returns how many batches fit within the limits, and which runs of adjacent batches are prefetched before the upload. */
 function plan(batches: readonly Buffer[], { isCached, probes }: PrefetchOptions): { small: Run[]; count: number } {
   const readsMax = probes?.knob('diskless.merge-reads-max') ?? READS_MAX
   const small: Run[] = []

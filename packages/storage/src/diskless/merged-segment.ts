@@ -11,7 +11,7 @@ import { SegmentIndexes } from '../segment/segment-indexes.ts'
 import { type PrefetchOptions, prefetch } from './merge-prefetch.ts'
 import { ReferencedBatches } from './referenced-batches.ts'
 
-/** Each reference takes a few hundred bytes of memory during the merge. */
+/** The maximum number of batches per merge. Each reference takes a few hundred bytes of memory during the merge. */
 const BATCHES_MAX = 50_000
 const INDEX_INTERVAL_BYTES = 4096
 
@@ -20,13 +20,13 @@ export interface MergeOptions extends PrefetchOptions {
   readonly startOffset: number
   /** The maximum size of the merged segment, which always contains at least one batch. */
   readonly bytesMax: number
-  /** What to copy in place of these batches, with the same offsets. */
+  /** Returns the batches to copy in place of the given batches. The replacements must have the same offsets. */
   readonly replace?: ((batches: readonly Buffer[]) => Promise<readonly Buffer[]>) | null
 }
 
 export interface MergedSegment {
   readonly baseOffset: number
-  /** If this is before the end of the source segment, the rest is merged later. */
+  /** The end offset of the merged segment. If it is below the end of the source segment, the rest is merged later. */
   readonly endOffset: number
   readonly maxTimestamp: number
   readonly log: ObjectSource

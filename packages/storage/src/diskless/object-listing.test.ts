@@ -4,7 +4,7 @@ import type { ObjectStore } from '@ottla/base/objects'
 import { objectKey } from '../segment/diskless-reference.ts'
 import { ObjectListing } from './object-listing.ts'
 
-test('all brokers are listed, even if the store skips a folder whose name is the bound of a listing', async () => {
+test('lists the folders of all brokers, even if the store omits the folder after which a listing starts', async () => {
   const keys = [1, 10, 2, 20].map((brokerId) =>
     objectKey('c', { brokerId, writer: 'A'.repeat(22), number: 0, bytes: 1 }),
   )

@@ -57,7 +57,7 @@ function fixture(options: Partial<ObjectWriterOptions> = {}) {
 }
 
 describe('ObjectWriter', () => {
-  test('the batches of one interval go into one object, grouped by partition', async () => {
+  test('the batches of one flush interval are uploaded as one object, grouped by partition', async () => {
     const { time, store, uploads, writer, answers, add, read } = fixture()
     for (const [text, partition] of [
       ['a1', 0],
@@ -85,7 +85,7 @@ describe('ObjectWriter', () => {
     assert.equal(time.pendingTimers, 0)
   })
 
-  test('a full object does not wait for the interval', async () => {
+  test('a full object is uploaded without waiting for the flush interval', async () => {
     const { time, uploads, add } = fixture()
     add('a'.repeat(999))
     await time.settle()
@@ -113,7 +113,7 @@ describe('ObjectWriter', () => {
     assert.equal(writer.completedNumber, 2)
   })
 
-  test('a failed upload fails its own batches, in order', async () => {
+  test('a failed upload fails only the batches that it contains, in append order', async () => {
     const { time, uploads, writer, answers, places, add, read } = fixture()
     add('a1')
     await time.run(INTERVAL_MS)
@@ -130,7 +130,7 @@ describe('ObjectWriter', () => {
     assert.equal(await read('a2'), 'a2')
   })
 
-  test('while the store is slow, objects grow in size rather than in number', async () => {
+  test('while the store is slow, the writer uploads larger objects instead of more objects', async () => {
     const { time, store, uploads, answers, add } = fixture({ uploadsMax: 1 })
     add('first')
     await time.run(INTERVAL_MS)
@@ -147,7 +147,7 @@ describe('ObjectWriter', () => {
     assert.equal((await store.list('')).length, 2)
   })
 
-  test('a hung upload blocks its partition until it is hedged', async () => {
+  test('a hung upload blocks its partition until a hedged request succeeds', async () => {
     const { time, uploads, answers, add } = fixture()
     add('a1')
     await time.run(INTERVAL_MS)
@@ -172,7 +172,7 @@ describe('ObjectWriter', () => {
     assert.equal(add('b'), true)
   })
 
-  test('producers pause while too much is pending, and resume when it is stored', async () => {
+  test('producers are paused while too many bytes are pending, and resume once those bytes are uploaded', async () => {
     const { time, uploads, writer, add } = fixture({ bytesMax: 100 })
     add('a'.repeat(99))
     assert.equal(writer.whenRoom, null)
@@ -188,7 +188,7 @@ describe('ObjectWriter', () => {
     assert.deepEqual([isRoom, writer.whenRoom], [true, null])
   })
 
-  test('closing uploads the collected batches, and waits for all of them', async () => {
+  test('close uploads the buffered batches, and waits until all uploads have finished', async () => {
     const { time, uploads, writer, answers, add } = fixture({ uploadsMax: 1 })
     add('a1')
     await time.run(INTERVAL_MS)
@@ -207,7 +207,7 @@ describe('ObjectWriter', () => {
     await fixture().writer[Symbol.asyncDispose]()
   })
 
-  test('whatever the store does, each batch completes once, in order, and is at the reported location', async () => {
+  test('with random store delays and failures, each batch completes once, in order, and is stored at the reported location', async () => {
     await eachSeed({ file: import.meta.url, count: 50 }, async (seed) => {
       const random = seededRandom(seed)
       const w = fixture({ uploadsMax: 1 + random.below(4), bytesMax: 3_000 })

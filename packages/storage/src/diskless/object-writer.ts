@@ -42,7 +42,7 @@ export interface CollectedBatch {
 }
 
 interface Waiting {
-  /** Empty once the batch has been copied into the object's content. */
+  /** The bytes of the batch. Empty once they have been copied into the object's content. */
   readonly bytes: Buffer
   readonly size: number
   readonly answer: CollectedBatch['answer']
@@ -67,7 +67,7 @@ export class ObjectWriter implements AsyncDisposable {
   readonly #queues = new Map<string, Queue>()
   #collection: Collection = new Map()
   #collectedBytes = 0
-  /** Runs while the collection may still wait for more batches. */
+  /** The linger timer. It runs while the current object may still wait for more batches. */
   #timer: Timer | null = null
   #isDue = false
   #heldBytes = 0
@@ -182,7 +182,7 @@ export class ObjectWriter implements AsyncDisposable {
     this.#endIfDone()
   }
 
-  /** Completes each partition's leading batches whose outcomes are known. Their owners append them from the callback. */
+  /** Completes the batches at the head of each partition's queue whose outcome is known. Their owners append them from the callback. */
   *#answers(collection: Collection): Generator<void, void> {
     for (const queue of collection.keys()) {
       while (queue.waiting[0]?.outcome != null) {
@@ -217,7 +217,7 @@ export class ObjectWriter implements AsyncDisposable {
   }
 }
 
-/** The content of the object, in the chunks that the cache stores individually. */
+/** Returns the content of the object, split into the chunks that the cache stores individually. */
 function chunksOf(batches: readonly Waiting[]): Buffer[] {
   const bytes = batches.reduce((sum, { size }) => sum + size, 0)
   const chunks: Buffer[] = []

@@ -8,7 +8,10 @@ export interface ReadFailure {
   readonly error: unknown
 }
 
-/** Starts the reads in order, and none after a failure. Resolves when none is in flight, so that their buffers can be reused. */
+/**
+ * Starts the reads in order, and starts no further read after a failure. Resolves when no read is in flight, so that the buffers can be
+ * reused.
+ */
 export async function readInParallel<Item>(
   items: readonly Item[],
   read: (item: Item) => Promise<unknown>,

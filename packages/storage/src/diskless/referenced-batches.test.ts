@@ -52,7 +52,7 @@ test('a reference is a valid batch with the original header and the location of 
   assert.throws(() => placeOf(damaged, 0), { name: 'CorruptLogError' })
 })
 
-test('readers get the original batches with their offsets and epochs, whatever part they read', async () => {
+test('a read of any range resolves references to the original batches, with their assigned offsets and epochs', async () => {
   const { originals, batches, objects, reads } = log(20)
   const read = new ReferencedBatches(batches, { objects, clusterId: 'cluster' })
   const whole = Buffer.concat(originals)
@@ -72,7 +72,7 @@ test('readers get the original batches with their offsets and epochs, whatever p
   }
 })
 
-test('with checks enabled, no part of a corrupt batch is returned, and other batches are', async () => {
+test('with checksum verification enabled, no part of a corrupt batch is returned, while valid batches are still served', async () => {
   const { originals, batches, objects, content } = log(20)
   const read = new ReferencedBatches(batches, { objects, clusterId: 'cluster', isChecked: true })
   const whole = Buffer.concat(originals)
@@ -93,7 +93,7 @@ test('with checks enabled, no part of a corrupt batch is returned, and other bat
   assert.ok(refused > 10 && refused < 490)
 })
 
-test('different bytes in the object are not mistaken for the batch', async () => {
+test('a read fails if the object contains other bytes than the referenced batch', async () => {
   const { batches, content, objects } = log(3)
   content.fill(1)
   const read = new ReferencedBatches(batches, { objects, clusterId: 'cluster' })

@@ -26,11 +26,11 @@ export interface ReferencedBatchesOptions {
   readonly clusterId: string
   /** Whether to verify each batch's checksum, even if only part of the batch is read. Consumers verify their own batches. */
   readonly isChecked?: boolean
-  /** Batches that need not be read, by their references. */
+  /** Batches that are already in memory, keyed by their reference batch. */
   readonly loaded?: ReadonlyMap<Buffer, Buffer>
 }
 
-/** The batches from index `from` up to `to`, which one read returns. `into` receives their bytes from `position` on. */
+/** The batches from index `from` up to `to`, which are fetched with a single read. `into` receives their bytes from `position` on. */
 interface Run {
   readonly from: number
   readonly to: number
@@ -58,7 +58,7 @@ export class ReferencedBatches implements ObjectSource {
     this.#ends = new Float64Array(batches.length)
     let end = 0
     for (const [at, batch] of batches.entries()) {
-      assert(batchSize(batch, 0) === batch.length, 'A buffer contains exactly one batch')
+      assert(batchSize(batch, 0) === batch.length, 'Each buffer must contain exactly one batch')
       end += readableBytes(batch, 0)
       this.#ends[at] = end
     }
@@ -74,11 +74,11 @@ export class ReferencedBatches implements ObjectSource {
   }
 
   /**
-   * Fills `into`, which must fit all batches, with the leading ones: as many as arrive until `isLate` returns true, but at least one. They
-   * may be spread over hundreds of objects. Returns the number of bytes. Rejects like `read`.
+   * Reads a prefix of the batches into `into`, which must be large enough for all of them. The batches may be spread over hundreds of
+   * objects, so reading stops once `isLate` returns true, but at least one batch is read. Returns the number of bytes. Rejects like `read`.
    */
   async readFirst(into: Buffer, isLate: () => boolean): Promise<number> {
-    assert(into.length === this.size, 'The buffer fits all batches')
+    assert(into.length === this.size, 'The buffer must be large enough for all batches')
     let done = 0
     for (const run of this.#runsFor(into, 0)) {
       if (done > 0 && isLate()) break
@@ -125,13 +125,15 @@ export class ReferencedBatches implements ObjectSource {
     }
   }
 
-  /** The batch itself, if no object has to be read for it. */
+  /** Returns the batch if it is available without reading an object. */
   #inMemory(index: number): Buffer | undefined {
     const batch = this.#batches[index]!
     return isReference(batch, 0) ? this.#loaded?.get(batch) : batch
   }
 
-  /** The index of the first later batch that is not contiguous with this one in the same object, or that begins at `end`. */
+  /**
+   * Returns the index of the first later batch that is not stored contiguously with this batch in the same object, or that begins at `end`.
+   */
   #nextElsewhere(index: number, end: number): number {
     let next = index + 1
     if (this.#inMemory(index) !== undefined) return next

@@ -20,14 +20,17 @@ const VERSION = '0'
 export const RECOVERY_POINT_NAME = 'recovery-point-offset-checkpoint'
 /** The start offset of each log. */
 export const LOG_START_NAME = 'log-start-offset-checkpoint'
-/** A recent high watermark. */
+/** Stores a recent high watermark of each partition. */
 export const HIGH_WATERMARK_NAME = 'replication-offset-checkpoint'
 
-/** The log is compacted below this offset. */
+/** Stores the offset below which each log is compacted. */
 export const CLEANER_OFFSET_NAME = 'cleaner-offset-checkpoint'
 /** Below this offset, tombstones may have been removed from the log. Specific to Ottla; Kafka and older Ottla versions ignore the file. */
 export const REMOVED_DELETIONS_NAME = 'removed-deletions-offset-checkpoint'
-/** The log contains no record that a tombstone below this offset deletes, unless it also contains the tombstone. Also specific to Ottla. */
+/**
+ * Stores the offset below which each tombstone has taken effect: the log contains a record that such a tombstone deletes only if it also
+ * contains the tombstone. This file is also specific to Ottla.
+ */
 const CLEAN_OFFSET_NAME = 'clean-offset-checkpoint'
 
 /**
@@ -91,7 +94,7 @@ export class OffsetCheckpoint {
   #isDirty = false
   /** The most recently started write. */
   #written: Promise<void> = Promise.resolve()
-  /** The write that starts when the current one completes. */
+  /** The write that starts when the current write completes. */
   #next: Promise<void> | null = null
   /** Why the file could not be read; null if it could. */
   #damage: CheckpointError | null = null
@@ -130,7 +133,7 @@ export class OffsetCheckpoint {
 
   /** The change becomes durable with the next flush. */
   set(topic: string, partition: number, offset: number): void {
-    assert(Number.isSafeInteger(offset) && offset >= 0, 'A checkpointed offset is a non-negative integer')
+    assert(Number.isSafeInteger(offset) && offset >= 0, 'A checkpointed offset must be a non-negative integer')
     if (this.get(topic, partition) === offset) return
     this.#offsets.set(`${topic} ${partition}`, offset)
     this.#isDirty = true
@@ -231,7 +234,10 @@ export class LogDirectoryCheckpoints {
     await this.logStarts.flush()
   }
 
-  /** Never lowers a start offset: a higher one may be in flight to the disk, and the log advances to it once it is durable. */
+  /**
+   * Raises a log start offset in memory. It is never lowered, because a higher offset may be in flight to the disk, and the log advances to
+   * that offset once it is durable.
+   */
   noteStart({ topic, partition }: PartitionName, offset: number): void {
     this.logStarts.set(topic, partition, Math.max(this.logStarts.get(topic, partition) ?? 0, offset))
   }
@@ -243,8 +249,8 @@ export class LogDirectoryCheckpoints {
 
   /** Like `OffsetCheckpoint.flush`, for all checkpoints. */
   async flush(): Promise<void> {
-    // Flush this before the high watermarks: a log without a checkpointed high watermark is treated as a replica that may lack any
-    // tombstone (log-opener.ts).
+    // Flush the removed-tombstone offsets before the high watermarks. A log without a checkpointed high watermark is treated as a replica
+    // that may lack any tombstone (log-opener.ts).
     await this.removedTombstones.flush()
     const outcomes = await Promise.allSettled(this.#all().map((checkpoint) => checkpoint.flush()))
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason

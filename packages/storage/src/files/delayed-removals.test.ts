@@ -32,7 +32,7 @@ function namesOf(disk: MemoryDisk): string {
     .join('')
 }
 
-test('paths are requested and removed when their delay has elapsed', async () => {
+test('resolves the paths of files and removes them only after the delay has elapsed', async () => {
   const disk = new MemoryDisk()
   const { time, removals } = setUp(disk)
   removals.after(100, () => ['/3', '/4'])
@@ -47,7 +47,7 @@ test('paths are requested and removed when their delay has elapsed', async () =>
   assert.equal(removals.count, 0)
 })
 
-test('only a few files are removed at a time', async () => {
+test('limits the number of concurrent file removals', async () => {
   const disk = new SlowDisk()
   const { time, removals } = setUp(disk)
   removals.remove(['/0', '/1', '/2', '/3', '/4', '/5'])
@@ -63,7 +63,7 @@ test('only a few files are removed at a time', async () => {
   assert.equal(namesOf(disk), '6789')
 })
 
-test('shutdown skips the delay, and removes everything', async () => {
+test('shutdown removes all pending files without waiting for their delay', async () => {
   const disk = new MemoryDisk()
   const { time, removals } = setUp(disk)
   removals.after(Number.MAX_SAFE_INTEGER, () => ['/3'])

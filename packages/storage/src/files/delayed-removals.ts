@@ -57,7 +57,7 @@ export class DelayedRemovals implements AsyncDisposable {
     this.#removeNext()
   }
 
-  /** The number of files and directories awaiting removal. A callback is counted as one. */
+  /** The number of files and directories awaiting removal. A pending `takePaths` callback is counted as one path. */
   get count(): number {
     return this.#waiting.size + this.#taking.size + this.#due.length + this.#removing.size
   }
@@ -106,14 +106,14 @@ export class DelayedRemovals implements AsyncDisposable {
     }
   }
 
-  /** If this fails, the next startup recognizes the path by its name and removes it. */
+  /** Removes one path. If the removal fails, the next startup recognizes the path by its name and removes it. */
   async #remove(path: string): Promise<void> {
     try {
       await this.#options.disk.removeTree(path)
     } catch (error) {
       this.#failedIn.add(dirname(path))
       this.#options.logger.warn(
-        'Cannot remove a deleted file or directory. It uses disk space until the next startup, which retries',
+        'Cannot remove a deleted file or directory. It uses disk space until the next startup, which retries the removal',
         { event: 'file.deletion-failed', ...taskFields('file-deletion'), path, error },
       )
     }

@@ -19,7 +19,7 @@ interface SyncOptions {
   readonly offset: number
 }
 
-/** Creates the file for `offset`. If even that fails, only this process knows of the failed fsync. */
+/** Creates the `.unsure` file for `offset`. If the file cannot be created, only this process knows about the failed fsync. */
 export function noteFailedSync(disk: Disk, directory: string, offset: number): void {
   try {
     disk.open(`${directory}/${fileName(offset, FAILED_SYNC_SUFFIX)}`, { create: true }).close()
@@ -42,8 +42,8 @@ export async function syncOrNote(file: DiskFile, { disk, syncs, directory, offse
 }
 
 /**
- * Runs a change that ends with its own fsync, and that recovery could not otherwise distinguish from a durable one. If the process is
- * killed meanwhile, the next process fsyncs the log from `offset` on.
+ * Runs a change that ends with its own fsync, and keeps an `.unsure` file meanwhile, because recovery could not otherwise detect that the
+ * change is not durable yet. If the process is killed during the change, the next process fsyncs the log from `offset` on.
  */
 export async function unsureDuring(
   change: () => Promise<void>,

@@ -30,7 +30,7 @@ export function incarnationPath(directory: string, id: string): string {
   return `${directory}/${id}${SUFFIX}`
 }
 
-/** The ids among the file names of a partition. There are two while one replaces the other. */
+/** Returns the incarnation ids found in the file names of a partition. There are two while a new id replaces the old id. */
 export function incarnationsIn(names: readonly string[]): string[] {
   return names.filter((name) => name.endsWith(SUFFIX)).map((name) => name.slice(0, -SUFFIX.length))
 }

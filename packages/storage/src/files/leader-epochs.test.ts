@@ -13,17 +13,25 @@ function epochsOf(...entries: [number, number][]): { epochs: LeaderEpochs; fixtu
 
 const pairs = (epochs: LeaderEpochs) => epochs.entries.map(({ epoch, startOffset }) => [epoch, startOffset])
 
-test('an epoch ends where the next begins, the latest where the log ends', () => {
+test('an epoch ends at the start offset of the next epoch, and the latest epoch ends at the log end offset', () => {
   const { epochs } = epochsOf([2, 0], [4, 10], [5, 30])
   assert.deepEqual(epochs.endOffsetFor(5, 99), { epoch: 5, endOffset: 99 })
   assert.deepEqual(epochs.endOffsetFor(4, 99), { epoch: 4, endOffset: 30 })
-  assert.deepEqual(epochs.endOffsetFor(3, 99), { epoch: 2, endOffset: 10 }, 'the largest that is not above')
-  assert.deepEqual(epochs.endOffsetFor(1, 99), { epoch: 1, endOffset: 0 }, 'older than all: ends where the log begins')
+  assert.deepEqual(
+    epochs.endOffsetFor(3, 99),
+    { epoch: 2, endOffset: 10 },
+    'an unknown epoch resolves to the largest epoch below it',
+  )
+  assert.deepEqual(
+    epochs.endOffsetFor(1, 99),
+    { epoch: 1, endOffset: 0 },
+    'an epoch older than all others ends at the log start',
+  )
   assert.equal(epochs.endOffsetFor(6, 99), null)
   assert.equal(epochsOf().epochs.endOffsetFor(0, 99), null)
 })
 
-test('a new epoch replaces those that begin at or after its start offset; an old one changes nothing', () => {
+test('a new epoch replaces the epochs that start at or after its start offset, and an older epoch is ignored', () => {
   const { epochs } = epochsOf([1, 0], [2, 10], [3, 10])
   assert.deepEqual(pairs(epochs), [
     [1, 0],

@@ -27,7 +27,7 @@ export class LeaderEpochs {
   readonly #syncs: SyncQueue
   readonly #directory: string
   #entries: EpochStart[]
-  /** The entries in the file, from the start of the log on; null if the file lacks some of `#entries`. */
+  /** The entries that the file contains, from the log start offset on. Null if the file lacks some of `#entries`. */
   #saved: readonly EpochStart[] | null
   /** Whether the file is missing or corrupt, so that recovery has to read the epochs from the batches. */
   readonly isLost: boolean
@@ -84,12 +84,12 @@ export class LeaderEpochs {
    * epoch of a partition whose log was copied with later epochs.
    */
   assign(epoch: number, startOffset: number): void {
-    assert(startOffset >= 0, 'An epoch does not begin below offset 0')
+    assert(startOffset >= 0, 'The start offset of an epoch must not be negative')
     if (epoch < 0 || epoch < this.latestEpoch) return
     if (epoch === this.latestEpoch && startOffset >= this.latestStartOffset) return
     // Known epochs that begin later belong to records that a truncation has removed.
     const kept = this.#entries.filter((entry) => entry.epoch < epoch && entry.startOffset < startOffset)
-    // Avoid spread and push, which over-allocate the array in each of thousands of logs.
+    // Use `concat`, because spread and `push` over-allocate the array, which adds up over thousands of logs.
     this.#entries = kept.concat([{ epoch, startOffset }])
   }
 
@@ -117,8 +117,9 @@ export class LeaderEpochs {
   }
 
   /**
-   * Removes the epochs that end at or below the log start offset. The epoch that contains the start offset now begins there. The file may
-   * retain them, because recovery removes them again. So a log can delete old segments, and be opened, on a full disk.
+   * Removes the epochs that end at or below the log start offset, and moves the start of the first remaining epoch to that offset. The file
+   * need not be rewritten, because recovery removes the same epochs again. A log can therefore delete old segments, and be opened, on a
+   * full disk.
    */
   truncateFromStart(logStartOffset: number): void {
     const areSaved = this.#saved === this.#entries
@@ -145,8 +146,8 @@ export class LeaderEpochs {
   verify(): void {
     for (let i = 1; i < this.#entries.length; i++) {
       const [before, after] = [this.#entries[i - 1]!, this.#entries[i]!]
-      assert(before.epoch < after.epoch, 'Leader epochs increase')
-      assert(before.startOffset < after.startOffset, 'Start offsets of leader epochs increase')
+      assert(before.epoch < after.epoch, 'Leader epochs must be strictly increasing')
+      assert(before.startOffset < after.startOffset, 'The start offsets of leader epochs must be strictly increasing')
     }
   }
 

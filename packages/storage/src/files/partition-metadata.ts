@@ -27,7 +27,7 @@ export function readPartitionMetadata(disk: Disk, directory: string): string | n
   return match[1]!
 }
 
-/** For a new log, which makes the file durable together with its first record. */
+/** Writes the file for a new log without an fsync. The log makes the file durable together with its first record. */
 export function beginPartitionMetadata(disk: Disk, directory: string, topicId: string): void {
   const file = disk.open(`${directory}/${PARTITION_METADATA_NAME}`, { create: true })
   try {

@@ -124,7 +124,7 @@ function batchFields(bytes: Buffer, position: number, isvalid: boolean): DumpedF
     compresscodec: codecOf(compressionOf(attributes)) ?? `unknown (${compressionOf(attributes)})`,
     crc: header.crc,
     isvalid,
-    // For a diskless topic, whose records are in the object store.
+    // A batch of a diskless topic shows the location of its records in the object store.
     ...(place === null ? {} : { records: place }),
   }
 }
@@ -133,7 +133,7 @@ function timestampName(attributes: number): string {
   return isLogAppendTime(attributes) ? 'LogAppendTime' : 'CreateTime'
 }
 
-/** Ends with a problem at the first record that cannot be read. */
+/** Yields the records of a batch. At the first unreadable record, yields a problem and stops. */
 function* recordLines({ bytes, position }: PlacedBatch, fromOffset: number): Generator<DumpedLine> {
   const attributes = batchAttributes(bytes, 0)
   try {

@@ -55,7 +55,7 @@ test('a dump from an offset inside a batch starts at that record, and the limit 
   assert.deepEqual(shown, [['batch', undefined], ...records(3, 4), ['batch', undefined], ...records(5, 6)])
 })
 
-test('the batches after a hole are shown, and the hole is reported with its position', async () => {
+test('a dump reports the position of a corrupt region, and continues with the batches after it', async () => {
   const fixture = await stoppedLog([{}, {}, {}])
   const bytes = fixture.disk.readFile(FIRST)
   fixture.disk.replaceFile(FIRST, bytes.fill(0, SMALL_BYTES, 2 * SMALL_BYTES))
@@ -68,7 +68,7 @@ test('the batches after a hole are shown, and the hole is reported with its posi
   assert.deepEqual([lines.length, values(lines, 'baseOffset')[2]], [3, 2])
 })
 
-test('unreadable records affect only their own batch', async () => {
+test('a batch with unreadable records does not prevent other batches from being dumped', async () => {
   const fixture = await stoppedLog([{}, {}])
   const bytes = fixture.disk.readFile(FIRST)
   bytes.writeUInt8(0xff, 61)
@@ -77,7 +77,7 @@ test('unreadable records affect only their own batch', async () => {
   assert.deepEqual(kinds, ['batch', 'problem', 'problem', 'batch', 'record'])
 })
 
-test('a transaction marker is shown as a marker', async () => {
+test('a dump identifies a transaction marker as a control record', async () => {
   const fixture = await stoppedLog([])
   const marker = { producerId: 7, producerEpoch: 1, commit: false, coordinatorEpoch: 5, timestampMs: 1 }
   fixture.disk.replaceFile(FIRST, buildEndTransactionBatch(marker))
@@ -151,7 +151,7 @@ for (const [what, name, bytes, problem] of [
   })
 }
 
-test('.damaged files and files that are being removed are shown too', async () => {
+test('a dump includes .damaged files and files that are pending removal', async () => {
   const fixture = await stoppedLog([{}, {}])
   const bytes = fixture.disk.readFile(FIRST)
   for (const name of ['00000000000000000000-at-78.damaged', '00000000000000000000.log.deleted']) {
@@ -169,7 +169,7 @@ function indexOf(...entries: readonly (readonly [offset: number, position: numbe
   return bytes
 }
 
-test('a diskless reference is shown as a reference, not as records', async () => {
+test('a dump shows the object location of a diskless reference batch instead of records', async () => {
   const fixture = await stoppedLog([])
   const log = await fixture.finished(fixture.open())
   const batch = testBatch({ count: 2 })

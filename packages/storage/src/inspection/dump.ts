@@ -71,7 +71,10 @@ const CHECKPOINT_NAME = /-checkpoint$/
 const LEADING_OFFSET = /^\d{20}(?=[.-])/
 const WHOLE_NUMBER = /^-?\d+$/
 
-/** Returns the path itself, or the dumpable files of a directory. Throws DiskError, with ENOTDIR for any other file. */
+/**
+ * Returns the path itself if it is a file that can be dumped, or the dumpable files if it is a directory. Throws DiskError, with ENOTDIR
+ * for any other file.
+ */
 export function dumpedFiles(disk: Disk, path: string): string[] {
   if (kindOf(path) !== null) return [path]
   return disk
@@ -80,7 +83,7 @@ export function dumpedFiles(disk: Disk, path: string): string[] {
     .map(({ name }) => `${path}/${name}`)
 }
 
-/** The path must be one of dumpedFiles. Throws DiskError if it cannot be read. */
+/** Yields the lines of a file that `dumpedFiles` has returned. Throws DiskError if the file cannot be read. */
 export async function* dumpFile(path: string, options: DumpOptions): AsyncGenerator<DumpedLine> {
   const kind = kindOf(path)
   const counted = kind !== 'log' && kind !== 'journal' ? 'entry' : options.records ? 'record' : 'batch'
@@ -181,12 +184,12 @@ async function* dumpIndex(file: DiskFile, { kind, baseOffset, from }: DumpedInde
     if (entry[form.chosenBy]! >= from) yield { kind: 'entry', fields: entry }
     const fallen = form.rising.find((name) => before !== null && entry[name]! <= before[name]!)
     if (fallen !== undefined)
-      yield problem(`the ${fallen} of an entry is not above that of the one before it`, position)
+      yield problem(`the ${fallen} of an entry is not greater than that of the previous entry`, position)
     before = entry
   }
 }
 
-/** The last page may be shorter. */
+/** Reads the entries page by page. The last page may be shorter than the others. */
 async function* entriesOf(file: DiskFile, entryBytes: number): AsyncGenerator<{ bytes: Buffer; position: number }> {
   const page = Buffer.allocUnsafe(PAGE_ENTRIES * entryBytes)
   for (let position = 0; ; position += page.length) {

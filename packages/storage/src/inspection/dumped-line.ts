@@ -3,7 +3,7 @@ import type { Disk } from '@ottla/base/disk'
 import type { RecordHeader } from '@ottla/protocol/records'
 
 export type DumpedValue = string | number | boolean | null | Buffer | readonly RecordHeader[]
-/** In display order. */
+/** The fields of one output line, in display order. */
 export type DumpedFields = Readonly<Record<string, DumpedValue>>
 
 export type DumpedLine =

@@ -8,7 +8,7 @@ import type { Finding } from './verify-segment.ts'
 
 const SEGMENT = segmentOf({ directory: '/data/t-0' })
 
-/** After a power failure: the segment has one batch, and the journal has three more in as many groups. */
+/** Creates the state after a power failure: the segment has one batch, and the journal has three more, each in its own group. */
 async function crashed(): Promise<JournalFixture> {
   const fixture = new JournalFixture()
   await fixture.start()
@@ -43,7 +43,7 @@ test('a torn segment that the journal repairs is not reported as damage', async 
   assert.deepEqual(await damageIn(fixture), [])
 })
 
-test('a corrupt group is reported as damage, and so are the records lost with it', async () => {
+test('a corrupt journal group and the records that were lost with it are both reported as damage', async () => {
   const [middle, last] = [await crashed(), await crashed()]
   corruptGroup(middle, 1)
   corruptGroup(last, 2)
@@ -58,7 +58,7 @@ test('a corrupt group is reported as damage, and so are the records lost with it
   ])
 })
 
-test('the batches of a journal are dumped with their partition, also from a damaged file', async () => {
+test('dumps the batches of a journal with their partition, even from a .damaged file', async () => {
   const fixture = await crashed()
   const [path] = fixture.files
   assert.ok(dumpedFiles(fixture.disk, '/data').includes(path!))

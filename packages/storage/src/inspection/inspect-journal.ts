@@ -39,7 +39,7 @@ export async function verifyJournal(
 ): Promise<Map<string, JournaledExtent[]>> {
   const files = journalFilesIn(disk, directory).filter(({ path }) => (disk.stat(path)?.size ?? 0) > 0)
   for (const { path: file } of files) {
-    const meaning = 'the next start replays it into the segments, and a clean shutdown removes it'
+    const meaning = 'the next startup replays it into the segments, and a clean shutdown removes it'
     report({ file, position: null, problem: 'it is a journal', meaning, severity: 'note' })
   }
   const byKey = new Map<string, JournaledExtent[]>()
@@ -53,7 +53,8 @@ export async function verifyJournal(
   } catch (error) {
     if (!(error instanceof DiskError) || error.code !== 'ENOENT') throw error
   }
-  // A running broker writes and removes these files during the read, and its segments have all their records.
+  // A running broker writes and removes journal files during the read, and its segments contain all their records. So corruption is
+  // reported only if no journal file has changed.
   if (files.every(({ path }) => disk.stat(path)?.modifiedNs === stamps.get(path)))
     for (const problem of problems) report(problem)
   const byName = new Map<string, JournaledExtent[]>()
@@ -68,15 +69,15 @@ export async function verifyJournal(
 function findingOf({ file, position, problem }: Extract<Part, { kind: 'problem' }>): Finding {
   const meaning =
     problem === LOST_GROUPS
-      ? 'their records are lost on this broker, unless the segments have them'
-      : 'a torn write, or a corrupt group whose records are lost on this broker unless the segments have them'
+      ? 'their records are lost on this broker, unless the segments contain them'
+      : 'a torn write, or a corrupt group whose records are lost on this broker unless the segments contain them'
   return { file, position, problem, meaning, severity: 'damage' }
 }
 
 function addEntry(byKey: Map<string, JournaledExtent[]>, { logKey, segment, position, batches }: Entry): void {
   const extents = byKey.get(logKey) ?? []
   const lastBatch = [...batchesIn(batches)].at(-1)
-  // An entry without batches cancels earlier ones.
+  // An entry without batches cancels the earlier entries of its log.
   byKey.set(logKey, lastBatch === undefined ? extents.filter((extent) => extent.segment >= segment) : extents)
   if (lastBatch === undefined) return
   const end = { to: position + batches.length, endOffset: batchLastOffset(lastBatch, 0) + 1 }

@@ -30,7 +30,7 @@ export interface Finding {
   readonly problem: string
   /** The consequence of the problem, and how the broker handles it at startup. */
   readonly meaning: string
-  /** `note`: unusual, but not necessarily wrong. */
+  /** A `note` is unusual, but not necessarily an error. */
   readonly severity: 'damage' | 'rebuilt' | 'note'
 }
 
@@ -186,7 +186,7 @@ class IndexWalk {
   readonly #bytes: Buffer
   #at = 0
 
-  /** An empty segment has no index yet. */
+  /** A missing index is reported only if the segment has batches, because an empty segment has no index yet. */
   constructor(
     path: string,
     { entryBytes, hasBatches }: { entryBytes: number; hasBatches: boolean },
@@ -201,7 +201,7 @@ class IndexWalk {
     else if (this.#bytes.length % entryBytes !== 0) this.#report(this.#bytes.length, 'the file ends inside an entry')
   }
 
-  /** Null after the last entry. Zeros are preallocated space. */
+  /** Returns the current entry, or null after the last entry. Zeros are preallocated space, not entries. */
   current(): Buffer | null {
     const entry = this.#bytes.subarray(this.#at, this.#at + this.#entryBytes)
     return entry.length < this.#entryBytes || entry.every((byte) => byte === 0) ? null : entry

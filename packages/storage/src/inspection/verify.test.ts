@@ -28,13 +28,13 @@ function damage({ disk }: LogFixture, path: string, change: (bytes: Buffer) => u
   disk.replaceFile(path, Buffer.isBuffer(changed) ? changed : bytes)
 }
 
-test('a cleanly closed log has no findings', async () => {
+test('reports no findings for a cleanly closed log', async () => {
   const { found, verified } = await findings(await stoppedLog())
   assert.deepEqual(found, [])
   assert.deepEqual([verified.partitions, verified.segments, verified.batches], [1, 2, 10])
 })
 
-test('a directory without logs is rejected, because nothing in it was checked', async () => {
+test('rejects a directory that contains no logs, because there is nothing to verify', async () => {
   const fixture = await stoppedLog()
   fixture.disk.makeDirectory('/home/data')
   await assert.rejects(findings(fixture, '/home'), /"\/home": it holds no logs/)
@@ -43,7 +43,7 @@ test('a directory without logs is rejected, because nothing in it was checked', 
   assert.deepEqual((await findings(fixture, '/home/data')).verified.segments, 0)
 })
 
-test('a log without records has no findings', async () => {
+test('reports no findings for an empty log', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   await fixture.finished(log[Symbol.asyncDispose]())
@@ -52,7 +52,7 @@ test('a log without records has no findings', async () => {
 })
 
 for (const [what, path, change, expected] of [
-  ['a flipped bit in a body', FIRST, (bytes: Buffer) => bytes.writeUInt8(0xff, 65), [FIRST, 0, 'damage']],
+  ['a flipped bit in the body of a batch', FIRST, (bytes: Buffer) => bytes.writeUInt8(0xff, 65), [FIRST, 0, 'damage']],
   [
     'a hole',
     FIRST,
@@ -61,7 +61,7 @@ for (const [what, path, change, expected] of [
   ],
   ['a torn end', FIRST, (bytes: Buffer) => bytes.subarray(0, bytes.length - 1), [FIRST, 4 * BATCH_BYTES, 'damage']],
   [
-    'an index that points into a batch',
+    'an index entry that points into the middle of a batch',
     FIRST.replace('log', 'index'),
     (bytes: Buffer) => bytes.writeInt32BE(BATCH_BYTES + 1, 4),
     [FIRST.replace('log', 'index'), 0, 'rebuilt'],
@@ -73,13 +73,13 @@ for (const [what, path, change, expected] of [
     [FIRST.replace('log', 'timeindex'), 0, 'rebuilt'],
   ],
   [
-    'leader epochs that are garbage',
+    'a corrupt leader epoch checkpoint',
     `${DIRECTORY}/leader-epoch-checkpoint`,
     () => Buffer.from('x'),
     [`${DIRECTORY}/leader-epoch-checkpoint`, null, 'rebuilt'],
   ],
 ] as const) {
-  test(`${what} is reported with file and position`, async () => {
+  test(`${what} is reported with its file and position`, async () => {
     const fixture = await stoppedLog()
     damage(fixture, path, change)
     const { found } = await findings(fixture)
@@ -92,7 +92,7 @@ for (const [what, path, change, expected] of [
   })
 }
 
-test('a missing index is reported, a missing segment is a note, and a checkpoint beyond the end of a log is damage', async () => {
+test('reports a missing index, reports a missing segment as a note, and a checkpoint beyond the log end offset as damage', async () => {
   const fixture = await stoppedLog()
   fixture.disk.remove(FIRST.replace('log', 'index'))
   fixture.disk.replaceFile('/data/recovery-point-offset-checkpoint', Buffer.from('0\n1\nt 0 11\n'))

@@ -38,8 +38,8 @@ export interface Verified {
 
 const LOST_END = 'the log has lost its end, or was replaced by a different log'
 const IN_JOURNAL = 'the journal has these bytes, and the next start restores them'
-const JOURNAL_GAP = 'records between the two are lost on this broker'
-const LAGGING = 'recovery after an unclean shutdown scans them all, which delays startup'
+const JOURNAL_GAP = 'the records between the segment end and the journal entries are lost on this broker'
+const LAGGING = 'recovery after an unclean shutdown scans all of these segments, which delays startup'
 /** A recovery point is reported if at least this many segments lie entirely after it. */
 const LAGGING_SEGMENTS_MIN = 2
 
@@ -125,7 +125,7 @@ async function verifyLogDirectory(path: string, verified: Verified, options: Ver
   for (const { name, isDirectory } of entries) {
     if (!isDirectory || !PARTITION_DIRECTORY.test(name)) continue
     const directory = `${path}/${name}`
-    // In a local cluster, each broker's log directory is here, and its name may look like a partition's.
+    // In a local cluster, each subdirectory is the log directory of a broker, and its name may look like a partition's.
     if (options.disk.exists(`${directory}/${META_PROPERTIES_NAME}`)) {
       await verifyLogDirectory(directory, verified, options)
     } else logs.set(name, await verifyPartition(directory, { verified, options, journaled: journal.get(name) }))
@@ -136,7 +136,7 @@ async function verifyLogDirectory(path: string, verified: Verified, options: Ver
   }
 }
 
-/** Where a log ends, and where its segments begin. */
+/** The end offset of a log, and the base offsets of its segments. */
 interface Extent {
   readonly endOffset: number
   readonly baseOffsets: readonly number[]

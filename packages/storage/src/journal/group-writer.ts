@@ -5,7 +5,10 @@
 import type { DiskFile } from '@ottla/base/disk'
 import { isDiskFull } from '../log-errors.ts'
 
-/** For a larger group, writing zeros would cost more than the metadata commit that it saves. */
+/**
+ * The maximum size of a group for which space is preallocated. For a larger group, writing zeros would cost more than the metadata commit
+ * that it saves.
+ */
 const SMALL_GROUP_BYTES_MAX = 32 * 1024
 
 export class GroupWriter {
@@ -15,13 +18,13 @@ export class GroupWriter {
   /** The end of the zero-filled region. */
   #filledTo = 0
 
-  /** The file must be empty. `zeros` is the block that is written ahead each time. */
+  /** The file must be empty. `zeros` is the block of zeros that each preallocation writes. */
   constructor(file: DiskFile, zeros: Buffer) {
     this.file = file
     this.#zeros = zeros
   }
 
-  /** Throws DiskError. No group may follow one whose write or fsync has failed. */
+  /** Writes a group. Throws DiskError. After a failed write or fsync, no further group may be written to the file. */
   write(group: Buffer): void {
     const end = this.#position + group.length
     if (group.length <= SMALL_GROUP_BYTES_MAX && end >= this.#filledTo) this.#fill(end)
@@ -34,7 +37,7 @@ export class GroupWriter {
     try {
       this.file.write(this.#zeros, from)
     } catch (error) {
-      // The group may still fit.
+      // The disk has no space for the preallocation, but the group itself may still fit.
       if (!isDiskFull(error)) throw error
     }
   }

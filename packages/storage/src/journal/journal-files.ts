@@ -1,6 +1,6 @@
 /**
- * Owns the files of a journal: which exist, which logs need them, and their creation and removal. Files are independent of each other. A
- * file that has ended is removed as soon as each of its logs has been flushed or replayed.
+ * Manages the files of a journal: creates and removes them, and tracks which logs need each file. The files are independent of each other.
+ * A file that accepts no more groups is removed as soon as each of its logs has been flushed or replayed.
  */
 
 import type { Random } from '@ottla/base'
@@ -48,7 +48,7 @@ export interface JournalFile extends JournalFileName {
   /** The logs that may need the file, by log key. Null for a log that an earlier process wrote. */
   readonly logs: Map<string, FlushableLog | null>
   bytes: number
-  /** Null until the first group. */
+  /** The file's writer, or null until the first group is written. */
   writer: GroupWriter | null
   /** Whether the file accepts no more groups. */
   isEnded: boolean
@@ -61,7 +61,7 @@ export class JournalFiles {
   readonly all: JournalFile[]
   readonly #options: JournalFilesOptions
   #lastNumber: number
-  /** Creations and removals run one at a time, so that `reserve` follows them in order. */
+  /** Creations and removals are serialized, so that the calls of `reserve` happen in the same order. */
   #changing: Promise<unknown> = Promise.resolve()
 
   /** Throws DiskError. */
@@ -86,7 +86,7 @@ export class JournalFiles {
     return this.all.some(({ logs }) => needsReplay(logs.get(logKey)))
   }
 
-  /** Creates the next file, empty, and makes its name durable. Rejects with DiskError, and may then leave an ended file. */
+  /** Creates the next file, empty, and makes its name durable. Rejects with DiskError, and may then leave a file that accepts no groups. */
   create(): Promise<JournalFile> {
     const { disk, directory, random, reserve } = this.#options
     return this.#change(async () => {
@@ -106,7 +106,7 @@ export class JournalFiles {
     })
   }
 
-  /** Removes those of the files that no log needs. The files must have ended and be closed. Rejects with DiskError. */
+  /** Removes each of the given files that no log needs. The files must accept no more groups and be closed. Rejects with DiskError. */
   removeUnneeded(files: readonly JournalFile[]): Promise<void> {
     const { disk, directory, reserve } = this.#options
     return this.#change(async () => {
@@ -118,7 +118,7 @@ export class JournalFiles {
         await disk.syncNames(directory)
         this.all.splice(this.all.indexOf(file), 1)
       }
-      // This may fail on a full disk. The directory then stays reserved until the next clean shutdown.
+      // Releasing the reservation may fail on a full disk. The directory then stays reserved until the next clean shutdown.
       if (this.all.length === 0) await reserve?.(false).catch(ignoreDiskError)
     })
   }
@@ -130,7 +130,7 @@ export class JournalFiles {
   }
 }
 
-/** In ascending order. Throws DiskError. */
+/** Returns the journal files in the directory, in ascending order. Throws DiskError. */
 export function journalFilesIn(disk: Disk, directory: string): (JournalFileName & { readonly path: string })[] {
   const files = disk.list(directory).flatMap(({ name, isDirectory }) => {
     const parsed = isDirectory ? null : parseJournalFileName(name)

@@ -33,7 +33,7 @@ async function read(contents: Readonly<Record<number, Buffer>>) {
   return { entries, keys: entries.map(({ logKey }) => logKey), damage }
 }
 
-test('the name of a journal file has its number and key', () => {
+test('the name of a journal file encodes its number and key', () => {
   const name = journalFileName({ number: 12, key: KEY })
   assert.equal(name, '.ottla_journal_12_0123456789abcdef')
   assert.deepEqual(parseJournalFileName(name), { number: 12, key: KEY })
@@ -41,14 +41,14 @@ test('the name of a journal file has its number and key', () => {
     assert.equal(parseJournalFileName(other), null)
 })
 
-test('an entry is read as it was written', async () => {
+test('a journal entry round-trips through encoding and decoding', async () => {
   const batches = Buffer.from('batches')
   const content = fileOf([batches])
   assert.equal(content.length, BLOCK_BYTES)
   assert.deepEqual((await read({ 1: content })).entries, [{ ...RANGE, logKey: 't-0/id', bytes: 7, batches }])
 })
 
-test('a group grows with its batches, and the next one is small again', async () => {
+test('the group buffer grows to fit its batches, and shrinks again for the next group', async () => {
   const content = fileOf([10, 300_000, 10])
   assert.equal(content.length, 76 * BLOCK_BYTES)
   assert.deepEqual((await read({ 1: content })).keys, ['t-0/id', 't-1/id', 't-2/id'])
@@ -75,7 +75,7 @@ test('groups after a corrupt sector are read, and the damage is reported', async
   }
 })
 
-test('a group that is missing at the end of a file is noticed in the next file', async () => {
+test('a group that is missing at the end of a journal file is detected when the next file is read', async () => {
   const first = fileOf([10])
   const damageOf = async (number: number, firstNumber: number) =>
     (await read({ 1: first, [number]: fileOf([10], { firstNumber }) })).damage
@@ -84,7 +84,7 @@ test('a group that is missing at the end of a file is noticed in the next file',
   assert.deepEqual(await damageOf(3, 9), [], 'the file between them was removed')
 })
 
-test('a record that looks like a group is not mistaken for one', async () => {
+test('a record whose value looks like a journal group is not parsed as a group', async () => {
   const forged = fileOf([10], { key: Buffer.alloc(8, 1) })
   const headerBytes = fileOf([Buffer.from('here')]).indexOf('here')
   const content = fileOf([Buffer.concat([Buffer.alloc(BLOCK_BYTES - headerBytes), forged])])

@@ -53,7 +53,7 @@ const LEGACY_CANCEL = 2
 const BATCHES = 3
 
 const NAME = /^(\d{1,15})_([0-9a-f]{16})$/
-/** The memory that a journal retains after a small group, and after a large one. */
+/** The sizes of the buffer that a journal retains after a small group and after a large group. */
 const RETAINED_BYTES = 64 * 1024
 const RETAINED_BYTES_MAX = 2 * 1024 * 1024
 
@@ -79,11 +79,11 @@ export interface JournalFileName {
 }
 
 export function journalFileName({ number, key }: JournalFileName): string {
-  assert(key.length === KEY_BYTES, 'The key of a journal file has 8 bytes')
+  assert(key.length === KEY_BYTES, 'The key of a journal file must have 8 bytes')
   return `${JOURNAL_PREFIX}${number}_${key.toString('hex')}`
 }
 
-/** Null for any other name. */
+/** Returns null if the name is not that of a journal file. */
 export function parseJournalFileName(name: string): JournalFileName | null {
   const match = name.startsWith(JOURNAL_PREFIX) ? NAME.exec(name.slice(JOURNAL_PREFIX.length)) : null
   return match === null ? null : { number: Number(match[1]), key: Buffer.from(match[2]!, 'hex') }
@@ -141,7 +141,9 @@ export class GroupBuffer {
     return buffer.fill(0, this.#bytes, end).subarray(0, end)
   }
 
-  /** Begins the next group. It is likely to be as large as the last one, and new memory costs page faults. */
+  /**
+   * Begins the next group. The buffer is reused, because the next group is likely to have the same size, and new memory causes page faults.
+   */
   clear(): void {
     const isTooLarge = this.#buffer.length > Math.max(RETAINED_BYTES, Math.min(4 * this.#bytes, RETAINED_BYTES_MAX))
     this.#bytes = GROUP_HEADER_BYTES
@@ -167,13 +169,16 @@ export function groupBytesOf(header: Buffer, key: Buffer): number {
   return bytes >= GROUP_HEADER_BYTES && key.equals(header.subarray(KEY_AT, NUMBER_AT)) ? bytes : 0
 }
 
-/** Null if the checksum is wrong. The entries share the memory of `group`. */
+/** Parses a group. Returns null if its checksum is wrong. The entries share the memory of `group`. */
 export function parseGroup(group: Buffer): { readonly number: number; readonly entries: Entry[] } | null {
   if (crc32c(group, CHECKED_FROM, group.length) !== group.readUInt32BE(4)) return null
   const entries: Entry[] = []
   for (let at = GROUP_HEADER_BYTES; at < group.length; ) {
     const type = group.readUInt16BE(at)
-    assert(type === BATCHES || type === LEGACY_BATCHES || type === LEGACY_CANCEL, 'A valid group has known entries')
+    assert(
+      type === BATCHES || type === LEGACY_BATCHES || type === LEGACY_CANCEL,
+      'A group with a valid checksum must contain only known entry types',
+    )
     const batchesAt = at + ENTRY_HEADER_BYTES + group.readUInt16BE(at + 2)
     const bytes = group.readUInt32BE(at + 24)
     entries.push({

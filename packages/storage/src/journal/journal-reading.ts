@@ -9,7 +9,7 @@ import {
   parseGroup,
 } from './journal-format.ts'
 
-/** The amount that is read and verified in one event loop turn, unless a group is larger. */
+/** The number of bytes that are read and verified in one event loop turn, unless a single group is larger. */
 const PIECE_BYTES = 256 * 1024
 
 export interface ReadableFile extends JournalFileName {
@@ -19,7 +19,7 @@ export interface ReadableFile extends JournalFileName {
 export interface Group<File> {
   readonly file: File
   readonly position: number
-  /** Including padding. */
+  /** The size of the group, including padding. */
   readonly bytes: number
   readonly number: number
   readonly entries: readonly Entry[]
@@ -34,7 +34,7 @@ export async function* readGroups<File extends ReadableFile>(
 ): AsyncGenerator<Group<File>> {
   let nextNumber = Number.POSITIVE_INFINITY
   for (const [index, file] of files.entries()) {
-    // Files are removed in any order, so only consecutive files have consecutive groups.
+    // Files are removed in any order, so group numbers are expected to be consecutive only across consecutively numbered files.
     if (files[index - 1]?.number !== file.number - 1) nextNumber = Number.POSITIVE_INFINITY
     const opened = disk.open(file.path, { readOnly: true })
     try {

@@ -10,7 +10,7 @@ import { testBatch } from '../testing/log-fixture.ts'
 
 const FIRST = segmentOf({ directory: '/data/t-0' })
 
-/** Each log has one batch in its own files, and three more in as many groups. */
+/** Each log has one batch in its own files, and three more in the journal, each in a separate group. */
 async function journaled(count: number) {
   const fixture = new JournalFixture()
   await fixture.start()
@@ -23,7 +23,7 @@ async function endOf(fixture: JournalFixture, name: string): Promise<number> {
   return (await fixture.open(name)).logEndOffset
 }
 
-test('an unreadable journal is retained, and its logs are offline until it is readable', async () => {
+test('an unreadable journal is retained, and its logs stay offline until it can be read', async () => {
   const { fixture, logs } = await journaled(2)
   fixture.losePower(logs)
   fixture.isUnreadable = (path) => path.includes('journal')
@@ -40,7 +40,7 @@ test('an unreadable journal is retained, and its logs are offline until it is re
   assert.deepEqual([await endOf(fixture, 't-0'), await endOf(fixture, 't-1'), fixture.files], [4, 4, []])
 })
 
-test('a corrupt group is reported, its file is kept, and a log with a gap is marked', async () => {
+test('replay reports a corrupt group, preserves the journal file, and flags each log that is missing records', async () => {
   const { fixture, logs } = await journaled(1)
   fixture.losePower(logs)
   const [path] = fixture.files
@@ -56,7 +56,7 @@ test('a corrupt group is reported, its file is kept, and a log with a gap is mar
   assert.deepEqual([await endOf(fixture, 't-0'), fixture.disk.exists(`/data/t-0/${RECORDS_LOST_NAME}`)], [2, true])
 })
 
-test('a failed log recovers the batches that its segment has lost before it is reopened', async () => {
+test('before a failed log is reopened, the batches that its segment lost are restored from the journal', async () => {
   const { fixture, logs } = await journaled(2)
   logs[0]!.takeOffline(new Error('failed'))
   await fixture.until(logs[0]![Symbol.asyncDispose]())
@@ -64,7 +64,7 @@ test('a failed log recovers the batches that its segment has lost before it is r
   assert.deepEqual([await endOf(fixture, 't-0'), fixture.journal.offlineCount], [4, 0])
 })
 
-test('a log that cannot be replayed stays offline, and does not restore what other logs truncate meanwhile', async () => {
+test('a log whose replay fails stays offline, and its journal does not restore batches that other logs truncate later', async () => {
   const { fixture, logs } = await journaled(2)
   fixture.losePower(logs)
   fixture.disk.failNext({ operation: 'open', path: FIRST, code: 'EACCES' })
@@ -76,7 +76,7 @@ test('a log that cannot be replayed stays offline, and does not restore what oth
   assert.deepEqual([await endOf(fixture, 't-0'), await endOf(fixture, 't-1'), fixture.files], [4, 2, []])
 })
 
-test('replay restores later batches, but not truncated ones', async () => {
+test('replay restores the batches appended after a truncation, but not the truncated batches', async () => {
   const { fixture, logs } = await journaled(2)
   for (const log of logs) await fixture.until(log.changes.truncateTo(2))
   for (let i = 0; i < 3; i++) await fixture.append(logs.slice(1))
@@ -86,7 +86,7 @@ test('replay restores later batches, but not truncated ones', async () => {
   assert.deepEqual([await endOf(fixture, 't-0'), await endOf(fixture, 't-1'), fixture.messages], [2, 5, []])
 })
 
-test('a new log of the same name gets no batch of the deleted one', async () => {
+test('replay does not restore the batches of a deleted log into a new log of the same name', async () => {
   const { fixture, logs } = await journaled(1)
   await fixture.until(logs[0]!.abandon())
   await fixture.disk.removeTree('/data/t-0')
@@ -95,7 +95,7 @@ test('a new log of the same name gets no batch of the deleted one', async () => 
   assert.equal(await endOf(fixture, 't-0'), 1)
 })
 
-test('a segment that was replaced by a divergent copy is not overwritten', async () => {
+test('replay does not overwrite a segment that was replaced by a divergent copy', async () => {
   const { fixture, logs } = await journaled(3)
   fixture.losePower(logs)
   const retried = testBatch()
@@ -108,7 +108,7 @@ test('a segment that was replaced by a divergent copy is not overwritten', async
     assert.deepEqual(fixture.disk.readFile(segmentOf(log)), Buffer.concat(contents[i]!))
 })
 
-test('a log that was moved to another log directory cannot be opened before it is replayed there', async () => {
+test('a log that was moved to another log directory cannot be opened until the journal has been replayed into it', async () => {
   const { fixture, logs } = await journaled(1)
   fixture.losePower(logs)
   fixture.disk.makeDirectory('/other')
@@ -122,7 +122,7 @@ test('a log that was moved to another log directory cannot be opened before it i
   assert.equal(fixture.disk.readFile(path).length, 4 * testBatch().length)
 })
 
-test('while a journal cannot be read, a log that was moved away from it stays offline, and those of other directories do not', async () => {
+test('an unreadable journal keeps a log offline that was moved out of its directory, but not the logs of other directories', async () => {
   const { fixture, logs } = await journaled(1)
   fixture.losePower(logs)
   fixture.disk.makeDirectory('/other/u-0')
@@ -134,7 +134,7 @@ test('while a journal cannot be read, a log that was moved away from it stays of
   await fixture.journal.restore('/other/u-0')
 })
 
-test('both copies of a log are replayed', async () => {
+test('replay restores the batches of both copies of a log that exists twice', async () => {
   const { fixture, logs } = await journaled(1)
   fixture.losePower(logs)
   const { disk } = fixture
@@ -146,7 +146,7 @@ test('both copies of a log are replayed', async () => {
   assert.deepEqual(sizes, [4 * testBatch().length, 4 * testBatch().length])
 })
 
-test('a journal that is larger than the memory for a replay is replayed completely', async () => {
+test('a journal that exceeds the replay memory limit is replayed completely', async () => {
   const fixture = new JournalFixture()
   await fixture.start({ fileBytesMax: 64 * 1024 * 1024 })
   const logs = await fixture.openLogs(80)
@@ -169,7 +169,7 @@ function leftByEarlierRelease(): JournalFixture {
   return fixture
 }
 
-test('a journal of an earlier release is replayed, without the entries that it cancels', async () => {
+test('replays a journal written by an earlier release, and skips the entries that its truncations cancel', async () => {
   const fixture = leftByEarlierRelease()
   await fixture.start()
   assert.deepEqual([await endOf(fixture, 'plain-0'), await endOf(fixture, 'truncated-0')], [8, 2])

@@ -20,12 +20,12 @@ import { type Entry, logKeyOf, parseLogKey } from './journal-format.ts'
 import { readGroups } from './journal-reading.ts'
 import { LogReplay } from './restore-named-log.ts'
 
-/** The backoff after a failed replay. Thousands of offline logs may request the next one. */
+/** The backoff after a failed replay. It is needed because thousands of offline logs may each request another replay. */
 const RETRY_BACKOFF_MS = 400
 /** The backoff when no log requests a replay. */
 const IDLE_RETRY_BACKOFF_MS = 30_000
 
-/** The entries in this many journal bytes are buffered in memory, and then written log by log. */
+/** A replay buffers the entries of this many journal bytes in memory, and then writes them log by log. */
 const REPLAY_WINDOW_BYTES = 32 * 1024 * 1024
 
 export interface JournalRecoveryOptions extends JournalFilesOptions {
@@ -57,7 +57,10 @@ export class JournalRecovery {
     return this.#replaying
   }
 
-  /** Replays the offline logs, so that their files can be removed: on a full disk they cannot be opened before that. */
+  /**
+   * Replays the offline logs, so that their journal files can be removed. On a full disk the logs cannot be opened until that space is
+   * freed.
+   */
   async replayOffline({ isUrgent }: { readonly isUrgent: boolean }): Promise<void> {
     await this.#replaying
     const mayRetry = isUrgent || this.#mayRetryAfter(IDLE_RETRY_BACKOFF_MS)
@@ -117,7 +120,7 @@ export class JournalRecovery {
     }
   }
 
-  /** Returns the error of a log that could not be written. Rejects with DiskError. */
+  /** Replays the files. Returns the error of a log that could not be written, or null. Rejects with DiskError. */
   async #replayFiles(): Promise<DiskError | null> {
     const { offlineKeys } = this.#files
     const awaited = new Set(offlineKeys.values().filter((key) => this.#isAwaited(key)))
@@ -162,7 +165,7 @@ async function replay(files: readonly JournalFile[], options: ReplayOptions): Pr
   let [windowBytes, nextGroup] = [0, 0]
   const existing = files.filter(({ path }) => disk.exists(path))
   for await (const { file, position, bytes, number, entries, followsDamage } of readGroups(disk, existing)) {
-    // While the broker runs, groups are written during the read, and zeros may seem to lie between them.
+    // A running broker writes groups during this read, so zeros can appear between valid groups. Report damage only after a crash.
     if (followsDamage && logKeys === null) reportDamage(file, position, options)
     nextGroup = number + 1
     for (const entry of entries) {
@@ -205,7 +208,7 @@ function reportDamage(file: JournalFile, position: number, { logger }: JournalFi
   if (file.isDamaged) return
   file.isDamaged = true
   logger.error(
-    'Journal file is corrupt, and is kept as a .damaged file. Its logs may have lost records; known losses are logged next',
+    'Journal file is corrupt, and is kept as a .damaged file. Its partitions may have lost records; known losses are logged next',
     { event: 'journal.file-corrupt', file: file.path, position },
   )
 }

@@ -13,7 +13,7 @@ async function started(count: number, options: Partial<JournalOptions> = {}) {
 
 const isJournaled = (log: Log): boolean => log.flushedOffset < log.syncedOffset
 
-test('one fsync makes the batches of all logs durable', async () => {
+test('a single journal fsync makes the batches of all logs durable', async () => {
   const { fixture, logs } = await started(20)
   const before = fixture.shared.syncs.syncs.value
   await fixture.append(logs)
@@ -24,7 +24,7 @@ test('one fsync makes the batches of all logs durable', async () => {
   assert.deepEqual([fixture.files, fixture.messages], [[], []])
 })
 
-test('a small range always goes to the journal, and a large one never', async () => {
+test('small appends are always made durable through the journal, and large appends never are', async () => {
   const { fixture, logs } = await started(1)
   const outcomes = []
   for (const valueBytes of [10, 30_000, 40_000, 10]) {
@@ -36,7 +36,7 @@ test('a small range always goes to the journal, and a large one never', async ()
   assert.deepEqual([large.value, metadata.value, error.value], [1, 1, 0])
 })
 
-test('batches that arrive during an fsync share the next group', async () => {
+test('batches that arrive during an fsync are committed together in the next group', async () => {
   const { fixture, logs } = await started(3)
   await fixture.append(logs)
   fixture.syncMs = () => 10
@@ -50,7 +50,7 @@ test('batches that arrive during an fsync share the next group', async () => {
   assert.equal(fixture.shared.syncs.syncs.value - before, 2)
 })
 
-test('a checkpoint flushes the logs of a full file and removes it', async () => {
+test('a checkpoint flushes the logs that have entries in a full journal file, and then removes the file', async () => {
   const { fixture, logs } = await started(2, { fileBytesMax: 8192 })
   await fixture.append(logs)
   await fixture.append(logs.slice(1))
@@ -60,7 +60,7 @@ test('a checkpoint flushes the logs of a full file and removes it', async () => 
   assert.match(fixture.files[0]!, /_2_/)
 })
 
-test('a file is removed after a minute, so that an idle broker retains no copies of records', async () => {
+test('a journal file is removed after a minute, so that an idle broker retains no copies of records', async () => {
   const { fixture, logs } = await started(1)
   await fixture.append(logs)
   await fixture.time.run(59_000)
@@ -69,7 +69,7 @@ test('a file is removed after a minute, so that an idle broker retains no copies
   assert.deepEqual([fixture.journal.bytes, isJournaled(logs[0]!)], [0, false])
 })
 
-test('a log does not wait for its flush', async () => {
+test('appends are acknowledged while a checkpoint is flushing their log', async () => {
   const { fixture, logs } = await started(1, { fileBytesMax: 4096 })
   fixture.syncMs = (path) => (path.endsWith('.log') ? 5_000 : 1)
   const startedMs = fixture.time.monotonicMs()
@@ -77,7 +77,7 @@ test('a log does not wait for its flush', async () => {
   assert.ok(fixture.time.monotonicMs() - startedMs < 50)
 })
 
-test('a segment stays open until it is flushed', async () => {
+test('a segment with journaled batches stays open until it is flushed', async () => {
   const { fixture, logs } = await started(1)
   const { openSegments } = fixture.shared
   const openAfterIdle = (): number => {
@@ -103,7 +103,7 @@ test('logs wait for space in a full journal, and the wait is logged and counted'
   assert.match(fixture.messages[0]!, /^The journal is full/)
 })
 
-test('the capacity is a tenth of the disk, within bounds', async () => {
+test('the journal capacity is a tenth of the disk size, within a minimum and a maximum', async () => {
   const mebibytes = []
   for (const diskMebibytes of [100, 10_000, 1_000_000]) {
     const fixture = new JournalFixture()
@@ -114,7 +114,7 @@ test('the capacity is a tenth of the disk, within bounds', async () => {
   assert.deepEqual(mebibytes, [64, 1_000, 4_096])
 })
 
-test('batches that have left the tail are copied from the segment', async () => {
+test('batches that were evicted from the tail cache are copied to the journal from the segment file', async () => {
   const fixture = new JournalFixture()
   fixture.tailBytes = 32 * 1024
   await fixture.start()
@@ -138,7 +138,7 @@ for (const [operation, code] of [
   ['sync', 'EIO'],
   ['sync', 'ENOSPC'],
 ] as const) {
-  test(`after ${code} in a ${operation} the logs of the group fsync their own files, and the next group has a new file`, async () => {
+  test(`after ${code} in a journal ${operation}, the logs fsync their own files and the next group starts a new file`, async () => {
     const { fixture, logs } = await started(2)
     await fixture.append(logs)
     fixture.disk.failNext({ operation, path: fixture.files[0]!, code })
@@ -164,7 +164,7 @@ test('a journal that cannot create a file retries once a second', async () => {
   assert.equal(isJournaled(logs[0]!), true)
 })
 
-test('if the current file is removed, its logs flush and the next group has a new file', async () => {
+test('if the current journal file is removed, its logs are flushed and the next group starts a new file', async () => {
   const { fixture, logs } = await started(2)
   await fixture.append(logs)
   fixture.disk.remove(fixture.files[0]!)
@@ -173,7 +173,7 @@ test('if the current file is removed, its logs flush and the next group has a ne
   assert.deepEqual([logs.map(isJournaled), fixture.files.length, fixture.messages.length], [[false, true], 1, 1])
 })
 
-test('an offline log retains only its own files, and does not fill the journal', async () => {
+test('an offline log pins only the journal files that contain its entries, so the journal does not fill up', async () => {
   const { fixture, logs } = await started(2, { fileBytesMax: 8192, capacityBytes: 64 * 1024 })
   await fixture.append(logs)
   logs[0]!.takeOffline(new Error('failed'))
@@ -185,7 +185,7 @@ test('an offline log retains only its own files, and does not fill the journal',
   assert.equal(fixture.journal.isEmpty, false)
 })
 
-test('the journal releases its space without the logs that a full disk has taken offline', async () => {
+test('the journal frees its space without waiting for logs that a full disk has taken offline', async () => {
   const { fixture, logs } = await started(2)
   await fixture.append(logs)
   fixture.disk.capacityBytes = 0
@@ -205,7 +205,7 @@ test('a log that continuously fsyncs its own file does not delay the checkpoint'
   assert.equal(fixture.journal.bytes, 0)
 })
 
-test('an offline log retains its file while its directory is missing, until it is created again', async () => {
+test('an offline log whose directory is missing pins its journal file until the log is recreated', async () => {
   const { fixture, logs } = await started(1)
   await fixture.append(logs)
   logs[0]!.takeOffline(new Error('failed'))
@@ -230,7 +230,7 @@ test('a log whose incarnation file was removed gets a new one after the next che
   assert.equal((await fixture.open('t-0')).logEndOffset, 5)
 })
 
-test('most small groups do not change the file size, and a large group writes no zeros', async () => {
+test('most small groups are written into preallocated space, and a large group preallocates nothing', async () => {
   const { fixture, logs } = await started(1)
   const size = (): number => fixture.disk.stat(fixture.files[0]!)!.size
   await fixture.append(logs, testBatch({ valueBytes: 32_690 }))
@@ -243,7 +243,7 @@ test('most small groups do not change the file size, and a large group writes no
   assert.equal(sizes.size, 2)
 })
 
-test('a group is written if the disk has space for it but not for the zeros', async () => {
+test('a group is written if the disk has space for the group but not for the preallocation', async () => {
   const { fixture, logs } = await started(1)
   fixture.disk.capacityBytes = 64 * 1024
   await fixture.append(logs)

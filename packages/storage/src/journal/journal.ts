@@ -24,11 +24,14 @@ import { BLOCK_BYTES, GroupBuffer } from './journal-format.ts'
 import { JournalRecovery, type JournalRecoveryOptions } from './journal-recovery.ts'
 
 export interface JournalLimits {
-  /** A log with more new bytes fsyncs its own file: that costs less than writing them twice. */
+  /**
+   * The maximum number of new bytes for which a log uses the journal. With more, it fsyncs its own file, which costs less than writing the
+   * bytes twice.
+   */
   readonly rangeBytesMax?: number
   /** A checkpoint begins when the current file has this size for every `LOGS_PER_FILE` of its logs. */
   readonly fileBytesMax?: number
-  /** A checkpoint begins when the current file has this age, so that deleted records do not stay in it. */
+  /** A checkpoint begins when the current file reaches this age, so that copies of deleted records do not remain in the journal. */
   readonly fileMsMax?: number
   /** The limit for the file being checkpointed and the current file together. Default: `capacityOf`. */
   readonly capacityBytes?: number
@@ -43,13 +46,13 @@ const LOGS_PER_FILE = 256
 const FILE_FACTOR_MAX = 8
 /** The fraction of a file's capacity that is available when a checkpoint starts. The rest is released as the checkpoint progresses. */
 const INITIAL_SHARE = 0.25
-/** A group is copied and checksummed in one turn of the event loop. */
+/** The size of a group is limited because it is copied and checksummed in one turn of the event loop. */
 const GROUP_BYTES_MAX = 4 * 1024 * 1024
 /** The fraction of `fileBytesMax` that is zero-filled at a time. The group that is fsynced with the zeros has a higher latency. */
 const FILL_SHARE = 1 / 64
 /** After two failures within this time, the journal creates no new file for the same duration. */
 const RETRY_BACKOFF_MS = 1000
-/** The shortest time between two log lines about failures, or about a full journal. */
+/** The minimum interval between log messages about failures or about a full journal. */
 const LOG_INTERVAL_MS = 60_000
 
 export interface JournalOptions extends WithProbes, JournalRecoveryOptions, JournalLimits {
@@ -62,11 +65,11 @@ export interface JournalOptions extends WithProbes, JournalRecoveryOptions, Jour
 
 export interface JournaledLog extends FlushableLog {
   /**
-   * Starts the log's sync round, and returns the log key of its entry in the group. Returns null if no round is due any more, or if the log
-   * fsyncs its own files, as it must when `group` is null.
+   * Starts the log's sync round, and returns the log key of its entry in the group. Returns null if the log no longer needs a round, or if
+   * it fsyncs its own files instead, which it must do when `group` is null.
    */
   joinGroup(group: GroupBuffer | null): string | null
-  /** If the group is not durable, the log fsyncs its own files. */
+  /** Called when the group's write and fsync have finished. If the group is not durable, the log fsyncs its own files. */
   groupEnded(isDurable: boolean): void
 }
 
@@ -83,7 +86,7 @@ export class Journal {
   /** Counts rounds in which a log fsynced its own files: because of many new bytes, changes outside its segment, or a journal failure. */
   readonly fallbacks = { large: new Counter(), metadata: new Counter(), error: new Counter() }
   readonly failures = new Counter()
-  /** The time for which logs have waited for space. */
+  /** The total time that logs have spent waiting for journal space. */
   readonly fullMs = new Counter()
   /** The duration of the last checkpoint. */
   checkpointMs = 0
@@ -217,7 +220,7 @@ export class Journal {
     })
   }
 
-  /** Whether the groups are ahead of the checkpoint. Accounts for the time of the wait. */
+  /** Whether logs must wait because groups are written faster than the checkpoint frees space. Also records the waiting time. */
   #mustWait(): boolean {
     const { clock, logger, directory, probes } = this.#options
     const { bytes = 0, progress = 1 } = this.#checkpoint ?? {}
@@ -316,7 +319,7 @@ export class Journal {
   async #runCheckpoint(checkpoint: Checkpoint, rolls: boolean): Promise<void> {
     await (rolls ? this.#roll() : this.#rolling)
     const ended = this.#files.all.filter(({ isEnded }) => isEnded)
-    // The group in flight may be the last one of these files.
+    // Wait for the group in flight, because it may be the last group of these files.
     await this.#writing
     const logs = new Map(ended.flatMap((file) => [...file.logs]))
     await forEachLog(logs.entries(), async ([logKey, log]) => {
@@ -334,7 +337,7 @@ export class Journal {
     await this.#files.removeUnneeded([file])
   }
 
-  /** No more groups are written to `file`. The next `checkFiles` starts the checkpoint that removes it. */
+  /** Stops writing groups to `file` after an error. The next `checkFiles` starts the checkpoint that removes the file. */
   #fail(error: unknown, file: JournalFile | null): void {
     this.#report(error)
     if (file !== null) file.isEnded = true

@@ -62,7 +62,7 @@ async function started(seed: number, count: number) {
   return { fixture, logs }
 }
 
-test('below the capacity of the journal an acknowledgement takes at most two fsyncs', async () => {
+test('while the load is below the journal’s capacity, an acknowledgement takes at most two fsyncs', async () => {
   await eachSeed({ file: import.meta.url, count: EVENTS.length }, async (seed) => {
     const { fixture, logs } = await started(seed, 100 + ((seed * 97) % 300))
     const { time, random } = fixture
@@ -88,14 +88,14 @@ test('below the capacity of the journal an acknowledgement takes at most two fsy
     const { openSegments } = fixture.shared
     for (let i = 0; i < 2; i++) openSegments.unloadIdle()
     const unflushed = logs.filter((log) => log.flushedOffset < log.syncedOffset)
-    // A flush also fsyncs the batches of a group in flight, and does not count them.
+    // A flush also makes the batches of an in-flight group durable, but does not count them as flushed.
     assert.ok(openSegments.fileCount >= Math.floor(unflushed.length / 2), 'segments stay open until they are flushed')
     await fixture.until(fixture.journal.close())
     assert.deepEqual(fixture.files, [])
   })
 })
 
-test('above its capacity the journal stays bounded, and paces the producers', async () => {
+test('when the load exceeds the journal’s capacity, its size stays bounded and producers are throttled', async () => {
   await eachSeed({ file: import.meta.url, count: 1 }, overload)
 })
 

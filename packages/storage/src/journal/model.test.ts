@@ -60,7 +60,7 @@ class LogModel {
   }
 }
 
-/** One process. */
+/** The lifetime of one broker process. */
 class Life {
   isOver = false
   bug: unknown = null
@@ -206,7 +206,7 @@ async function live(fixture: JournalFixture, models: readonly LogModel[], isLast
   await time.run(50)
 }
 
-test('logs that share a journal keep what was acknowledged, and nothing that was removed', async () => {
+test('logs that share a journal retain all acknowledged batches across crashes, and removed batches never reappear', async () => {
   await eachSeed({ file: import.meta.url, count: 15 }, async (seed) => {
     const fixture = new JournalFixture(seed)
     fixture.syncMs = () => (fixture.random.below(20) === 0 ? 30 : fixture.random.below(4))

@@ -10,7 +10,7 @@ import { fileName, LOG_SUFFIX, RECORDS_LOST_NAME } from '../files/file-names.ts'
 import { directoriesOfLog, type JournalFilesOptions } from './journal-files.ts'
 import type { Entry } from './journal-format.ts'
 
-/** The amount that is compared and written in one event loop turn. */
+/** The number of bytes that are compared and written in one event loop turn. */
 const RUN_BYTES_MAX = 1024 * 1024
 
 export class LogReplay {
@@ -31,7 +31,7 @@ export class LogReplay {
     return this.copies.values().some(({ misfit }) => misfit === 'gap')
   }
 
-  /** The entries are in journal order, and follow those of the last call. */
+  /** Writes entries to the log. They must be in journal order, and follow the entries of the previous call. */
   async write(entries: readonly Entry[]): Promise<void> {
     for (const [segment, own] of Map.groupBy(entries, (entry) => entry.segment)) {
       this.#segments.add(segment)
@@ -139,9 +139,9 @@ function isNextOf(last: Entry, { position, previousBytes, previousCrc }: Entry):
 }
 
 /**
- * Returns how many of the bytes can be written: all of them, unless the file has a valid batch with different records where the first
- * differing batch would go. A torn write leaves no such batch, but it may leave a batch without the start of its header, which the checksum
- * does not cover.
+ * Returns how many of the bytes can be written. That is all of them, unless the file has a valid batch with different records at the
+ * position of the first mismatch. A torn write never leaves such a batch. But it may leave a batch whose first header bytes are missing,
+ * because the checksum does not cover them.
  */
 async function fittingBytes(file: DiskFile, position: number, wanted: Buffer): Promise<number> {
   const found = await read(file, position, wanted.length + BATCH_OVERHEAD)
@@ -161,7 +161,7 @@ async function fittingBytes(file: DiskFile, position: number, wanted: Buffer): P
   return checkCrc(await read(file, position + at, bytes), 0) ? at : wanted.length
 }
 
-/** Returns fewer bytes at the end of the file. */
+/** Reads `bytes` from the file, or fewer if the file ends earlier. */
 async function read(file: DiskFile, position: number, bytes: number): Promise<Buffer> {
   const buffer = Buffer.allocUnsafe(bytes)
   return buffer.subarray(0, await file.read(buffer, position))

@@ -66,7 +66,7 @@ export class LogProducers {
     return this.#states
   }
 
-  /** Only for state in memory: expired producers in a snapshot are dropped when it is read. */
+  /** Removes expired producers from the state in memory. Expired producers in a snapshot are dropped when the snapshot is read. */
   forgetExpired(): void {
     this.#states?.removeExpired(this.#clock.wallMs())
   }
@@ -104,13 +104,13 @@ export class LogProducers {
     return this.snapshots.take(states, offset)
   }
 
-  /** For a log that no longer has any batches. */
+  /** Resets the producer state of a log that no longer has any batches. */
   clear(): void {
     this.#states = this.#none()
     this.snapshots.removeAll()
   }
 
-  /** Checks only the state in memory. */
+  /** Checks the invariants of the state in memory. Does not load a snapshot. */
   verify(logEndOffset: number): void {
     this.#states?.verify(logEndOffset)
   }

@@ -21,7 +21,7 @@ export const UNSTORED_BYTES_MAX = 64 * 1024
 export class ProducerSnapshots {
   readonly #disk: Disk
   readonly #directory: string
-  /** In ascending order. Null until first use. */
+  /** The offsets of the snapshots, in ascending order. Null until first use. */
   #listed: number[] | null
 
   /** `names` lists the files in the directory. If omitted, the directory is read on first use. */
@@ -91,7 +91,7 @@ export class ProducerSnapshots {
     await Promise.all(unwanted.map((offset) => this.#disk.removeTree(this.#path(offset))))
   }
 
-  /** A faster `prune` for use after one `take`, when at most one snapshot has dropped out of the newest ones. */
+  /** A faster `prune` for use after a single `take`, which pushes at most one snapshot out of the set of newest snapshots. */
   pruneAfterTake(isBaseOffset: (offset: number) => boolean): void {
     const at = this.#offsets.length - 1 - NEWEST_KEPT
     if (at < 0 || isBaseOffset(this.#offsets[at]!)) return
@@ -107,7 +107,7 @@ export class ProducerSnapshots {
     }
   }
 
-  /** The new snapshot is nearly always the newest. */
+  /** Adds the offset to the sorted list. The new snapshot nearly always belongs at the end. */
   #note(offset: number): void {
     if (offset > (this.#offsets.at(-1) ?? -1)) this.#offsets.push(offset)
     else if (!this.#offsets.includes(offset)) {

@@ -5,7 +5,7 @@ import { NOW_MS, type TestBatch, testBatch } from '../testing/log-fixture.ts'
 import { ProducerStates } from './producer-state.ts'
 
 const DAY_MS = 86_400_000
-/** In a batch. */
+/** The number of records in a batch. */
 const PRODUCER_ID_AT = 43
 
 function batch(baseSequence: number, fields: TestBatch = {}): Buffer {
@@ -26,14 +26,14 @@ test('an unknown producer may start with any sequence, and a batch without a pro
   assert.equal(check(statesAfter(testBatch()), testBatch()).kind, 'append')
 })
 
-test('only the next sequence is accepted', () => {
+test('accepts only the next expected sequence number of a known producer', () => {
   const states = statesAfter(batch(0, { count: 3 }))
   assert.equal(check(states, batch(3)).kind, 'append')
   assert.deepEqual(check(states, batch(4)), OUT_OF_ORDER)
   assert.deepEqual(check(states, batch(0, { count: 2 })), OUT_OF_ORDER, 'part of a batch is not a duplicate')
 })
 
-test('each of the last five batches is detected as a duplicate, and the sixth is out of order', () => {
+test('a retry of any of the last five batches is detected as a duplicate, and a retry of an older batch is out of order', () => {
   const states = statesAfter(...[0, 1, 2, 3, 4, 5].map((n) => batch(n, { baseOffset: n + 10 })))
   for (const n of [1, 2, 3, 4, 5]) {
     const verdict = { kind: 'duplicate', baseOffset: n + 10, lastOffset: n + 10, appendTimeMs: NOW_MS }
@@ -42,7 +42,7 @@ test('each of the last five batches is detected as a duplicate, and the sixth is
   assert.deepEqual(check(states, batch(0)), OUT_OF_ORDER)
 })
 
-test('sequences wrap from 2147483647 to 0, inside a batch and between two', () => {
+test('sequence numbers wrap from 2147483647 to 0, both within a batch and between batches', () => {
   const across = batch(2147483646, { count: 4, baseOffset: 5 })
   const states = statesAfter(across)
   assert.equal(check(states, across).kind, 'duplicate')
@@ -50,7 +50,7 @@ test('sequences wrap from 2147483647 to 0, inside a batch and between two', () =
   assert.equal(check(statesAfter(batch(2147483647)), batch(0)).kind, 'append')
 })
 
-test('an older epoch is fenced, a newer one begins at 0', () => {
+test('an older producer epoch is fenced, and a newer epoch must start at sequence 0', () => {
   const states = statesAfter(batch(0))
   assert.deepEqual(check(states, batch(1, { producerEpoch: 1 })), { kind: 'error', error: 'INVALID_PRODUCER_EPOCH' })
   assert.deepEqual(check(states, batch(1, { producerEpoch: 3 })), OUT_OF_ORDER)
@@ -68,7 +68,7 @@ test('a producer expires after producer.id.expiration.ms, but never with an open
   assert.equal(open.count, 1)
 })
 
-test('a producer with old timestamps expires based on its last append', () => {
+test('a producer that sends old timestamps expires based on the time of its last append', () => {
   const yearsAgo = { timestampsMs: [NOW_MS - 1000 * DAY_MS] }
   const states = statesAfter(batch(0, yearsAgo))
   assert.equal(check(states, batch(0, yearsAgo), NOW_MS + DAY_MS - 1).kind, 'duplicate')
@@ -89,7 +89,7 @@ test('a producer with future timestamps also expires, even after a restart', () 
   }
 })
 
-test('with very many producers, those that have been idle for ten minutes expire', () => {
+test('when a partition has very many producers, producers expire after ten idle minutes', () => {
   const states = statesAfter(batch(0, { producerId: 0, transactional: true }))
   const [first, minuteMs] = [batch(0), 60_000]
   const append = (producerId: number, nowMs: number) => {
@@ -98,7 +98,7 @@ test('with very many producers, those that have been idle for ten minutes expire
   }
   for (let producerId = 1; producerId <= 30_000; producerId++)
     append(producerId, NOW_MS + Math.floor(producerId / 1000) * minuteMs)
-  // The 20,001st came after 20 minutes.
+  // The 20,001st producer appended its batch after 20 minutes.
   assert.equal(states.count, 1 + 30_000 - 10_999)
   assert.equal(states.isInTransaction(0), true)
   assert.deepEqual(
@@ -132,7 +132,7 @@ test('a snapshot matches Kafka’s layout byte for byte', () => {
 test('a snapshot contains every batch that may still be in flight, newest last', () => {
   const seven = Array.from({ length: 7 }, (_, i) => batch(i, { baseOffset: 4 + i }))
   const bytes = statesAfter(...seven).toSnapshot()
-  assert.equal(bytes.readInt32BE(6), 5, 'as many as a client may have in flight')
+  assert.equal(bytes.readInt32BE(6), 5, 'the snapshot has as many batches as a client may have in flight')
   assert.equal(bytes.readInt32BE(bytes.length - 46 + 10), 6, 'Kafka uses the last entry of a producer')
   const restored = new ProducerStates(DAY_MS)
   assert.equal(restored.loadSnapshot(bytes), true)
@@ -146,7 +146,7 @@ test('a snapshot contains every batch that may still be in flight, newest last',
   restored.verify(11)
 })
 
-test('a snapshot that is too short, too long or changed in any byte is rejected and changes nothing', () => {
+test('a snapshot that is too short, too long or corrupt in any byte is rejected, and the producer state stays unchanged', () => {
   const bytes = statesAfter(batch(0)).toSnapshot()
   const states = statesAfter(batch(5))
   const damaged = [bytes.subarray(0, 9), bytes.subarray(0, -1), Buffer.concat([bytes, Buffer.alloc(46)])]

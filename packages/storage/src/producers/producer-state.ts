@@ -49,7 +49,7 @@ export const BATCHES_REMEMBERED_MAX = 5
  * broker's memory within a day.
  */
 const PRODUCERS_MANY = 20_000
-/** The expiration time of an idle producer in that case, in ms. It is longer than clients retry a batch. */
+/** The idle time in ms after which a producer expires if there are more than `PRODUCERS_MANY`. It is longer than clients retry a batch. */
 const SILENT_MS_MAX = 600_000
 
 const SNAPSHOT_VERSION = 1
@@ -82,7 +82,7 @@ interface RememberedBatch {
   timestampMs: number
 }
 
-/** For DescribeProducers; −1 in a field without a value. */
+/** The state of a producer, for DescribeProducers. A field without a value is −1. */
 export interface DescribedProducer {
   readonly producerId: number
   readonly producerEpoch: number
@@ -174,7 +174,10 @@ export class ProducerStates {
     return Number.POSITIVE_INFINITY
   }
 
-  /** The first offset of the oldest transaction that was open at `offset`, which is not below the high watermark; Infinity if none was. */
+  /**
+   * Returns the first offset of the oldest transaction that was open at `offset`, or Infinity if none was. `offset` must not be below the
+   * high watermark.
+   */
   firstOpenOffsetAt(offset: number): number {
     const open = this.#ended.filter(({ markerOffset }) => markerOffset >= offset)
     return open.reduce((first, { firstOffset }) => Math.min(first, firstOffset), this.firstUnstableOffset)
@@ -217,7 +220,10 @@ export class ProducerStates {
     return { epoch: state?.epoch ?? -1, coordinatorEpoch: state?.coordinatorEpoch ?? -1 }
   }
 
-  /** False for an unknown producer, or one whose current epoch is known only from a transaction marker. */
+  /**
+   * Whether batch metadata is retained for the producer. False if the producer is unknown, or if its current epoch is known only from a
+   * transaction marker.
+   */
   remembersBatchesOf(producerId: number): boolean {
     return (this.#states.get(producerId)?.batches.length ?? 0) > 0
   }
@@ -248,7 +254,7 @@ export class ProducerStates {
     const state = this.#states.get(batchProducerId(buffer, at))
     if (state === undefined || isSilent(state, nowMs, this.expirationMs)) return APPEND
     const baseSequence = batchBaseSequence(buffer, at)
-    assert(baseSequence >= 0, 'A batch with a producer id has a sequence')
+    assert(baseSequence >= 0, 'A batch with a producer id must have a sequence number')
     const epoch = batchProducerEpoch(buffer, at)
     if (epoch < state.epoch) return INVALID_EPOCH
     if (epoch > state.epoch) return baseSequence === 0 ? APPEND : OUT_OF_ORDER
@@ -301,7 +307,8 @@ export class ProducerStates {
   }
 
   /**
-   * Applies a marker, which ends the producer's open transaction, if any. An empty control batch is what compaction has left of a marker.
+   * Applies a marker, which ends the producer's open transaction, if any. An empty control batch is a marker whose record compaction has
+   * removed.
    */
   #marked(producerId: number, state: ProducerState, batch: Buffer): AbortedTransaction | null {
     const firstOffset = state.currentTxnFirstOffset
@@ -335,7 +342,7 @@ export class ProducerStates {
 
   #removeIdle(nowMs: number, silentMs: number): void {
     for (const [producerId, state] of this.#states) {
-      // A snapshot may have the timestamp of a record instead of the time of its append.
+      // A snapshot may contain a record's timestamp, which can be in the future, instead of the append time.
       if (state.newestMs > nowMs) state.seenMs = nowMs
       if (isSilent(state, nowMs, silentMs)) this.#states.delete(producerId)
     }
@@ -380,21 +387,27 @@ export class ProducerStates {
     let lastFirstOffset = -1
     for (const [producerId, firstOffset] of this.#open) {
       const isKnown = this.#states.get(producerId)?.currentTxnFirstOffset === firstOffset
-      assert(isKnown && firstOffset > lastFirstOffset, 'Open transactions are in the order of the log')
+      assert(isKnown && firstOffset > lastFirstOffset, 'Open transactions must be sorted by first offset')
       lastFirstOffset = firstOffset
     }
     for (const { firstOffset, markerOffset } of this.#ended) {
-      assert(firstOffset < markerOffset && markerOffset < logEndOffset, 'A transaction ends after its first record')
+      assert(
+        firstOffset < markerOffset && markerOffset < logEndOffset,
+        'A transaction marker must lie between the first offset of its transaction and the log end offset',
+      )
     }
     for (const { batches, currentTxnFirstOffset } of this.#states.values()) {
-      assert(batches.length <= BATCHES_REMEMBERED_MAX, 'The batches retained per producer are bounded')
-      assert(currentTxnFirstOffset < logEndOffset, 'An open transaction began in the log')
+      assert(
+        batches.length <= BATCHES_REMEMBERED_MAX,
+        'The number of batches retained per producer must not exceed the limit',
+      )
+      assert(currentTxnFirstOffset < logEndOffset, 'An open transaction must begin below the log end offset')
       let lastOffset = -1
       for (const batch of batches) {
-        assert(batch.lastOffset - batch.offsetDelta > lastOffset, 'Batches of a producer are in order')
+        assert(batch.lastOffset - batch.offsetDelta > lastOffset, 'The batches of a producer must be sorted by offset')
         lastOffset = batch.lastOffset
       }
-      assert(lastOffset < logEndOffset, 'Only batches of the log are remembered')
+      assert(lastOffset < logEndOffset, 'The batches of a producer must end below the log end offset')
     }
   }
 

@@ -226,7 +226,7 @@ function openJournal(
   })
 }
 
-/** Checks that everything fsynced is present, nothing is invented, and there are no gaps. */
+/** Checks that all fsynced batches are present, that the log contains only appended batches, and that there are no gaps. */
 async function compare(log: Log, model: Model, fixture: LogFixture): Promise<void> {
   log.verify()
   if (model.truncatingTo === null)
@@ -234,10 +234,10 @@ async function compare(log: Log, model: Model, fixture: LogFixture): Promise<voi
   const found = await fixture.finished(readBatches(log))
   const expected = model.batches.filter((batch) => batchLastOffset(batch, 0) >= log.logStartOffset)
   assert.ok(log.logEndOffset >= Math.min(model.syncedOffset, model.truncatingTo ?? Number.MAX_SAFE_INTEGER))
-  assert.ok(log.logEndOffset <= model.logEndOffset, 'nothing is invented')
-  assert.equal(log.syncedOffset, log.logEndOffset, 'what was recovered is durable')
+  assert.ok(log.logEndOffset <= model.logEndOffset, 'the log contains only batches that were appended')
+  assert.equal(log.syncedOffset, log.logEndOffset, 'all recovered batches are durable')
   for (const [index, batch] of found.entries())
-    assert.deepEqual(batch, expected[index], 'a prefix of what was appended')
+    assert.deepEqual(batch, expected[index], 'the log is a prefix of the appended batches')
   const end = found.length > 0 ? batchLastOffset(found.at(-1)!, 0) + 1 : log.logStartOffset
   assert.equal(end, log.logEndOffset, 'nothing is missing at the end')
   checkProducers(log, found)
@@ -255,7 +255,7 @@ function checkProducers(log: Log, batches: Buffer[]): void {
   for (const [producerId, batch] of lastOfProducer) {
     if (producerId < 0) continue
     const verdict = log.producers.check(batch, 0, NOW_MS)
-    assert.equal(verdict.kind, 'duplicate', 'the retry of a producer’s last batch is known')
+    assert.equal(verdict.kind, 'duplicate', 'a retry of a producer’s last batch is detected as a duplicate')
     assert.equal(verdict.kind === 'duplicate' && verdict.baseOffset, batchBaseOffset(batch, 0))
   }
 }
@@ -289,6 +289,6 @@ async function crashOnce(seed: number): Promise<void> {
   assert.ok(fixture.disk.operations > 0)
 }
 
-test('fsynced batches survive a crash at any operation, and nothing is invented', async () => {
+test('after a crash at any operation, the log contains all fsynced batches and only batches that were appended', async () => {
   await eachSeed({ file: import.meta.url, count: SEEDS }, crashOnce)
 })

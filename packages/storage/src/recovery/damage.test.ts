@@ -67,7 +67,7 @@ function flip(bytes: Buffer, at: number): void {
 
 const upTo = (end: number) => Array.from({ length: end }, (_, offset) => offset)
 
-test('a torn end that was never fsynced is truncated without keeping a copy', async () => {
+test('a torn write at the log end that was never fsynced is truncated without saving a copy', async () => {
   const one = await DamagedLog.make()
   one.damage(FIRST, (bytes) => bytes.subarray(0, bytes.length - 1))
   const log = await one.open({ recoveryPoint: 5 })
@@ -75,7 +75,7 @@ test('a torn end that was never fsynced is truncated without keeping a copy', as
   assert.match(one.logged('warn').join(), /Truncated an incomplete write/)
 })
 
-test('trailing zeros, as a file system leaves them, are truncated', async () => {
+test('trailing zeros that the file system left after a crash are truncated', async () => {
   const one = await DamagedLog.make()
   one.damage(FIRST, (bytes) => Buffer.concat([bytes, Buffer.alloc(4096)]))
   const log = await one.open({ recoveryPoint: 10 })
@@ -83,11 +83,11 @@ test('trailing zeros, as a file system leaves them, are truncated', async () => 
 })
 
 for (const [what, change] of [
-  ['a flipped bit in a body', (bytes: Buffer) => flip(bytes, 4 * BATCH_BYTES + 65)],
-  ['a flipped bit in a length', (bytes: Buffer) => flip(bytes, 4 * BATCH_BYTES + 9)],
-  ['zeros in the middle', (bytes: Buffer) => bytes.fill(0, 4 * BATCH_BYTES, 5 * BATCH_BYTES)],
+  ['a flipped bit in a batch body', (bytes: Buffer) => flip(bytes, 4 * BATCH_BYTES + 65)],
+  ['a flipped bit in a batch length', (bytes: Buffer) => flip(bytes, 4 * BATCH_BYTES + 9)],
+  ['a zeroed batch', (bytes: Buffer) => bytes.fill(0, 4 * BATCH_BYTES, 5 * BATCH_BYTES)],
 ] as const) {
-  test(`${what} after the recovery point: the valid batches that follow are preserved and logged`, async () => {
+  test(`recovery saves a copy of the valid batches that follow ${what} after the recovery point, and logs it`, async () => {
     const one = await DamagedLog.make()
     one.damage(FIRST, change)
     const before = one.fixture.disk.readFile(FIRST)
@@ -101,11 +101,11 @@ for (const [what, change] of [
     assert.equal(keptIn, `${DIRECTORY}/${one.kept[0]}`)
     await one.fixture.finished(log[Symbol.asyncDispose]())
     const again = await one.open({ cleanShutdown: true })
-    assert.deepEqual([again.logEndOffset, one.kept.length], [4, 1], 'it remains until an operator removes it')
+    assert.deepEqual([again.logEndOffset, one.kept.length], [4, 1], 'the copy remains until an operator removes it')
   })
 }
 
-test('a truncation below the recovery point keeps a copy of the bytes and is logged', async () => {
+test('recovery saves a copy of any bytes that it truncates below the recovery point, and logs it', async () => {
   const one = await DamagedLog.make()
   one.damage(FIRST, (bytes) => bytes.subarray(0, bytes.length - 1))
   const log = await one.open({ recoveryPoint: 10 })
@@ -114,7 +114,7 @@ test('a truncation below the recovery point keeps a copy of the bytes and is log
   assert.equal(one.logged('error').length, 1)
 })
 
-test('a wrong checksum below the recovery point truncates a replicated log, but a sole replica loses no other batch', async () => {
+test('a wrong checksum below the recovery point truncates a replicated log, but the only replica keeps all other batches', async () => {
   const PRODUCER_ID_AT = 50
   for (const isReplicated of [true, false]) {
     const one = await DamagedLog.make()
@@ -126,7 +126,7 @@ test('a wrong checksum below the recovery point truncates a replicated log, but 
   }
 })
 
-test('a corrupt base offset does not make a log longer, even in the last batch of a segment', async () => {
+test('a corrupt base offset does not advance the log end offset, even in the last batch of a segment', async () => {
   for (const segmentBytes of [1_000_000, 4 * BATCH_BYTES]) {
     const one = await DamagedLog.make({ segmentBytes })
     one.damage(FIRST, (bytes) => bytes.writeBigInt64BE(35n, 3 * BATCH_BYTES))
@@ -135,7 +135,7 @@ test('a corrupt base offset does not make a log longer, even in the last batch o
   }
 })
 
-test('a corrupt base offset does not make a log longer if its batch fills a read', async () => {
+test('a corrupt base offset does not advance the log end offset when its batch fills a whole read', async () => {
   const fixture = new LogFixture()
   const written = await fixture.finished(fixture.open())
   for (const valueBytes of [10, SCAN_BYTES_MAX, 10]) fixture.append(written, { valueBytes })
@@ -147,7 +147,7 @@ test('a corrupt base offset does not make a log longer if its batch fills a read
   assert.equal(log.logEndOffset, 1)
 })
 
-test('a base offset that spans two sectors exposes a corrupt predecessor, but its torn write does not discard a valid one', async () => {
+test('a base offset across two sectors reveals a corrupt preceding batch, but if torn does not invalidate a valid batch', async () => {
   const boundary = 1024
   const valueBytes = 500 + boundary - 7 - BATCH_BYTES - testBatch({ valueBytes: 500 }).length
   const cases = [
@@ -172,7 +172,7 @@ test('a base offset that spans two sectors exposes a corrupt predecessor, but it
   }
 })
 
-test('the segments after a corruption are preserved with it, unchanged', async () => {
+test('the segments that follow a corrupt batch are saved unchanged, together with the corrupt part', async () => {
   const one = await DamagedLog.make({ segmentBytes: 2 * BATCH_BYTES })
   const path = `${DIRECTORY}/00000000000000000004.log`
   const later = one.fixture.disk.readFile(`${DIRECTORY}/00000000000000000006.log`)
@@ -183,7 +183,7 @@ test('the segments after a corruption are preserved with it, unchanged', async (
   assert.deepEqual(one.keptBytes(one.kept[0]!), later)
 })
 
-test('a crash at any operation while a corrupt part is copied loses none of it', async () => {
+test('no bytes are lost if the broker crashes at any point while it saves a copy of a corrupt part', async () => {
   for (let operation = 1; operation <= 25; operation++) {
     const one = await DamagedLog.make({ segmentBytes: 5 * BATCH_BYTES })
     one.damage(FIRST, (bytes) => flip(bytes, 2 * BATCH_BYTES + 70))
@@ -205,7 +205,7 @@ test('a crash at any operation while a corrupt part is copied loses none of it',
   }
 })
 
-test('a log that ends below its recovery point after a clean close is logged', async () => {
+test('a cleanly closed log that ends below its recovery point is reported in the broker’s log', async () => {
   const one = await DamagedLog.make()
   one.damage(FIRST, (bytes) => bytes.subarray(0, 8 * BATCH_BYTES))
   const log = await one.open({ cleanShutdown: true, recoveryPoint: 10 })
@@ -231,19 +231,19 @@ async function openCompacted(options: Partial<LogOptions> & { readonly isTorn: b
   return (await fixture.finished(readBatches(log))).map((batch) => Number(batch.readBigInt64BE(0)))
 }
 
-test('corruption at the end of a log that Kafka has compacted loses only the end', async () => {
+test('only the corrupt end is truncated from a log that Kafka has compacted', async () => {
   for (const cleanShutdown of [true, false]) {
     const found = await openCompacted({ cleanShutdown, recoveryPoint: 14, isTorn: true })
     assert.deepEqual(found, [0, 1, 5, 6, 10, 11, 12])
   }
 })
 
-test('a log that Kafka has compacted since it wrote its recovery point is intact after Kafka was killed', async () => {
+test('recovery keeps all records of a log that Kafka compacted after writing its recovery point, and before it was killed', async () => {
   const found = await openCompacted({ recoveryPoint: 1, compactedOffset: 10, isTorn: false })
   assert.deepEqual(found, [0, 1, 5, 6, 10, 11, 12, 13])
 })
 
-test('startup reports a segment missing in the middle of a log, after any shutdown, and serves the others', async () => {
+test('after any kind of shutdown, startup reports a segment missing from the middle of a log, and serves the other segments', async () => {
   const gone = '00000000000000000004'
   for (const cleanShutdown of [true, false]) {
     for (const traces of [['index', 'timeindex', 'snapshot'], ['snapshot'], ['index']]) {
@@ -283,7 +283,7 @@ test('a sealed segment whose last batch is torn is not treated as lost', async (
   assert.deepEqual([await one.offsets(log), one.logged('error')], [upTo(4), []])
 })
 
-test('a lagging recovery point causes only a longer scan', async () => {
+test('a stale recovery point only makes recovery scan more of the log', async () => {
   const one = await DamagedLog.make()
   const log = await one.open({ recoveryPoint: 0 })
   assert.deepEqual([await one.offsets(log), one.kept, one.fixture.logger.lines], [upTo(10), [], []])
@@ -308,7 +308,7 @@ for (const [what, change] of [
   })
 }
 
-test('a stale index, as from a backup, is rebuilt, and causes no record to be skipped or truncated', async () => {
+test('a stale index, such as one restored from a backup, is rebuilt without any record being skipped or truncated', async () => {
   const one = await DamagedLog.make({ segmentBytes: 8 * BATCH_BYTES })
   one.damage(FIRST.replace('log', 'index'), () => {
     const bytes = Buffer.alloc(16)
@@ -348,7 +348,7 @@ test('if all snapshots are lost, the producer state is rebuilt from the batches'
   }
 })
 
-test('a read at a corrupt header fails with file and position, and the batches before it are served', async () => {
+test('a read of a corrupt batch header fails with the file and position, and the batches before it are still served', async () => {
   const at = 2 * BATCH_BYTES
   for (const change of [
     (bytes: Buffer) => bytes.fill(0, at, at + BATCH_BYTES),

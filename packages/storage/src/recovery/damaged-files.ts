@@ -60,7 +60,7 @@ export class DamagedFiles {
     this.#logKept({ file, position: 0, bytesCut: segment.bytes, keptIn, logEndOffset })
   }
 
-  /** False for the torn end of a write that was never synced. */
+  /** Whether the span must be preserved. Returns false for the torn end of a write that was never fsynced. */
   async #mustKeep(segment: Segment, span: Span, logEndOffset: number): Promise<boolean> {
     if (span.from === span.to) return false
     if (logEndOffset < this.#options.recoveryPoint) return true
@@ -102,7 +102,10 @@ export class DamagedFiles {
     return kept
   }
 
-  /** Batches after a hole above the recovery point were probably never fsynced, and so never acknowledged. */
+  /**
+   * Logs that data was preserved. Above the recovery point this is only a warning, because batches after a hole there were probably never
+   * fsynced, and so never acknowledged.
+   */
   #logKept(fields: KeptFields): void {
     const { logger, recoveryPoint } = this.#options
     if (fields.logEndOffset < recoveryPoint) {

@@ -30,7 +30,7 @@ import {
 } from '../files/file-names.ts'
 import { scanBatches } from '../segment/batch-scan.ts'
 
-/** The `.log` file comes last: as long as it has its old name, the next recovery can redo the other changes. */
+/** The `.log` file is handled last, because the next recovery can redo the other changes as long as that file has its old name. */
 const SEGMENT_SUFFIXES = [OFFSET_INDEX_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX, LOG_SUFFIX]
 
 interface DirectoryOfLog {
@@ -129,7 +129,7 @@ function removeOrphans(disk: Disk, directory: string): void {
   for (const name of orphansIn(fileNamesIn(disk, directory))) disk.remove(`${directory}/${name}`)
 }
 
-/** Indexes without their segment. */
+/** Returns the index files whose segment does not exist. */
 function orphansIn(names: readonly string[]): string[] {
   const segments = new Set(names.map((name) => offsetInName(name, LOG_SUFFIX)))
   return names.filter((name) =>

@@ -27,7 +27,7 @@ export interface RememberedLog {
   readonly stamp: LogStamp
 }
 
-/** Keyed by name. Empty if the file is missing or invalid. Throws DiskError. */
+/** Returns the summaries by directory name, or an empty map if the file is missing or invalid. Throws DiskError. */
 export function readLogSummaries(disk: Disk, logDirectory: string): Map<string, RememberedLog> {
   const path = `${logDirectory}/${LOG_SUMMARIES_NAME}`
   const none = new Map<string, RememberedLog>()

@@ -25,7 +25,7 @@ const told = (log: Log, baseSequence: number): string => {
   return log.checkSequence(testBatch({ ...PRODUCER, baseSequence }), 0, NOW_MS).kind
 }
 
-test('a follower continues with batches of a producer whose state is in a snapshot', async () => {
+test('a reopened follower appends further batches of a producer whose state is in a snapshot', async () => {
   const fixture = new LogFixture()
   const log = await resumed(fixture)
   replicate(log, { ...PRODUCER, baseSequence: WRITTEN })
@@ -48,7 +48,7 @@ test('batches without a producer id, on a leader or a follower, preserve the sto
   }
 })
 
-test('a log truncated before its snapshot has the producer state as of the truncation offset', async () => {
+test('a log truncated below its snapshot rebuilds the producer state as of the truncation offset', async () => {
   const fixture = new LogFixture()
   const log = await resumed(fixture)
   await fixture.finished(log.changes.truncateTo(WRITTEN - 1))
@@ -60,7 +60,7 @@ test('a log truncated before its snapshot has the producer state as of the trunc
   assert.deepEqual(fixture.failures, [])
 })
 
-test('closing a log again does not write files that have not changed', async () => {
+test('closing a reopened log does not rewrite files that have not changed', async () => {
   const fixture = new LogFixture()
   const log = await resumed(fixture)
   const changes = (suffix: string) => fixture.disk.stat(`${DIRECTORY}/${fileName(0, suffix)}`)!.modifiedNs

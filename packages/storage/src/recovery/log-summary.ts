@@ -16,17 +16,20 @@ export interface LogSummary extends JournalSummary {
   readonly logEndOffset: number
   readonly leaderEpochs: {
     readonly entries: readonly { readonly epoch: number; readonly startOffset: number }[]
-    /** Whether the checkpoint file lacks some epochs, which then have no records. */
+    /** Whether the checkpoint file lacks some epochs. The missing epochs have no records. */
     readonly isDirty: boolean
   }
   /** Whether there is a producer snapshot as of the log's end. If not, the log has no producers. */
   readonly hasProducers: boolean
-  /** At least one; the last is the active one. */
+  /** The segments of the log. There is at least one, and the last is the active segment. */
   readonly segments: readonly SegmentSummary[]
   readonly activeIndexes: IndexesEnd
 }
 
-/** What a log needs to use the journal from its first round on. Earlier releases, and logs without a journal, do not record it. */
+/**
+ * The state that lets a reopened log use the journal from its first sync round. Earlier releases, and logs without a journal, do not record
+ * it.
+ */
 export interface JournalSummary {
   /** The last batch of the active segment. */
   readonly lastBatch?: { readonly bytes: number; readonly crc: number } | null

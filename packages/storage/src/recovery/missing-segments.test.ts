@@ -8,7 +8,7 @@ function lostWith(...suffixes: string[]): number | null {
   return lostSegmentIn(names, { logStartOffset: 0, recoveryPoint: 20 })
 }
 
-test('an interrupted removal or swap explains a missing segment, but the sources of a finished compaction do not', () => {
+test('a segment is not reported missing after an interrupted removal or swap, but is if it was the source of a finished compaction', () => {
   assert.equal(lostWith('.index'), 0)
   assert.equal(lostWith('.index', '.log.deleted'), null)
   assert.equal(lostWith('.index', '.log.deleted', '.index.deleted'), 0)

@@ -31,7 +31,7 @@ export interface MissingSegment {
   readonly to: number
 }
 
-/** The offsets of files without a segment. Needs the names from before finishInterruptedOperations. */
+/** Returns the offsets of files whose segment does not exist. `names` must have been listed before finishInterruptedOperations. */
 export function tracesIn(names: readonly string[]): number[] {
   const segments = new Set(names.map((name) => offsetInName(name, LOG_SUFFIX)))
   const offsets = names.flatMap((name) => TRACES.map((suffix) => offsetInName(name, suffix)))
@@ -50,7 +50,7 @@ export function lostSegmentIn(
   const segments = segmentOffsetsIn(names)
   const all = new Set(names)
   const isSwapping = names.some((name) => name.endsWith(SWAP_SUFFIX))
-  // The sources of a finished compaction stay for a while under the same base offset, together with their own index.
+  // The source segments of a finished compaction remain on disk for a while under the same base offset, together with their own index.
   const isOldSource = (name: string): boolean =>
     !isSwapping && name.endsWith(DELETED_SUFFIX) && all.has(name.replace(LOG_SUFFIX, OFFSET_INDEX_SUFFIX))
   const withLogFile = new Set(
@@ -63,7 +63,10 @@ export function lostSegmentIn(
   return lost.length === 0 ? null : Math.min(...lost)
 }
 
-/** Reads a segment only if one of the `traces` follows it. Rejects with DiskError, CorruptLogError. */
+/**
+ * Finds the gaps that lost segments have left. A segment is read only if one of the `traces` follows it. Rejects with DiskError or
+ * CorruptLogError.
+ */
 export async function findMissing(
   segments: readonly Segment[],
   traces: readonly number[],

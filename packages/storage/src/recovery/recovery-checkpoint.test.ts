@@ -1,4 +1,4 @@
-/** When crash recovery starts at a recovery checkpoint, and when it scans the whole active segment instead. */
+/** Tests when crash recovery starts at a recovery checkpoint, and when it scans the whole active segment instead. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
@@ -63,10 +63,14 @@ test('after kill -9 a log is scanned only from its recovery checkpoint on', asyn
   const mark = markIn(fixture)!
   assert.ok(mark.offset > BATCHES / 2 && log.bytes > 2 * MARKS.bytesMin)
   assert.equal(await recover(fixture), log.bytes - mark.position)
-  assert.equal(await recover(fixture), log.bytes - mark.position, 'and again, without anything written in between')
+  assert.equal(
+    await recover(fixture),
+    log.bytes - mark.position,
+    'a second recovery without new writes also starts at the checkpoint',
+  )
 })
 
-test('a recovery checkpoint also holds after a power failure, because its dependencies were fsynced first', async () => {
+test('a recovery checkpoint is valid after a power failure, because the files that it depends on were fsynced first', async () => {
   for (let seed = 0; seed < 20; seed++) {
     const fixture = new LogFixture({ settings: SETTINGS, random: seededRandom(seed) })
     const log = await filled(fixture)
@@ -75,7 +79,7 @@ test('a recovery checkpoint also holds after a power failure, because its depend
   }
 })
 
-test('a log that was closed cleanly and later killed is scanned from where it was closed', async () => {
+test('after a clean close, a restart and a kill, recovery scans the log from the position of the clean close', async () => {
   const fixture = new LogFixture({ settings: SETTINGS })
   const marks = { ...MARKS, bytesMax: Number.POSITIVE_INFINITY, intervalMs: Number.POSITIVE_INFINITY }
   const log = await fixture.finished(fixture.open({ marks }))
@@ -89,7 +93,7 @@ test('a log that was closed cleanly and later killed is scanned from where it wa
   assert.equal(await recover(fixture, { recoveryPoint: BATCHES, end: BATCHES + 1 }), again.bytes - log.bytes)
 })
 
-test('a log with many producers writes their state only after enough records', async () => {
+test('a log with many producers postpones its recovery checkpoint until enough records were appended', async () => {
   const fixture = new LogFixture({ settings: SETTINGS })
   const log = await fixture.finished(fixture.open({ marks: { ...MARKS, bytesPerProducer: 200 } }))
   for (let producerId = 0; producerId < 50; producerId++) {
@@ -103,7 +107,7 @@ test('a log with many producers writes their state only after enough records', a
   assert.equal(markIn(fixture)?.offset, 51)
 })
 
-test('a truncated log has no recovery checkpoint beyond its end, whatever is written there next', async () => {
+test('truncation removes a recovery checkpoint beyond the new log end, and later appends do not make it valid again', async () => {
   const fixture = new LogFixture({ settings: SETTINGS })
   const log = await filled(fixture)
   await fixture.finished(log.changes.truncateTo(5))
@@ -136,7 +140,7 @@ test('after a crash at any operation of a truncation, no recovery checkpoint lie
   }
 })
 
-test('a recovery checkpoint is ignored if the log, its indexes or its producers do not match it, or if the log has no recovery point', async () => {
+test('a recovery checkpoint is ignored if it does not match the log, indexes or producers, or there is no recovery point', async () => {
   const spoilers: readonly ((fixture: LogFixture) => void)[] = [
     ({ disk }) => disk.replaceFile(PATH, disk.readFile(PATH).fill(' ', 40, 41)),
     ({ disk }) => disk.remove(`${DIRECTORY}/${'0'.repeat(20)}.index`),
@@ -148,7 +152,7 @@ test('a recovery checkpoint is ignored if the log, its indexes or its producers 
     const fixture = new LogFixture({ settings: SETTINGS })
     const log = await filled(fixture)
     spoil(fixture)
-    assert.equal(await recover(fixture), log.bytes, `corrupted in way ${index}`)
+    assert.equal(await recover(fixture), log.bytes, `corruption case ${index}`)
   }
   const fixture = new LogFixture({ settings: SETTINGS })
   const log = await filled(fixture)
@@ -166,7 +170,7 @@ test('a recovery checkpoint is ignored if another leader has replaced the batche
   assert.equal(await recover(fixture), log.bytes)
 })
 
-test('leader epochs whose file had just been renamed when the process was killed survive a power failure', async () => {
+test('leader epochs survive a power failure that follows a kill right after their file was renamed', async () => {
   for (let seed = 0; seed < 20; seed++) {
     const fixture = new LogFixture({ settings: SETTINGS, random: seededRandom(seed) })
     const log = await filled(fixture)
@@ -211,7 +215,11 @@ test('a recovery checkpoint does not hide a gap after a crash in a truncation th
     for (const [index, batch] of (await fixture.finished(readBatches(recovered))).entries()) {
       const offset = recovered.logStartOffset + index
       assert.equal(batchBaseOffset(batch, 0), offset, `seed ${seed}: nothing is missing in between`)
-      assert.equal(recovered.leaderEpochs.epochAt(offset), batchLeaderEpoch(batch, 0), `seed ${seed}: the epochs`)
+      assert.equal(
+        recovered.leaderEpochs.epochAt(offset),
+        batchLeaderEpoch(batch, 0),
+        `seed ${seed}: the leader epochs match the batches`,
+      )
     }
   }
 })

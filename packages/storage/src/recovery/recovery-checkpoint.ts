@@ -24,7 +24,7 @@ export const RECOVERY_CHECKPOINT_NAME = '.ottla_mark'
 const TITLE = 'ottla-mark 1 '
 /** A disk writes a sector completely or not at all. */
 export const SECTOR_BYTES = 512
-/** The first line, with 8 digits of checksum and the newline. */
+/** The size of the first line, including the 8 checksum digits and the newline. */
 const TITLE_BYTES = TITLE.length + 8 + 1
 
 /** When the next recovery checkpoint is due. A checkpoint costs a few fsyncs, and saves recovery from reading the bytes before it. */
@@ -35,8 +35,8 @@ export interface CheckpointRule {
   readonly bytesMax: number
   readonly intervalMs: number
   /**
-   * No checkpoint is written with fewer new bytes per producer than this. A checkpoint stores the state of all producers, which would block
-   * the event loop for longer than it takes to rescan these bytes.
+   * The minimum number of new bytes per producer for a checkpoint. With fewer bytes, storing the state of all producers would block the
+   * event loop for longer than recovery would take to rescan those bytes.
    */
   readonly bytesPerProducer: number
 }
@@ -48,7 +48,7 @@ export const DEFAULT_CHECKPOINT_RULE: CheckpointRule = {
   bytesPerProducer: 16 * 1024,
 }
 
-/** The caller has checked `bytesMin`. */
+/** Whether a checkpoint is due. The caller must already have checked `bytesMin`. */
 export function isCheckpointDue(
   segment: Segment,
   rule: CheckpointRule,
@@ -113,7 +113,7 @@ export async function isCheckpointOf(segment: Segment, logFiles: LogFiles, mark:
   return areIndexesThere && (await endsAt(segment, mark))
 }
 
-/** The last of `count` entries. Shorter or empty if the file is shorter, or if `count` is 0. */
+/** Reads the last of `count` index entries. The result is short or empty if the file is too short, or if `count` is 0. */
 function readEntry(logFiles: LogFiles, path: string, { bytes, count }: { bytes: number; count: number }): Buffer {
   if (count === 0 || !logFiles.disk.exists(path)) return Buffer.alloc(0)
   const file = logFiles.open(path, { readOnly: true })
@@ -137,7 +137,10 @@ function isEndOfTimes(entry: Buffer, { baseOffset, indexes: { time } }: Recovery
   return readTimestamp(entry, 0) === time.lastTimestamp && entry.readInt32BE(8) + baseOffset === time.lastOffset
 }
 
-/** If two logs have a batch with the same epoch and end offset, they are the same up to there. */
+/**
+ * Whether a batch ends at the checkpoint, with the checkpoint's epoch and offset. Two logs that have a batch with the same epoch and end
+ * offset are identical up to that batch.
+ */
 async function endsAt(
   segment: Segment,
   { offset, position, leaderEpoch, indexes }: RecoveryCheckpoint,

@@ -28,7 +28,7 @@ test('the index of a segment that ends at the recovery point is rebuilt, because
   }
 })
 
-test('after kill -9 a log whose recovery point is in its active segment needs one fsync besides the log directory’s, and keeps its epochs', async () => {
+test('after kill -9, recovery within the active segment needs one fsync besides the directory’s, and keeps leader epochs', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   fixture.append(log, { leaderEpoch: 1 })
@@ -44,10 +44,14 @@ test('after kill -9 a log whose recovery point is in its active segment needs on
   }
   fixture.disk.crash()
   const recovered = await fixture.finished(fixture.open({ recoveryPoint }))
-  assert.deepEqual([recovered.logEndOffset, recovered.leaderEpochs.epochAt(1)], [2, 2], 'it was durable')
+  assert.deepEqual(
+    [recovered.logEndOffset, recovered.leaderEpochs.epochAt(1)],
+    [2, 2],
+    'the recovered state is durable',
+  )
 })
 
-test('a small log without producers is closed without a snapshot, and has no producers when it is reopened', async () => {
+test('a small log without producers writes no snapshot on close, and reopens with empty producer state', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   fixture.append(log)
@@ -70,7 +74,7 @@ test('recovery saves an epoch that began in an earlier segment, because the next
   }
 })
 
-test('records in a segment that had just been rolled when the process was killed survive a power failure', async () => {
+test('records survive a power failure that follows a kill right after their segment was rolled', async () => {
   for (let seed = 0; seed < 20; seed++) {
     const fixture = new LogFixture({ random: seededRandom(seed) })
     // Once the process is dead, its timers stop.
@@ -92,7 +96,7 @@ test('records in a segment that had just been rolled when the process was killed
   }
 })
 
-test('a segment that a killed process was deleting does not reappear after a power failure, once the log was opened without it', async () => {
+test('once recovery has dropped a segment that a killed process was deleting, a power failure does not bring it back', async () => {
   for (let seed = 0; seed < 20; seed++) {
     const fixture = new LogFixture({ random: seededRandom(seed) })
     const timers = new FakeTime({ wallMs: NOW_MS })
@@ -117,7 +121,7 @@ test('a segment that a killed process was deleting does not reappear after a pow
   }
 })
 
-test('records that a killed process was truncating do not reappear after a power failure, once the log was opened without them', async () => {
+test('once recovery has dropped records that a killed process was truncating, a power failure does not bring them back', async () => {
   for (let seed = 0; seed < 10; seed++) {
     const fixture = new LogFixture({ random: seededRandom(seed) })
     const disk = new ProcessDisk(fixture.disk)
@@ -135,17 +139,17 @@ test('records that a killed process was truncating do not reappear after a power
   }
 })
 
-test('the next process knows of a failed fsync, even if this one is killed while another fsync of the same round hangs', async () => {
+test('a failed fsync is detected after a restart, even if the process was killed while a concurrent fsync was hanging', async () => {
   const fixture = new LogFixture()
   const process = new ProcessDisk(fixture.disk)
   const log = await fixture.finished(fixture.open({ disk: process, syncs: new SyncQueue(process) }))
   fixture.disk.failNext({ operation: 'sync', path: `${DIRECTORY}/${fileName(0, '.log')}`, code: 'EIO' })
   fixture.disk.holdSyncs()
-  // More than a sector.
+  // The batch is larger than a sector.
   fixture.append(log, { valueBytes: 1000 })
   void log.whenSynced()
   await fixture.time.settle()
-  assert.equal(log.isOffline, false, 'the names are still being synced')
+  assert.equal(log.isOffline, false, 'the directory fsync is still in flight')
   process.end()
   fixture.disk.killProcess()
   const recovered = await fixture.finished(fixture.open())
@@ -173,7 +177,7 @@ test('after a power failure, a partially rebuilt index is not mistaken for a com
   }
 })
 
-test('an empty first segment next to the files of another log does not move that log’s start offset to 0', async () => {
+test('an empty segment at offset 0 among the files of another log does not reset that log’s start offset to 0', async () => {
   for (const cleanShutdown of [true, false]) {
     const fixture = new LogFixture()
     fixture.disk.makeDirectory(DIRECTORY)

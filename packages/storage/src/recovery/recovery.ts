@@ -102,7 +102,7 @@ export interface DerivedState {
 }
 
 export interface RecoveredLog {
-  /** Never empty. The last segment has its indexes in memory. */
+  /** The segments of the log, at least one. The last segment has its indexes in memory. */
   readonly segments: Segment[]
   readonly logStartOffset: number
   readonly logEndOffset: number
@@ -114,8 +114,8 @@ export async function recoverLog(options: RecoveryOptions, derived: DerivedState
     recovery.abandon()
     throw error
   })
-  assert(recovered.segments.length > 0, 'A log has an active segment')
-  assert(recovered.logStartOffset <= recovered.logEndOffset, 'The log start offset does not exceed the log end offset')
+  assert(recovered.segments.length > 0, 'A log must have an active segment')
+  assert(recovered.logStartOffset <= recovered.logEndOffset, 'The log start offset must not exceed the log end offset')
   return recovered
 }
 
@@ -180,7 +180,10 @@ class Recovery {
     return this.#recoveryPoint > baseOffset || this.#options.durableSegment === baseOffset
   }
 
-  /** Reports lost segments below the recovery point; those above it can be lost in a crash. The log serves the remaining segments. */
+  /**
+   * Reports segments that are missing below the recovery point. Segments above it can be lost in any crash. The log serves the remaining
+   * segments.
+   */
   async #reportMissing(): Promise<void> {
     const { traces, directory, logger } = this.#options
     for (const { baseOffset, from, to } of await findMissing(this.#segments, traces, this.#options)) {
@@ -232,7 +235,10 @@ class Recovery {
     return { first, mark: null }
   }
 
-  /** Whether the checkpoint is valid. If so, loads the producer state as of it. A log without a recovery point is scanned completely. */
+  /**
+   * Whether the checkpoint is valid. If so, loads the producer state as of its offset. A log without a recovery point is scanned
+   * completely.
+   */
   async #isTrue(mark: RecoveryCheckpoint): Promise<boolean> {
     const { producers, snapshots, leaderEpochs } = this.#derived
     const segment = this.#segments.find(({ baseOffset }) => baseOffset === mark.baseOffset)
@@ -307,8 +313,8 @@ class Recovery {
   }
 
   /**
-   * Rewrites the snapshot at a segment's base offset. The crash may have torn it, or left it only in the page cache. Once the earlier
-   * segments are deleted, it is the only record of their producers and open transactions.
+   * Rewrites the snapshot at a segment's base offset. The crash may have torn the snapshot, or left it only in the page cache. Once the
+   * earlier segments are deleted, it is the only copy of their producer state and open transactions.
    */
   async #storeProducers(offset: number): Promise<void> {
     const { producers, snapshots } = this.#derived
@@ -317,7 +323,7 @@ class Recovery {
     await this.#options.syncs.sync(file).finally(() => file.close())
   }
 
-  /** For a log that ends below its recovery point: scans all segments and checks all checksums. */
+  /** Scans all segments and verifies all checksums. Used when the log ends below its recovery point. */
   #scanAgain(logEndOffset: number): Promise<number> {
     const fields = { ...this.#fields(), recoveryPoint: this.#recoveryPoint, logEndOffset }
     this.#options.logger.warn(
@@ -336,7 +342,7 @@ class Recovery {
     const fileBytes = segment.bytes
     if (mark === null) segment.beginIndexes()
     else segment.resumeIndexes(mark.indexes, { areFilesSure: false })
-    // OpenSegments may unload it before it is sealed.
+    // Activate the segment, because OpenSegments may have to unload it before it is sealed.
     segment.activate()
     const from = mark?.position ?? 0
     segment.bytes = from
@@ -423,7 +429,7 @@ class Recovery {
     await this.#drop(this.#segments.length - 1)
   }
 
-  /** Syncs the scanned segments. Seals and closes all of them except the active one. */
+  /** Fsyncs the scanned segments. Seals and closes all of them except the active segment. */
   async #makeDurable(first: number, logEndOffset: number): Promise<void> {
     const { syncs } = this.#options
     for (const segment of this.#segments.slice(first)) {
@@ -431,7 +437,7 @@ class Recovery {
       const isDurable = logEndOffset === this.#recoveryPoint || segment.baseOffset === this.#options.durableSegment
       if (isActive && !this.#hasUnsyncedChanges && isDurable) continue
       segment.pin()
-      // The segments before it are durable by now.
+      // The earlier segments are already durable.
       const offset = Math.max(this.#recoveryPoint, segment.baseOffset)
       await syncOrNote(segment.open(), { ...this.#options, offset }).finally(() => segment.unpin())
       if (isActive) continue
@@ -446,7 +452,7 @@ class Recovery {
     }
   }
 
-  /** For a log that ends below its start offset: no record is needed any more, so the log restarts empty. */
+  /** Restarts the log empty at its start offset. Used when the log ends below that offset, so that none of its records is needed. */
   async #restartEmpty(logEndOffset: number): Promise<void> {
     const { logFiles, logStartOffset, nowMs, logger } = this.#options
     this.#hasUnsyncedChanges = true
@@ -499,8 +505,9 @@ function isNextBatch(buffer: Buffer, at: number, { endOffset, checkedOffset }: E
 }
 
 /**
- * Whether a batch after a gap overlaps its successor, which would fit without it. The checksum does not cover the base offset, and a log
- * that kept this batch would appear longer than the other replicas and win an election.
+ * Whether a batch that follows a gap overlaps its successor, although the successor would fit if there were no gap. This indicates a
+ * corrupt base offset, which the checksum does not cover. A log that kept such a batch would appear longer than the other replicas and win
+ * an election.
  *
  * `mayBeTorn` means that the successor's offset spans two sectors, of which a power failure may have persisted only one. That lowers the
  * offset, so only an exact fit is accepted as evidence.
@@ -520,7 +527,7 @@ function offsetAfter(buffer: Buffer, at: number): number | null {
   return next + BATCH_OVERHEAD <= buffer.length ? batchBaseOffset(buffer, next) : null
 }
 
-/** −1 if the file has no complete header at this position. Throws DiskError. */
+/** Returns the base offset of the batch at this position, or −1 if the file has no complete header there. Throws DiskError. */
 function readBaseOffset(file: DiskFile, position: number): number {
   const header = Buffer.allocUnsafe(BATCH_OVERHEAD)
   return file.readSync(header, position) === BATCH_OVERHEAD ? batchBaseOffset(header, 0) : -1

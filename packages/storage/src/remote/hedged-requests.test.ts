@@ -56,7 +56,7 @@ describe('HedgedRequests', () => {
     assert.deepEqual(outcomes, ['answer'])
   })
 
-  test('while the store is unavailable, five requests are sent at most, and the second failure is final', async () => {
+  test('while the store is unavailable, at most five hedged requests are sent, and the second failure fails the operation', async () => {
     const { time, sent, run, fail, outcomes } = fixture()
     run()
     await time.run(60_000)
@@ -68,7 +68,7 @@ describe('HedgedRequests', () => {
     assert.ok(sent.every(({ signal }) => signal.aborted))
   })
 
-  test('an error that is specific to the object is final', async () => {
+  test('an error that is specific to the object fails the operation without waiting for other requests', async () => {
     const { time, run, fail, outcomes } = fixture()
     run()
     await time.run(1_500)
@@ -77,7 +77,7 @@ describe('HedgedRequests', () => {
     assert.equal(time.pendingTimers, 0)
   })
 
-  test('an error of the only request is returned immediately', async () => {
+  test('an error is returned immediately if no hedged request is in flight', async () => {
     const { time, run, fail, outcomes } = fixture()
     run()
     await fail(0, 'unavailable')

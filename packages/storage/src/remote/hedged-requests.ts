@@ -9,11 +9,14 @@ import { deferred } from '@ottla/base'
 import { hasFailed } from '@ottla/base/objects'
 import type { Clock, Timer, Timers } from '@ottla/base/time'
 
-/** The intervals double, so the last attempt starts at least 15 s after the first, and a short outage does not fail them all. */
+/**
+ * The maximum number of attempts. The intervals between them double, so the last attempt starts at least 15 s after the first, and a short
+ * outage does not fail them all.
+ */
 const REQUESTS_MAX = 5
 /** After this many failures the caller receives the error, without waiting for hung requests to time out. */
 const FAILURES_MAX = 2
-/** The multiple of the typical latency after which the next attempt is sent. */
+/** The next attempt is sent after this multiple of the typical latency. */
 const HEDGE_FACTOR = 4
 const HEDGE_DELAY_MS_MIN = 1_000
 /** The assumed throughput for large objects. On a slower link the typical latency is higher too. */

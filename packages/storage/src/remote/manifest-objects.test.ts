@@ -94,14 +94,14 @@ test('a long manifest of an earlier version is split into pages by the next writ
   assert.deepEqual(counts, [4, 8, 9, 9])
 })
 
-test('no pages are written while brokers may not support them', async () => {
+test('the manifest is not split into pages until all brokers support pages', async () => {
   const { objects, names } = fixture(Infinity)
   const segments = Array.from({ length: 2000 }, (_, at) => segmentAt(at, 1))
   await objects.write({ write: 'x', leaderEpoch: 1, startOffset: 0, chapters: [], segments }, { onlyIfAbsent: true })
   assert.deepEqual(await names(), [])
 })
 
-test('a reader retries if its pages are deleted concurrently, and a lost page is reported', async () => {
+test('a manifest read is retried if pages are deleted concurrently, and fails if a page is permanently missing', async () => {
   const { objects, store, names } = fixture(2)
   const segments = Array.from({ length: 9 }, (_, at) => segmentAt(at, 1))
   const first = await objects.write(

@@ -30,9 +30,12 @@ export interface StoredManifest {
   readonly version: string
 }
 
-/** Occurs, for example, after the manifest is rolled back to a version whose oldest page has since expired. */
+/**
+ * The manifest refers to a page that does not exist. This occurs, for example, after the manifest is rolled back to a version whose oldest
+ * page has since expired.
+ */
 export class MissingChapterError extends ManifestError {
-  /** The manifest with only the segments that it lists itself. */
+  /** The manifest without its pages, so with only the segments that it lists directly. */
   readonly rest: StoredManifest
 
   constructor(message: string, rest: StoredManifest) {
@@ -81,7 +84,7 @@ export class ManifestObjects {
         return { manifest: joinManifest(root, chapters, key), version }
       } catch (error) {
         if (!hasFailed(error, 'absent')) throw error
-        // The leader may have rewritten the manifest without this page meanwhile.
+        // The leader may have rewritten the manifest without this page meanwhile, so fail only if the manifest version is unchanged.
         if (version === earlier) {
           const message = `Cannot read "${key}": a manifest page is missing: ${(error as Error).message}`
           throw new MissingChapterError(message, { manifest: { ...root, chapters: [] }, version })
@@ -124,7 +127,10 @@ export class ManifestObjects {
     return name
   }
 
-  /** The newest segments stay in the manifest itself, because an unclean election mostly truncates those. */
+  /**
+   * Returns the groups of segments that fill a new page. The newest segments stay in the manifest itself, because an unclean election
+   * mostly truncates those segments.
+   */
   #full(segments: readonly RemoteSegment[]): readonly (readonly RemoteSegment[])[] {
     const length = this.#options.chapterSegments()
     const count = Math.min(AT_ONCE_MAX, Math.floor(segments.length / length) - 1)

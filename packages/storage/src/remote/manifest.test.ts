@@ -4,7 +4,7 @@ import { formatManifest, ManifestError, parseChapter, parseManifest } from './ma
 
 const TURN = async (): Promise<void> => {}
 
-test('a manifest of the first version with tiered storage is read, and written identically without pages', async () => {
+test('reads a manifest of the first release with tiered storage, and writes the same bytes if it has no pages', async () => {
   const text = `{"version":1,"write":"x","leaderEpoch":4,"segments":2}
 ["00000000000000000000-3-AA.segment",0,0,10,[[2,0],[3,5]],7,8,[100,8,12,0,40]]
 ["00000000000000000010-4-BB.segment",8,10,20,[[4,10]],-1,9,[100,8,12,24,0]]
@@ -40,6 +40,6 @@ for (const [lines, told] of [
   })
 }
 
-test('a page of another version is not mistaken for an empty one', async () => {
+test('a manifest page with an unknown version is not treated as an empty page', async () => {
   await assert.rejects(parseChapter(Buffer.from('{"version":2,"segments":0}\n'), 'key', TURN), /not a manifest page/)
 })

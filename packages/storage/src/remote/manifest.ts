@@ -51,7 +51,7 @@ export const MANIFEST_NAME = 'manifest.ndjson'
 const PLAIN_VERSION = 1
 const VERSION = 2
 const CHAPTER_VERSION = 1
-/** A slice takes about a millisecond. */
+/** The number of lines processed per event loop turn. This many take about a millisecond. */
 const LINES_PER_TURN_MAX = 500
 
 export class ManifestError extends Error {
@@ -66,7 +66,8 @@ export function chaptersOf(segments: readonly RemoteSegment[], known: readonly C
   return known.filter((chapter) => {
     const last = chapter.segments.at(-1)!
     const found = segmentFrom(segments, last.endOffset - 1)
-    // Lists are trimmed only at their ends. So if the last segment is present up to its end, so are the earlier ones from `startOffset` on.
+    // Segment lists are trimmed only at their ends. So if the page's last segment is still complete, its earlier segments from
+    // `startOffset` on are present too.
     return found?.name === last.name && found.endOffset === last.endOffset
   })
 }
@@ -104,7 +105,7 @@ async function formatLines(first: readonly unknown[], segments: readonly RemoteS
       const { baseOffset, startOffset, endOffset } = segment
       const isBehind = (segments[from + index - 1]?.endOffset ?? 0) <= startOffset
       const isValid = isBehind && baseOffset <= startOffset && startOffset < endOffset
-      assert(isValid, 'A manifest lists segments in offset order')
+      assert(isValid, 'A manifest must list its segments in offset order')
       return `${JSON.stringify(fieldsOf(segment))}\n`
     })
     slices.push(Buffer.from(slice.join('')))
@@ -151,7 +152,7 @@ export async function parseManifest(bytes: Buffer, key: string, turn: Turn): Pro
   }
 }
 
-/** Like `parseManifest`. */
+/** Parses a manifest page. The parameters are the same as for `parseManifest`. */
 export async function parseChapter(bytes: Buffer, key: string, turn: Turn): Promise<readonly RemoteSegment[]> {
   const lines = new Lines(bytes, key)
   const head = lines.next()

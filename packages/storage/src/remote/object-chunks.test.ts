@@ -37,7 +37,7 @@ function fixture({ chunksMax = 8, readsMax = 3, waitingMax = 2 } = {}) {
   return { time, asked, contents, answer, read, positions: () => asked.map(({ position }) => position / CHUNK_BYTES) }
 }
 
-test('readers of one chunk share its request, and later ones find it in memory', async () => {
+test('concurrent readers of a chunk share one request, and later readers are served from the cache', async () => {
   const { read, answer, positions } = fixture()
   const reads = [read(5), read(9)]
   await answer(0)
@@ -66,7 +66,7 @@ test('the next chunks are read ahead for a sequential reader', async () => {
   await second
 })
 
-test('concurrent and queued requests are bounded, and the rest are rejected', async () => {
+test('limits the number of concurrent and queued requests, and rejects further reads', async () => {
   const { read, answer, positions } = fixture({ readsMax: 1, waitingMax: 1 })
   const [first, second] = [read(0), read(10 * CHUNK_BYTES)]
   await assert.rejects(read(15 * CHUNK_BYTES), (error) => {
@@ -104,7 +104,7 @@ test('the least recently used chunks are evicted', async () => {
   await again
 })
 
-test('the memory of an evicted chunk is freed, but not before its waiting readers have read it', async () => {
+test('the memory of an evicted chunk is freed only after its waiting readers have read it', async () => {
   const { read, answer, contents, time } = fixture({ chunksMax: 2 })
   const reads = [0, 5, 10].map((number) => read(number * CHUNK_BYTES))
   for (const index of [0, 1, 2]) await answer(index)

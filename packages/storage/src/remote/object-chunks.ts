@@ -51,7 +51,7 @@ export class ObjectChunks {
     into: Uint8Array,
     position: number,
   ): Promise<void> {
-    assert(position >= 0 && position + into.length <= object.bytes, 'A read lies inside its object')
+    assert(position >= 0 && position + into.length <= object.bytes, 'A read must lie within its object')
     for (let done = 0; done < into.length; ) {
       const at = position + done
       const number = Math.floor(at / CHUNK_BYTES)
@@ -129,7 +129,7 @@ export class ObjectChunks {
       throw error
     } finally {
       const next = this.#waiting.shift()
-      // A waiting request takes over the slot.
+      // If a request is waiting, it takes over the slot.
       if (next === undefined) this.#reading--
       else next.resolve()
     }

@@ -23,7 +23,7 @@ test('a segment’s name encodes its manifest entry, in a format that earlier re
   for (const other of ['manifest.ndjson', '5-1-a.segment', '']) assert.equal(parseObjectName(other), null)
 })
 
-test('the largest numbers fit into a key', () => {
+test('a segment name with the largest possible numbers fits into an object key', () => {
   const [epoch, offset, bytes] = [2 ** 31 - 1, Number.MAX_SAFE_INTEGER, 2 ** 32]
   const sizes = { log: bytes, offsetIndex: 99_999, timeIndex: 99_999, aborted: bytes, producers: bytes }
   const largest = {
@@ -35,7 +35,7 @@ test('the largest numbers fit into a key', () => {
   assertKey(segmentName(largest, { ...NAMING, leaderEpoch: epoch }))
 })
 
-test('only segments that match the log’s history are recovered, and none after a gap', () => {
+test('recovers only the remote segments that match the log’s history, and stops at the first gap', () => {
   const entries = [entry(0, 4, 1), entry(4, 9, 1), entry(3, 7, 2), entry(5, 6, 2), entry(7, 10, 2), entry(11, 12, 2)]
   const candidates = entries.map((one) => segmentInName(segmentName(one, NAMING))!)
   const epochs = [

@@ -33,14 +33,14 @@ export function objectName({
   return `${String(firstOffset).padStart(20, '0')}-${leaderEpoch}-${random}.${kind}`
 }
 
-/** Null for the manifest, and for objects that no broker has written. */
+/** Parses an object name. Returns null for the manifest, and for objects that no broker has written. */
 export function parseObjectName(name: string): NameParts | null {
   const [, firstOffset, leaderEpoch, kind] = NAME.exec(name) ?? []
   if (kind === undefined) return null
   return { firstOffset: Number(firstOffset), leaderEpoch: Number(leaderEpoch), kind: kind as ObjectKind }
 }
 
-/** `random` is a UUID. */
+/** Builds the object name of a segment. `random` is a UUID. */
 export function segmentName(
   segment: Omit<RemoteSegment, 'name'>,
   { leaderEpoch, random }: { readonly leaderEpoch: number; readonly random: string },
@@ -70,8 +70,8 @@ export function segmentInName(name: string): RemoteSegment | null {
 }
 
 /**
- * The longest gapless sequence from `offset` on, of the segments whose last record has the same epoch in the log. Their earlier records
- * then match the log too.
+ * Returns the longest gapless sequence of segments from `offset` on, using only segments whose last record has the same leader epoch in the
+ * log. The earlier records of such a segment match the log too.
  */
 export function chainFrom(
   candidates: readonly RemoteSegment[],

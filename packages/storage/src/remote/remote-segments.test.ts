@@ -21,7 +21,7 @@ function segment(startOffset: number, endOffset: number, epochs: readonly EpochS
   return { name, baseOffset: startOffset, startOffset, endOffset, epochs, ...times, sizes: SIZES }
 }
 
-test('an epoch that compaction has hidden from a replica is not a divergence, wherever it is in the list', () => {
+test('an epoch that a replica lacks because of compaction is not treated as a divergence, at any position in the epoch list', () => {
   for (let hidden = 1; hidden < 19; hidden++) {
     const history = Array.from({ length: 20 }, (_, offset) => Math.sign(offset - hidden) + 1)
     const segments = history.map((epoch, offset) => segment(offset, offset + 1, [{ epoch, startOffset: offset }]))
@@ -30,7 +30,7 @@ test('an epoch that compaction has hidden from a replica is not a divergence, wh
   }
 })
 
-test('segments after a gap do not cover the offsets before it', () => {
+test('remote segments after a gap are not treated as covering the offsets before the gap', () => {
   const segments = [segment(5, 10, []), segment(10, 20, []), segment(25, 30, [])]
   const covered = [0, 5, 12, 22, 25, 40].map((offset) => coveredEndOffset(segments, offset))
   assert.deepEqual(covered, [0, 20, 20, 22, 30, 40])
@@ -55,7 +55,7 @@ function sharedLength(left: History, right: History): number {
   return at < 0 ? left.length : at
 }
 
-test('a new leader adopts exactly the records that are in its own history', () => {
+test('a new leader adopts exactly those remote records that match its own leader epoch history', () => {
   const random = seededRandom('lineages')
   for (let round = 0; round < 3000; round++) {
     const shared = historyFrom(random, [], random.below(20))

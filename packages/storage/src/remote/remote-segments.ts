@@ -26,11 +26,11 @@ export interface RemoteSegment {
   readonly startOffset: number
   /** The end of the live records, exclusive. */
   readonly endOffset: number
-  /** The leader epochs between the two offsets. */
+  /** The leader epochs between `startOffset` and `endOffset`. */
   readonly epochs: readonly EpochStart[]
   /** −1 if no record has a timestamp. */
   readonly maxTimestamp: number
-  /** The time for `retention.ms`. */
+  /** The timestamp that is compared with `retention.ms`. */
   readonly retentionTimeMs: number
   readonly sizes: PartSizes
 }
@@ -43,9 +43,9 @@ export interface Lineage {
 }
 
 /**
- * The offset below which the log has the same records as the segments. Like a follower, this looks for the last epoch that both know:
- * compaction may have removed all records of an earlier epoch before a replica saw them. An epoch older than all that the log knows is
- * treated as known.
+ * Returns the offset below which the log has the same records as the segments. As in follower truncation, it looks for the last epoch that
+ * both sides know, because compaction may have removed all records of an earlier epoch before a replica fetched them. An epoch that is
+ * older than all epochs of the log is treated as known.
  */
 export function sharedEndOffset(segments: readonly RemoteSegment[], { epochs, logEndOffset }: Lineage): number {
   const own = epochs.filter(({ startOffset }) => startOffset < logEndOffset)
@@ -108,7 +108,7 @@ export function segmentFrom(segments: readonly RemoteSegment[], offset: number):
   return segments[firstThat(segments, ({ endOffset }) => endOffset > offset)]
 }
 
-/** The epochs of all records below `offset`, as far as the segments have them. */
+/** Returns the leader epochs that the segments contain for records below `offset`. */
 export function epochsBelow(segments: readonly RemoteSegment[], offset: number): EpochStart[] {
   const all = segments.flatMap(({ epochs }) => epochs).filter(({ startOffset }) => startOffset < offset)
   return all.filter(({ epoch }, at) => epoch !== all[at - 1]?.epoch)

@@ -31,7 +31,10 @@ import { collect } from '../segment/transaction-indexes.ts'
 import type { ObjectChunks } from './object-chunks.ts'
 import type { PartSizes, RemoteSegment } from './remote-segments.ts'
 
-/** A segment of 1 GB has one entry per 256 KB, and both indexes together take 80 KB. */
+/**
+ * The maximum number of entries in each uploaded index. A segment of 1 GB then has one entry per 256 KB, and both indexes together take 80
+ * KB.
+ */
 const INDEX_ENTRIES_MAX = 4096
 
 type Part = ObjectSource
@@ -48,8 +51,9 @@ export interface CopiedBatches {
 }
 
 /**
- * The content of the object for a sealed, pinned segment that ends at `endOffset`. `abortedLater`: the transactions with records in the
- * segment whose marker is in a later one. `merged`: batches to copy in place of those of the segment. Rejects with DiskError.
+ * Returns the content of the object for a sealed, pinned segment that ends at `endOffset`. `abortedLater` lists the aborted transactions
+ * that have records in this segment and their marker in a later segment. `merged` holds batches to copy in place of the segment's own
+ * batches. Rejects with DiskError.
  */
 export async function copySegment(
   segment: Segment,
@@ -65,7 +69,7 @@ export async function copySegment(
     readonly merged: CopiedBatches | null
   },
 ): Promise<SegmentCopy> {
-  // Null if the log was created by a Kafka version that wrote no snapshots. A follower then starts without producer state.
+  // The snapshot is missing if the log was created by a Kafka version that wrote none. A follower then starts without producer state.
   const producers = await logFiles.readWhole(`${logFiles.directory}/${fileName(endOffset, SNAPSHOT_SUFFIX)}`)
   const abortedPath = segment.path(TRANSACTION_INDEX_SUFFIX)
   const abortedFile = logFiles.disk.exists(abortedPath) ? logFiles.open(abortedPath, { readOnly: true }) : null
@@ -198,7 +202,7 @@ class StoredObject {
 
   /** A part of the object, readable like a file. */
   part(from: number, length: number): Pick<DiskFile, 'read' | 'path' | 'size'> {
-    assert(from + length <= this.#bytes, 'A part lies inside its object')
+    assert(from + length <= this.#bytes, 'A part must lie within its object')
     const object = { key: this.#key, bytes: this.#bytes }
     return {
       path: this.#key,

@@ -19,14 +19,14 @@ async function storeThatDrops(operation: 'get' | 'list') {
   return { time, store: new TimedStore(objects, { clock: time, timers: time }) }
 }
 
-test('a hung read of a whole object is hedged, however large its limit is', async () => {
+test('a hung read of a whole object is hedged, regardless of the read’s size limit', async () => {
   const { time, store } = await storeThatDrops('get')
   const { content } = await time.until(store.get('manifest', { position: 0, bytesMax: 2 ** 29 }))
   assert.equal(content.toString(), 'content')
   assert.ok(time.monotonicMs() < 2_000)
 })
 
-test('a hung listing is hedged', async () => {
+test('a hung list request is hedged', async () => {
   const { time, store } = await storeThatDrops('list')
   assert.equal((await time.until(store.list(''))).length, 1)
   assert.ok(time.monotonicMs() < 2_000)

@@ -20,7 +20,10 @@ import { HedgedRequests, type HedgedRequestsOptions } from './hedged-requests.ts
 const REQUEST_TIMEOUT_MS = 30_000
 /** The minimum upload rate for large objects, which extends the base timeout of a request. */
 const PUT_BYTES_PER_MS_MIN = 250
-/** A read of a whole object, such as a manifest, specifies a limit far above its size. That limit must not delay its hedged request. */
+/**
+ * The largest size that the hedging delay assumes for a read. A read of a whole object, such as a manifest, specifies a size limit far
+ * above the actual size, and that limit must not delay the hedged request.
+ */
 const READ_BYTES_EXPECTED_MAX = 4 * 1024 * 1024
 
 interface Limits {

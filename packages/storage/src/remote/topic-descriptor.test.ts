@@ -1,10 +1,10 @@
-/** Listing folders, including on a store that keeps its objects in a tree. */
+/** Tests the listing of folders, including on a store with a hierarchical namespace. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ObjectStore } from '@ottla/base/objects'
 import { foldersIn } from './topic-descriptor.ts'
 
-test('each folder is listed once, even if the store skips a folder whose name is the bound of a listing', async () => {
+test('lists each folder once, even if the store omits the folder after which a listing starts', async () => {
   const keys = ['1/a', '1/b', '10/a', '100/a', '2/a', '2/~', '2/~a', '2/ä', '20/a', 'topic.json']
   const entries = keys.map((key) => ({ key: `t/${key}`, size: 1, modifiedMs: 0 }))
   const list: ObjectStore['list'] = async (_, { after = '' } = {}) =>

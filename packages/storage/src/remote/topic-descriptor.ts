@@ -19,7 +19,10 @@ export interface TopicDescriptor {
   readonly configs: Settings
   /** The cluster's defaults for settings that decide which records a topic accepts and retains. */
   readonly defaults: Settings
-  /** According to the controller's clock. Of two active topics with the same name, the later one has replaced the other. */
+  /**
+   * When the descriptor was written, by the controller's clock. Of two active topics with the same name, the later one has replaced the
+   * other.
+   */
   readonly writtenMs: number
 }
 
@@ -39,7 +42,7 @@ export function formatDescriptor(descriptor: TopicDescriptor): Buffer {
   return Buffer.from(`${JSON.stringify({ version: VERSION, ...descriptor })}\n`)
 }
 
-/** `folder` ends with a slash. Null if there is no such object. Rejects with ObjectStoreError. */
+/** Reads the descriptor in `folder`, which must end with a slash. Returns null if there is none. Rejects with ObjectStoreError. */
 export async function readDescriptor(store: Pick<TimedStore, 'get'>, folder: string): Promise<StoredDescriptor | null> {
   try {
     const { content, version } = await store.get(folder + DESCRIPTOR_NAME, { position: 0, bytesMax: BYTES_MAX })
@@ -80,8 +83,9 @@ export async function* foldersIn(store: Pick<TimedStore, 'list'>, prefix: string
 }
 
 /**
- * Sorts after all valid keys in the folder, which ends with a slash. The bound lies inside the folder: SeaweedFS skips a whole folder whose
- * name is the bound, and "10" is the first key after "1/…".
+ * Returns a key that sorts after all valid keys in the folder, whose name ends with a slash. The key lies inside the folder, because
+ * SeaweedFS skips a whole folder whose name equals the start key of a listing. Otherwise the key after "1/…" would be "10", and folder "10"
+ * would be skipped.
  */
 export function afterFolder(folder: string): string {
   return `${folder}~`

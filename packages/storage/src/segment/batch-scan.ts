@@ -66,7 +66,7 @@ interface Piece {
   readonly depth: ScanRange['depth']
 }
 
-/** `stopped`: the scan ends at `at`; more bytes of the file would not help. */
+/** Visits the batches in one chunk. If `stopped` is true, the scan ends at `at`, and reading more of the file would not change that. */
 function visitPiece(buffer: Buffer, piece: Piece, visit: BatchVisitor): { at: number; stopped: boolean } {
   let at = 0
   while (buffer.length - at >= BATCH_OVERHEAD) {

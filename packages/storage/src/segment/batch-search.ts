@@ -15,7 +15,7 @@ import {
 import { RELATIVE_OFFSET_MAX } from './index-entries.ts'
 
 const READ_BYTES_MAX = 1024 * 1024
-/** Larger batches are not found, because verifying a checksum needs the whole batch in memory. */
+/** The size of the largest batch that the search can find. Verifying a checksum needs the whole batch in memory. */
 const BATCH_BYTES_MAX = 64 * 1024 * 1024
 /** Position of the version byte in a batch. */
 const MAGIC_AT = 16

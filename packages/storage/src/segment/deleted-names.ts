@@ -11,10 +11,10 @@ import {
   TRANSACTION_INDEX_SUFFIX,
 } from '../files/file-names.ts'
 
-/** In rename order. Once the `.log` file is gone, recovery removes the others. */
+/** The suffixes in the order in which the files are renamed. Once the `.log` file is gone, recovery removes the other files. */
 export const SEGMENT_SUFFIXES = [LOG_SUFFIX, OFFSET_INDEX_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX]
 
-/** Renames those of the files that exist. If a rename fails, undoes the others and throws DiskError. */
+/** Renames each of the files that exists. If a rename fails, undoes the earlier renames and throws DiskError. */
 export function renameToDeleted(disk: Disk, paths: readonly string[]): void {
   const renamed: string[] = []
   try {
@@ -30,7 +30,7 @@ export function renameToDeleted(disk: Disk, paths: readonly string[]): void {
   }
 }
 
-/** The `.deleted` paths of those of the files that exist. */
+/** Returns the `.deleted` counterparts of the given paths that exist on the disk. */
 export function deletedAmong(disk: Disk, paths: readonly string[]): string[] {
   return paths.map((path) => path + DELETED_SUFFIX).filter((path) => disk.exists(path))
 }

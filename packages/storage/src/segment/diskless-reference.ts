@@ -31,7 +31,7 @@ import {
 } from '@ottla/protocol/records'
 import { CorruptLogError } from '../log-errors.ts'
 
-/** Kafka uses the attributes 0 to 6. */
+/** The attribute bit that marks a reference. Kafka uses only bits 0 to 6. */
 const REFERENCE_FLAG = 0x100
 /** The size of the offset, length and leader epoch fields, which the log assigns to a batch on append. */
 const ASSIGNED_BYTES = 16
@@ -50,7 +50,7 @@ const CRC_AT = SIZE_AT + 4
 
 /** An object with batches of many partitions. */
 export interface SharedObject {
-  /** Random, and different for each start of a broker. */
+  /** The id of the writer. It is random, and changes with each start of a broker. */
   readonly writer: Uuid
   readonly brokerId: number
   /** The object's sequence number within its writer. */
@@ -72,7 +72,7 @@ export function isReference(buffer: Buffer, at: number): boolean {
 
 /** Creates the reference to a batch that has been stored at this location. */
 export function formatReference(batch: Buffer, { object, position, size }: BatchPlace): Buffer {
-  assert(batchSize(batch, 0) === size, 'A location has the size of its batch')
+  assert(batchSize(batch, 0) === size, 'A batch location must have the size of its batch')
   const reference = Buffer.allocUnsafe(REFERENCE_BYTES)
   reference.write(object.writer, WRITER_AT, 16, 'base64url')
   reference.writeInt32BE(object.brokerId, BROKER_AT)

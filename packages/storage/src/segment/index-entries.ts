@@ -34,14 +34,14 @@ export class IndexEntries {
 
   /** Uses the first `count` entries of `bytes`, which are already in the file. */
   constructor(entryBytes: number, bytes: Buffer = EMPTY, count = 0) {
-    assert(count * entryBytes <= bytes.length, 'The entries are in the buffer')
+    assert(count * entryBytes <= bytes.length, 'The buffer must contain all entries')
     this.entryBytes = entryBytes
     this.#buffer = bytes
     this.#count = count
     this.#flushed = count
   }
 
-  /** `count` entries that are only in the file. For `isFileSure` see `#isFileSure`. */
+  /** Creates an unloaded index whose `count` entries are only in the file. See `#isFileSure` for the meaning of `isFileSure`. */
   static unloaded(entryBytes: number, { count, isFileSure }: { count: number; isFileSure: boolean }): IndexEntries {
     const entries = new IndexEntries(entryBytes)
     entries.#count = count
@@ -69,7 +69,7 @@ export class IndexEntries {
 
   /** Returns at most about `countMax` evenly spaced entries, including the last. All entries must be in memory. */
   thinned(countMax: number): Buffer {
-    assert(this.#heldFrom === 0, 'All entries are in memory')
+    assert(this.#heldFrom === 0, 'All index entries must be in memory')
     const step = Math.max(1, Math.ceil(this.#count / countMax))
     const kept = Buffer.alloc(Math.ceil(this.#count / step) * this.entryBytes)
     // Iterate backwards from the last entry.
@@ -82,7 +82,7 @@ export class IndexEntries {
 
   /** The position of an entry in the buffer. */
   at(index: number): number {
-    assert(index >= this.#heldFrom && index < this.#count, 'The entry is in memory')
+    assert(index >= this.#heldFrom && index < this.#count, 'The index entry must be in memory')
     return (index - this.#heldFrom) * this.entryBytes
   }
 
@@ -95,8 +95,8 @@ export class IndexEntries {
   }
 
   truncate(count: number): void {
-    assert(this.#heldFrom === 0, 'An index is loaded before it is truncated')
-    assert(count <= this.#count, 'Truncation never adds entries')
+    assert(this.#heldFrom === 0, 'An index must be loaded before it is truncated')
+    assert(count <= this.#count, 'Truncation must not increase the number of entries')
     this.#count = count
     this.#flushed = Math.min(this.#flushed, count)
     this.#isFileSure = false
@@ -104,7 +104,7 @@ export class IndexEntries {
 
   /** Frees the memory of all entries, which must be in the file. */
   unload(): void {
-    assert(this.#flushed === this.#count, 'An index is flushed before it is unloaded')
+    assert(this.#flushed === this.#count, 'An index must be flushed before it is unloaded')
     this.#heldFrom = this.#count
     this.#buffer = EMPTY
   }
@@ -112,7 +112,7 @@ export class IndexEntries {
   /** Loads the entries that are only in the file. `bytes` is the content of the file. */
   restore(bytes: Buffer): void {
     const fileBytes = this.#heldFrom * this.entryBytes
-    assert(bytes.length >= fileBytes, 'The file contains the entries that are not in memory')
+    assert(bytes.length >= fileBytes, 'The index file must contain the entries that are not in memory')
     const held = this.#buffer.subarray(0, (this.#count - this.#heldFrom) * this.entryBytes)
     this.#buffer =
       held.length === 0 ? bytes.subarray(0, fileBytes) : Buffer.concat([bytes.subarray(0, fileBytes), held])
@@ -120,8 +120,8 @@ export class IndexEntries {
   }
 
   /**
-   * Writes the entries that the file lacks, and returns the file: the caller syncs and closes it. Null if none is
-   * missing.
+   * Writes the entries that the file lacks, and returns the file for the caller to fsync and close. Returns null if there is nothing to
+   * write.
    */
   flush<File extends DiskFile>(files: IndexFiles<File>, path: string): File | null {
     if (this.#isFileSure && this.#flushed === this.#count) return null

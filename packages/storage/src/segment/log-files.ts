@@ -24,8 +24,8 @@ export class LogFiles {
   }
 
   /**
-   * Fsyncs the log's directory. Rejects with DiskError, including when the log was closed meanwhile, so that the caller changes no more
-   * names.
+   * Fsyncs the log's directory. Rejects with DiskError, also if the log was closed meanwhile, so that the caller does not go on to rename
+   * or remove files.
    */
   async syncNames(): Promise<void> {
     await this.syncs.syncNames(this.directory)

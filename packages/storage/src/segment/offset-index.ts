@@ -73,8 +73,11 @@ export class OffsetIndex {
 
   append(lastOffset: number, position: number): void {
     const relative = lastOffset - this.#baseOffset
-    assert(relative > this.#lastRelative && relative <= 0x7fff_ffff, 'Indexed offsets increase, inside the segment')
-    assert(position > this.#lastPosition && position <= 0x7fff_ffff, 'Indexed positions increase')
+    assert(
+      relative > this.#lastRelative && relative <= 0x7fff_ffff,
+      'Indexed offsets must increase, and must fit into 31 bits relative to the base offset',
+    )
+    assert(position > this.#lastPosition && position <= 0x7fff_ffff, 'Indexed positions must increase')
     const at = this.#entries.add()
     this.#entries.buffer.writeInt32BE(relative, at)
     this.#entries.buffer.writeInt32BE(position, at + 4)
@@ -116,9 +119,9 @@ export class OffsetIndex {
   verify(segmentBytes: number): void {
     for (let i = this.#entries.heldFrom; i < this.count; i++) {
       const isFirst = i === this.#entries.heldFrom
-      assert(isFirst || this.#relative(i) > this.#relative(i - 1), 'Indexed offsets increase')
-      assert(isFirst || this.#position(i) > this.#position(i - 1), 'Indexed positions increase')
-      assert(this.#position(i) < segmentBytes, 'Indexed positions are inside the segment')
+      assert(isFirst || this.#relative(i) > this.#relative(i - 1), 'Indexed offsets must increase')
+      assert(isFirst || this.#position(i) > this.#position(i - 1), 'Indexed positions must increase')
+      assert(this.#position(i) < segmentBytes, 'Indexed positions must lie within the segment')
     }
   }
 

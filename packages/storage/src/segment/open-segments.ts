@@ -14,8 +14,8 @@ export const SMALL_BLOCK_BYTES = 64 * 1024
 export const LARGE_BLOCK_BYTES = 1024 * 1024
 
 /**
- * How many segments stay open if the process may open at least twice as many files. More than 10,000, so that a broker
- * with 10,000 busy partitions does not open a file for each write.
+ * The maximum number of open segments, provided that the process may open at least twice as many files. It is above 10,000, so that a
+ * broker with 10,000 busy partitions does not have to open a file for each write.
  */
 export const OPEN_SEGMENTS_MAX = 12_000
 /** How many segments are closed when the process runs out of file descriptors, which other parts of the broker also need. */
@@ -29,7 +29,7 @@ const DEFAULT_LIMITS: OpenSegmentsLimits = {
   freeBlockBytesMax: 16 * 1024 * 1024,
 }
 
-/** Free blocks are not charged to the response budget, so a small budget allows only a few. */
+/** Free blocks are not charged to the response budget, so their total size is limited to that budget divided by this number. */
 const FREE_BLOCKS_DIVISOR = 6
 
 /** What OpenSegments needs of a segment. */
@@ -70,7 +70,7 @@ export class OpenSegments {
   readonly #limits: OpenSegmentsLimits
   readonly #replyBytes: ByteBudget
   readonly #freeBlockBytesMax: number
-  /** In second-chance order. `recent` segments have been used since they were last checked. */
+  /** The open segments, in second-chance eviction order. A segment is `recent` if it was used since it was last checked. */
   readonly #open = new Set<OpenableSegment>()
   #indexBytes = 0
   readonly #freeSmall = new FreeList<Buffer>()
@@ -81,7 +81,7 @@ export class OpenSegments {
     this.#limits = { ...DEFAULT_LIMITS, ...limits }
     this.#replyBytes = replyBytes ?? new ByteBudget('replies', REPLY_BYTES_DEFAULT)
     this.#freeBlockBytesMax = Math.min(this.#limits.freeBlockBytesMax, this.#replyBytes.bytesMax / FREE_BLOCKS_DIVISOR)
-    assert(this.#limits.filesMax >= 1, 'At least one segment can be open')
+    assert(this.#limits.filesMax >= 1, 'The limit must allow at least one open segment')
   }
 
   get fileCount(): number {
@@ -205,9 +205,9 @@ export class OpenSegments {
   verify(): void {
     let indexBytes = 0
     for (const { countedIndexBytes } of this.#open) indexBytes += countedIndexBytes
-    assert(indexBytes === this.#indexBytes, 'The memory of the indexes of open segments is counted')
+    assert(indexBytes === this.#indexBytes, 'The tracked index memory must match that of the open segments')
     const freeBytes = this.#freeSmall.count * SMALL_BLOCK_BYTES + this.#freeLarge.count * LARGE_BLOCK_BYTES
-    assert(freeBytes === this.#freeBytes, 'The bytes of free blocks are counted')
+    assert(freeBytes === this.#freeBytes, 'The tracked size of the free blocks must match their actual size')
   }
 
   #countIndexes(segment: OpenableSegment): void {
@@ -216,7 +216,7 @@ export class OpenSegments {
     segment.countedIndexBytes = bytes
   }
 
-  /** Checks each segment at most twice: first to clear `recent`, then to unload it. */
+  /** Unloads segments until the limits are met. Visits each segment at most twice: first to clear `recent`, then to unload it. */
   #makeRoom(kept: OpenableSegment | null): void {
     let looksLeft = this.#open.size * 2
     for (const segment of this.#open) {

@@ -22,11 +22,11 @@ import type { LogFiles } from './log-files.ts'
 import { OffsetIndex, type OffsetIndexEnd } from './offset-index.ts'
 import { TimeIndex, type TimeIndexEnd } from './time-index.ts'
 
-/** Recovery removes such files. */
+/** The suffix of an index that is being rebuilt. Recovery removes such files. */
 const TEMPORARY_SUFFIX = '.tmp'
-/** The upper half of the largest offset, 2^53 − 1. */
+/** The upper 32 bits of the largest offset, 2^53 − 1. */
 const OFFSET_HIGH_MAX = 0x1f_ffff
-/** The smallest message of format v0, without offset and size. */
+/** The size of the smallest message in format v0, without its offset and size fields. */
 const MESSAGE_BYTES_MIN = 14
 
 /** What the indexes and the log need to know about an appended batch. */
@@ -93,7 +93,7 @@ export class SegmentIndexes {
     return new SegmentIndexes(offset, time)
   }
 
-  /** `areFilesSure`: the files have exactly these entries, durably. */
+  /** Creates unloaded indexes. `areFilesSure` is whether the files durably contain exactly these entries. */
   static unloaded(baseOffset: number, end: IndexesEnd, areFilesSure: boolean): SegmentIndexes {
     const indexes = new SegmentIndexes(
       OffsetIndex.unloaded(baseOffset, end.offset, areFilesSure),
@@ -146,10 +146,7 @@ export class SegmentIndexes {
     this.#maxTimestampOffset = lastOffset
   }
 
-  /**
-   * Starts to restore the largest timestamp. The caller then passes the batches from the last entry on to
-   * `noteTimestamp`.
-   */
+  /** Starts restoring the largest timestamp. The caller then passes each batch from the last index entry on to `noteTimestamp`. */
   beginEnd(): void {
     this.#maxTimestamp = this.time.lastTimestamp
     this.#maxTimestampOffset = this.time.lastOffset
@@ -175,10 +172,7 @@ export class SegmentIndexes {
     return isOffsetWhole && (this.time.isWhole || this.time.restore(files.time))
   }
 
-  /**
-   * Takes over the state of the old indexes of the same segment, and their entries in memory. Those in their files are
-   * invalid.
-   */
+  /** Takes over the state and the in-memory entries of the same segment's old indexes. The entries in the old index files are invalid. */
   continueWith(others: SegmentIndexes): void {
     this.offset.addHeldOf(others.offset)
     this.time.addHeldOf(others.time)
@@ -207,7 +201,7 @@ export class SegmentIndexes {
     const temporary = { offset: paths.offset + TEMPORARY_SUFFIX, time: paths.time + TEMPORARY_SUFFIX }
     try {
       await syncAndClose(this.flush(logFiles, temporary), logFiles.syncs)
-      // The offset index comes last: without a valid one, the time index is rebuilt too.
+      // The offset index is renamed last, because both indexes are rebuilt if there is no valid offset index.
       if (isCurrent()) logFiles.disk.rename(temporary.time, paths.time)
       await logFiles.syncNames()
       if (isCurrent()) logFiles.disk.rename(temporary.offset, paths.offset)

@@ -21,7 +21,7 @@ function forgetTails({ tail }: LogFixture): void {
   tail.giveBackIdle()
 }
 
-test('a sequential reader reads each large batch from the file once', async () => {
+test('a sequential reader causes each large batch to be read from the file only once', async () => {
   const fixture = new LogFixture()
   const open = fixture.disk.open.bind(fixture.disk)
   let reads = 0
@@ -59,7 +59,7 @@ test('after a truncation, a reader does not resume at its cached position', asyn
   await fixture.finished(log[Symbol.asyncDispose]())
 })
 
-test('an idle segment retains no memory for its readers', async () => {
+test('an idle segment frees the read state that it cached for its readers', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   fixture.append(log)

@@ -17,9 +17,9 @@ import type { OffsetIndex } from './offset-index.ts'
 import { LARGE_BLOCK_BYTES, type OpenSegments, SMALL_BLOCK_BYTES } from './open-segments.ts'
 import { ReadEnds } from './read-ends.ts'
 
-/** The wanted batch usually starts within this distance of the indexed one. So one read is enough for both. */
+/** The requested batch usually starts within this distance of the indexed batch, so a single read covers both. */
 const LOOKUP_SLACK_BYTES = 8 * 1024
-/** The upper half of the largest offset, 2^53 − 1. */
+/** The upper 32 bits of the largest offset, 2^53 − 1. */
 const OFFSET_HIGH_MAX = 0x1f_ffff
 
 /** A loaded segment, either local or in an object store. */
@@ -75,7 +75,7 @@ export async function readSegment(
 }
 
 function readInto(segment: ReadableSegment, into: Buffer, position: number): Promise<number> {
-  assert(into.length > 0, 'A read buffer is not empty')
+  assert(into.length > 0, 'A read buffer must not be empty')
   return segment.file.read(into, position)
 }
 
@@ -127,7 +127,7 @@ function selectBatches(buffer: Buffer, request: ReadRequest, place: ReadPlace): 
   let last = from
   let to = from + firstBytes
   while (to + BATCH_OVERHEAD <= limit) {
-    // The batches before a corrupt one are returned. A read that begins at the corrupt batch gets the error.
+    // Return the batches before the corrupt batch. Only a read that begins at the corrupt batch fails.
     if (headerProblem(buffer, to, place.segment) !== null) break
     const next = to + batchSize(buffer, to)
     if (next > limit || batchBaseOffset(buffer, to) >= request.maxOffset) break
@@ -181,7 +181,7 @@ export class BlockLease implements ReadLease {
   }
 
   release(): void {
-    assert(this.#block !== null, 'A lease is released once')
+    assert(this.#block !== null, 'A lease must be released only once')
     this.#shared.giveBlock(this.#block)
     this.#block = null
   }

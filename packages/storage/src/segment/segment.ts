@@ -38,7 +38,7 @@ export interface SegmentSummary {
   readonly baseOffset: number
   readonly bytes: number
   readonly createdMs: number
-  /** Null if it has to be read from the file. */
+  /** The largest timestamp of the first batch, or null if it has to be read from the file. */
   readonly firstTimestamp: number | null
   readonly largestTimestamp: number | null
 }
@@ -63,16 +63,19 @@ export class Segment {
   recent = false
   /** The index memory that OpenSegments has accounted to this segment. */
   countedIndexBytes = 0
-  /** Null until the segment was read, and after it was truncated or unloaded. Only segment-read.ts uses it. */
+  /**
+   * The positions at which recent reads ended. Null until the segment is read, and again after it is truncated or unloaded. Only
+   * segment-read.ts uses it.
+   */
   readEnds: ReadEnds | null = null
   /** The number of reads, syncs and scans that need the file open. */
   #pins = 0
   #file: DiskFile | null = null
-  /** Never null in the active segment. */
+  /** The segment's indexes. They are never null in the active segment. */
   #indexes: SegmentIndexes | null = null
   #isActive = false
   #loading: Promise<void> | null = null
-  /** Null until the segment was loaded or appended to. */
+  /** The largest timestamp in the segment. Null until the segment is loaded or appended to. */
   #largestTimestamp: number | null = null
   /** The time of the last write to its file; null if it must be read again. */
   #lastChangeMs: number | null = null
@@ -80,13 +83,13 @@ export class Segment {
   #firstTimestamp: number | null = null
   #closesWhenUnpinned = false
   /**
-   * `swap`: a compacted segment whose files get their final names soon. `retired`: its files are renamed, and are removed when no
-   * reader needs them. `removed`: their removal has begun.
+   * In stage `swap`, this is a compacted segment whose files do not have their final names yet. In `retired`, its files are renamed, and
+   * are removed when no reader needs them. In `removed`, their removal has begun.
    */
   #stage: 'swap' | 'named' | 'retired' | 'removed' = 'named'
 
   constructor(logFiles: LogFiles, baseOffset: number) {
-    assert(Number.isSafeInteger(baseOffset) && baseOffset >= 0, 'A base offset is a non-negative integer')
+    assert(Number.isSafeInteger(baseOffset) && baseOffset >= 0, 'A base offset must be a non-negative integer')
     this.#logFiles = logFiles
     this.baseOffset = baseOffset
   }
@@ -110,7 +113,7 @@ export class Segment {
     const segment = new Segment(logFiles, baseOffset)
     segment.#stage = stage
     const stat = logFiles.disk.stat(segment.path(LOG_SUFFIX))
-    assert(stat !== null, 'The segment is on the disk')
+    assert(stat !== null, 'The segment file must exist')
     segment.bytes = stat.size
     segment.writtenBytes = stat.size
     segment.createdMs = stat.modifiedMs
@@ -138,14 +141,14 @@ export class Segment {
     const { baseOffset, bytes, createdMs, largestTimestamp } = this
     return { baseOffset, bytes, createdMs, firstTimestamp: this.#firstTimestamp, largestTimestamp }
   }
-  /** Available even while the indexes are unloaded. Only for the active segment. */
+  /** The indexes of the active segment, which are available even while their entries are unloaded. Must not be used on other segments. */
   get activeIndexes(): SegmentIndexes {
-    assert(this.#indexes !== null, 'An active segment knows its indexes')
+    assert(this.#indexes !== null, 'An active segment must have indexes')
     return this.#indexes
   }
 
   get file(): DiskFile {
-    assert(this.#file !== null, 'The segment is open')
+    assert(this.#file !== null, 'The segment must be open')
     return this.#file
   }
   get isOpen(): boolean {
@@ -182,7 +185,7 @@ export class Segment {
 
   /** Called when the files of the compacted segment have received their final names. */
   named(): void {
-    assert(this.#stage === 'swap', 'A segment gets its final names once')
+    assert(this.#stage === 'swap', 'Only a segment in the swap stage can get its final names')
     this.#stage = 'named'
   }
 
@@ -201,7 +204,7 @@ export class Segment {
 
   /** Makes this the active segment, to which batches are appended. Its indexes must be known. */
   activate(): void {
-    assert(this.#indexes !== null, 'An active segment knows its indexes')
+    assert(this.#indexes !== null, 'An active segment must have indexes')
     this.#isActive = true
   }
 
@@ -219,14 +222,11 @@ export class Segment {
     file.write(bytes, this.writtenBytes)
     this.writtenBytes += bytes.length
     this.#lastChangeMs = null
-    assert(this.writtenBytes <= this.bytes, 'Only what was added is written')
+    assert(this.writtenBytes <= this.bytes, 'The written size must not exceed the appended size')
     if (this.activeIndexes.unflushedBytes > UNFLUSHED_INDEX_BYTES_MAX) this.flushIndexes().forEach(closeFile)
   }
 
-  /**
-   * Ends the segment: adds the last entry of the time index and writes both indexes. The caller syncs and closes the
-   * files.
-   */
+  /** Seals the segment: adds the last entry of the time index and writes both indexes. The caller fsyncs and closes the returned files. */
   seal(): DiskFile[] {
     this.activeIndexes.seal()
     return this.flushIndexes()
@@ -258,12 +258,9 @@ export class Segment {
     return this.#loading
   }
 
-  /**
-   * Closes the file and frees the memory of the indexes, as far as they are in their files. The next use loads them
-   * again.
-   */
+  /** Closes the file, and frees the memory of the index entries that are already in the index files. The next use reloads them. */
   unload(): void {
-    assert(!this.isBusy, 'A segment in use is not unloaded')
+    assert(!this.isBusy, 'A segment must not be unloaded while it is in use')
     this.readEnds = null
     this.#closeFile()
     if (this.#isActive && !this.isRetired && !this.#logFiles.isClosed) this.#unloadIndexes()
@@ -282,7 +279,7 @@ export class Segment {
 
   unpin(): void {
     this.#pins--
-    assert(this.#pins >= 0, 'Pins are counted')
+    assert(this.#pins >= 0, 'The pin count must not become negative')
     if (this.#pins === 0 && this.#closesWhenUnpinned) this.#closeAndForget()
   }
 
@@ -299,7 +296,7 @@ export class Segment {
   /** The largest timestamp of the first batch, which must be written; −1 if it has none. Throws DiskError, CorruptLogError. */
   get firstTimestamp(): number {
     if (this.#firstTimestamp !== null) return this.#firstTimestamp
-    assert(this.writtenBytes > 0, 'The first batch is in the file')
+    assert(this.writtenBytes > 0, 'The first batch must have been written to the file')
     const header = Buffer.allocUnsafe(BATCH_OVERHEAD)
     const file = this.open()
     if (file.readSync(header, 0) < BATCH_OVERHEAD || batchBaseOffset(header, 0) < this.baseOffset) {
@@ -311,7 +308,7 @@ export class Segment {
     return this.#firstTimestamp
   }
 
-  /** The segment must be loaded, and its first batch written. */
+  /** Returns the first and the largest timestamp. The segment must be loaded, and its first batch must be written. */
   async timestamps(): Promise<SegmentTimestamps> {
     await this.learnRetentionTime()
     return { firstMs: this.firstTimestamp, largestMs: this.retentionTimeMs ?? this.createdMs }
@@ -322,7 +319,7 @@ export class Segment {
     return this.#isActive ? this.activeIndexes.maxTimestamp : this.#largestTimestamp
   }
 
-  /** The time for retention (retention.ts); null if `learnRetentionTime` must read it first. */
+  /** The timestamp that retention (retention.ts) uses, or null if `learnRetentionTime` must read it first. */
   get retentionTimeMs(): number | null {
     const largest = this.largestTimestamp
     return largest === null || largest >= 0 ? largest : this.#lastChangeMs
@@ -332,7 +329,7 @@ export class Segment {
   async learnRetentionTime(): Promise<boolean> {
     if (this.largestTimestamp === null) {
       const timestamp = await readLastTimestamp(this.#logFiles, this.path(TIME_INDEX_SUFFIX))
-      // If the segment was loaded or replaced during the read, the value from the file is not needed or wrong.
+      // If the segment was loaded during the read, the value from the file is not needed. If it was replaced, the value is wrong.
       if (!this.isRetired) this.#largestTimestamp ??= timestamp
     }
     const largest = this.largestTimestamp
@@ -344,7 +341,7 @@ export class Segment {
   /** Truncates the file at `position`, where the last complete batch ends. */
   endAt(position: number): void {
     const file = this.open()
-    assert(position <= this.bytes || position <= file.size(), 'Truncation never extends a segment')
+    assert(position <= this.bytes || position <= file.size(), 'Truncation must not extend a segment')
     if (position < file.size()) file.truncate(position)
     this.readEnds = null
     this.bytes = position
@@ -381,7 +378,7 @@ export class Segment {
     this.checkpointedBytes = 0
     await truncateTransactionIndex(this.#logFiles, this.path(TRANSACTION_INDEX_SUFFIX), offset)
     const end = await this.readEnd()
-    assert(end.position === from && end.endOffset <= offset, 'A truncated segment ends at the truncation point')
+    assert(end.position === from && end.endOffset <= offset, 'A truncated segment must end at the truncation point')
   }
 
   /**
@@ -389,7 +386,7 @@ export class Segment {
    * Throws DiskError, in which case the segment is unchanged if `isNamed` is true.
    */
   retire(): void {
-    assert(this.#stage === 'named', 'A segment is retired once')
+    assert(this.#stage === 'named', 'A segment must be retired only once')
     renameToDeleted(this.#logFiles.disk, this.#paths)
     this.#stage = 'retired'
     this.close()
@@ -416,8 +413,8 @@ export class Segment {
   }
 
   verify(): void {
-    assert(this.writtenBytes <= this.bytes, 'Only what was added is written')
-    assert(!this.#isActive || this.#indexes !== null, 'An active segment knows its indexes')
+    assert(this.writtenBytes <= this.bytes, 'The written size must not exceed the appended size')
+    assert(!this.#isActive || this.#indexes !== null, 'An active segment must have indexes')
     this.#indexes?.verify(this.bytes)
   }
 
@@ -453,7 +450,7 @@ export class Segment {
     this.#indexes = null
   }
 
-  /** If the entries cannot be written, they stay in memory, so nothing is lost. */
+  /** Writes the index entries and frees their memory. If they cannot be written, they stay in memory, so nothing is lost. */
   #unloadIndexes(): void {
     try {
       if (this.activeIndexes.unflushedBytes > 0) this.flushIndexes().forEach(closeFile)
@@ -483,7 +480,10 @@ export class Segment {
     return this.#indexes !== null
   }
 
-  /** Batches that are appended meanwhile are in the old indexes, so their entries are taken from there. */
+  /**
+   * Rebuilds the indexes from the file. Batches that are appended meanwhile are added to the old indexes, so their entries are copied from
+   * there.
+   */
   async #rebuildIndexes(indexIntervalBytes: number): Promise<void> {
     const to = this.writtenBytes
     const { indexes, end } = await indexesFromBatches(this, to, indexIntervalBytes)
@@ -493,14 +493,14 @@ export class Segment {
     if (this.#indexes !== null) indexes.continueWith(this.#indexes)
     if (!this.#isActive) indexes.seal()
     this.#indexes = indexes
-    // There are no entries after the corruption, so these indexes stay in memory only. A read past the corruption reports it.
+    // The rebuilt indexes have no entries after the corruption, so they are not written to disk. A read past the corruption reports it.
     if (this.isRetired || end < to) return
     if (this.#isActive) this.flushIndexes().forEach(closeFile)
     else await indexes.storeWhole(this.#logFiles, this.#indexPaths, () => !this.isRetired && !this.#logFiles.isClosed)
   }
 
   #loadedIndexes(): SegmentIndexes {
-    assert(this.#indexes?.areWhole === true, 'The indexes are loaded')
+    assert(this.#indexes?.areWhole === true, 'The indexes must be loaded')
     return this.#indexes
   }
 }

@@ -77,7 +77,7 @@ export class TimeIndex {
   /** Adds an entry if the timestamp is larger than that of the last entry. */
   maybeAppend(timestamp: number, offset: number): void {
     if (timestamp <= this.#lastTimestamp) return
-    assert(offset >= this.#baseOffset && offset >= this.#lastOffset, 'Offsets of the time index do not decrease')
+    assert(offset >= this.#baseOffset && offset >= this.#lastOffset, 'The offsets in the time index must not decrease')
     const at = this.#entries.add()
     writeTimestamp(this.#entries.buffer, timestamp, at)
     this.#entries.buffer.writeInt32BE(offset - this.#baseOffset, at + 8)
@@ -85,7 +85,7 @@ export class TimeIndex {
     this.#lastOffset = offset
   }
 
-  /** An offset before which no record of the segment has this timestamp or a larger one. */
+  /** Returns the offset at which a search can start: no earlier record of the segment has this timestamp or a larger one. */
   lookup(timestamp: number): number {
     const found = this.#lastBelow(timestamp)
     return found < 0 ? this.#baseOffset : this.#offset(found)
@@ -117,8 +117,8 @@ export class TimeIndex {
 
   verify(): void {
     for (let i = this.#entries.heldFrom + 1; i < this.count; i++) {
-      assert(this.#timestamp(i) > this.#timestamp(i - 1), 'Indexed timestamps increase')
-      assert(this.#offset(i) >= this.#offset(i - 1), 'Offsets of the time index do not decrease')
+      assert(this.#timestamp(i) > this.#timestamp(i - 1), 'Indexed timestamps must increase')
+      assert(this.#offset(i) >= this.#offset(i - 1), 'The offsets in the time index must not decrease')
     }
   }
 
@@ -142,8 +142,8 @@ export class TimeIndex {
 }
 
 /**
- * Earlier versions stored 2^53 − 1 for all larger timestamps. So a segment with this value may contain any larger timestamp, and is
- * searched for all of them.
+ * Earlier versions stored 2^53 − 1 in place of any larger timestamp. A segment with this value may therefore contain any larger timestamp,
+ * so every lookup of such a timestamp searches it.
  */
 export function storedTimestamp(timestamp: number): number {
   return timestamp === Number.MAX_SAFE_INTEGER ? Number.MAX_VALUE : timestamp

@@ -24,7 +24,7 @@ export type LoadRecords = (reference: Buffer) => Promise<Buffer>
 export interface TimestampTarget {
   readonly timestamp: number
   readonly startOffset: number
-  /** Required for a diskless log. */
+  /** Fetches the records of a reference. Required for a diskless log. */
   readonly load?: LoadRecords | undefined
 }
 
@@ -81,7 +81,7 @@ export async function largestTimestampIn(
 }
 
 function largestInBatch(buffer: Buffer, at: number, startOffset: number): number {
-  // The records of a reference are in the object store, and the result need not be exact.
+  // The records of a reference are in the object store. Use the batch's largest timestamp, because the result need not be exact.
   if (isReference(buffer, at)) return batchMaxTimestamp(buffer, at)
   let largest = -1
   for (const { offset, timestamp } of recordsOf(buffer.subarray(at, nextBatchAt(buffer, at)))) {

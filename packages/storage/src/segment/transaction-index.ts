@@ -75,7 +75,7 @@ export class TransactionIndexReader {
 
   /** The number of entries whose marker is below `offset`. Rejects like `read`. */
   async countBelow(offset: number): Promise<number> {
-    // Most readers are near the end, whose entries are in the last block.
+    // Search the last block first, because most consumers read near the end of the log.
     let [low, high] = [Math.max(0, this.count - BLOCK_ENTRIES), this.count]
     if (low > 0 && !(await this.#isBelow(low, offset))) [low, high] = [0, low]
     while (high - low > BLOCK_ENTRIES) {

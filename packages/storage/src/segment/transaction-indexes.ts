@@ -49,7 +49,7 @@ export class TransactionIndexes {
    * segment with the first record. Throws DiskError.
    */
   findAtOnce(baseOffset: number, range: ReadRange): AbortedTransaction[] | null {
-    // Most segments have no file, and a log may have thousands.
+    // Most segments have no transaction index, and a log may have thousands of segments, so avoid checking each one.
     if ((this.#listed().at(-1) ?? -1) < baseOffset) return []
     if (range.from < this.#recentFrom) return null
     const found: AbortedTransaction[] = []
@@ -74,7 +74,7 @@ export class TransactionIndexes {
       const segment = segmentAt(bases[index]!)
       if (segment !== undefined && (await this.#findIn(segment, range, { found, behind }))) return found
     }
-    // All that follows `from` has been read. The next reads of a consumer at the end need no file.
+    // All entries after `from` have been read. Cache them, so that the next reads of a consumer at the log end need no file access.
     if (bases === this.#bases && additions === this.#additions && behind.length < RECENT_MAX) {
       this.#recent = behind
       this.#recentFrom = range.from
@@ -130,7 +130,7 @@ export class TransactionIndexes {
     this.#recentFrom = this.#recent[0]!.lastOffset
   }
 
-  /** Called when this segment has replaced the others, which were consecutive. Throws DiskError. */
+  /** Called when `segment` has replaced the consecutive segments in `others`. Throws DiskError. */
   replaced(others: readonly IndexedSegment[], segment: IndexedSegment): void {
     // The new segment's file may still have a temporary name, which a directory listing would miss.
     const bases = this.#listed()
@@ -164,7 +164,7 @@ export class TransactionIndexes {
   }
 }
 
-/** Collects the entries that have records in the range. Returns true if no transaction that is aborted later has any. */
+/** Collects the entries that have records in the range. Returns true if no transaction that is aborted later can have records there. */
 export function collect(
   entries: readonly AbortedTransaction[],
   { to }: Pick<ReadRange, 'to'>,

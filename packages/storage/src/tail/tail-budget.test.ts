@@ -6,7 +6,7 @@ import { type BudgetedTail, CHUNK_BYTES_MAX, CHUNK_BYTES_MIN, TailBudget, TailCh
 
 const OTHER = '/data/t-1'
 
-test('a log without appends holds no memory, and one with few holds one small chunk', async () => {
+test('a log without appends holds no tail memory, and a log with few appends holds one small chunk', async () => {
   const fixture = new LogFixture()
   const log = await fixture.open()
   assert.equal(fixture.tail.liveBytes, 0)
@@ -29,7 +29,7 @@ test('the least recently used tail is evicted, and its records are read from the
   assert.ok((await lease).bytes > 0)
 })
 
-test('chunks that are being read or are unwritten stay in memory, even over the limit', async () => {
+test('chunks that are leased or not yet written are not evicted, even if the memory limit is exceeded', async () => {
   const fixture = new LogFixture({ tailBytesMax: CHUNK_BYTES_MIN })
   const log = await fixture.open()
   fixture.append(log, { valueBytes: 10_000 })
@@ -46,7 +46,7 @@ test('chunks that are being read or are unwritten stay in memory, even over the 
   assert.ok(log.read({ offset: 0, maxOffset: 1, maxBytes: 100, minOneBatch: true }) instanceof Promise)
 })
 
-test('a reader that stalls during its response holds only that response', async () => {
+test('a stalled reader pins only the memory of its own response', async () => {
   const fixture = new LogFixture({ tailBytesMax: 8 * CHUNK_BYTES_MAX })
   const log = await fixture.open()
   const stopped = { offset: 0, maxOffset: 1, maxBytes: 1, minOneBatch: true }
@@ -64,7 +64,7 @@ test('a reader that stalls during its response holds only that response', async 
   log.verify()
 })
 
-test('stalled readers hold at most half of the memory, however many there are and however small their responses', async () => {
+test('stalled readers pin at most half of the memory budget, regardless of their number and their response sizes', async () => {
   const fixture = new LogFixture({ tailBytesMax: 8 * CHUNK_BYTES_MAX })
   const log = await fixture.open()
   const leases: { lease: ReadLease; held: Buffer }[] = []
@@ -107,7 +107,7 @@ test('the memory of a closed log is reused by later logs, and most of it is free
   assert.ok(second.every((chunk) => first.includes(chunk)))
   for (const chunk of second) budget.give(chunk)
   budget.giveBackIdle()
-  assert.equal(budget.pooledBytes, 16 * CHUNK_BYTES_MAX, 'it was used since the last call')
+  assert.equal(budget.pooledBytes, 16 * CHUNK_BYTES_MAX, 'the pooled memory was used since the last call')
   budget.giveBackIdle()
   assert.equal(budget.pooledBytes, 2 * CHUNK_BYTES_MAX)
 })
@@ -124,7 +124,7 @@ test('pooled memory that no log has needed for a while is freed, even if some of
   assert.equal(budget.pooledBytes, 3 * CHUNK_BYTES_MAX)
 })
 
-test('a small chunk displaces one free chunk, not all of them', () => {
+test('allocating a small chunk frees only one pooled chunk', () => {
   const budget = new TailBudget(16 * CHUNK_BYTES_MAX)
   const chunks = Array.from({ length: 16 }, () => budget.take(CHUNK_BYTES_MAX))
   for (const chunk of chunks) budget.give(chunk)
@@ -132,7 +132,7 @@ test('a small chunk displaces one free chunk, not all of them', () => {
   assert.equal(budget.pooledBytes, 15 * CHUNK_BYTES_MAX)
 })
 
-test('eviction visits only tails that hold chunks, however many are empty', async () => {
+test('eviction skips empty tails, however many there are', async () => {
   const budget = new TailBudget(4 * CHUNK_BYTES_MIN)
   let asked = 0
   for (let i = 0; i < 1000; i++) {
@@ -140,19 +140,19 @@ test('eviction visits only tails that hold chunks, however many are empty', asyn
     budget.touch(tail)
     budget.take(CHUNK_BYTES_MIN)
   }
-  assert.ok(asked <= 1000, `${asked} tails were asked for 1,000 chunks`)
+  assert.ok(asked <= 1000, `eviction visited ${asked} tails for 1,000 chunks`)
   assert.ok(budget.liveBytes <= 4 * CHUNK_BYTES_MIN)
 })
 
-test('tails that cannot evict anything are not all visited for each chunk', async () => {
+test('an allocation does not visit every tail when no tail can evict a chunk', async () => {
   const budget = new TailBudget(CHUNK_BYTES_MIN)
   let asked = 0
   for (let i = 0; i < 1000; i++) budget.touch(refusingTail(() => asked++))
   for (let i = 0; i < 10; i++) budget.take(CHUNK_BYTES_MIN)
-  assert.ok(asked <= 1000, `${asked} tails were asked for 10 chunks`)
+  assert.ok(asked <= 1000, `eviction visited ${asked} tails for 10 chunks`)
 })
 
-test('a log that evicted its only chunk for its own next one also releases that one when other logs need it', async () => {
+test('after a log has replaced its only chunk, the new chunk can still be evicted for other logs', async () => {
   const fixture = new LogFixture({ tailBytesMax: CHUNK_BYTES_MIN })
   const [first, second] = [await fixture.open(), await fixture.open({ directory: OTHER })]
   for (let i = 0; i < 2; i++) {

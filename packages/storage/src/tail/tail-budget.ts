@@ -11,21 +11,21 @@
  */
 import { assert, FreeList, freeBuffer, getOrInsert } from '@ottla/base'
 
-/** Small enough for the newest batches of ten thousand logs with few writes. */
+/** The smallest chunk size. It is small enough that ten thousand low-traffic logs can each keep their newest batches in memory. */
 export const CHUNK_BYTES_MIN = 4 * 1024
 export const CHUNK_BYTES_MAX = 1024 * 1024
 /** A new chunk preallocates one batch position per this many bytes. */
 const BYTES_PER_BATCH = 512
-/** The search for memory ends after this many tails had nothing to evict. */
+/** An eviction pass gives up after this many tails had nothing to evict. */
 const REFUSALS_MAX = 64
 /** The fraction of the limit that free chunks may occupy while no tail needs them. */
 const IDLE_POOLED_SHARE = 1 / 8
 /** The fraction of the limit that readers may hold. */
 const LENT_SHARE = 1 / 2
 
-assert(CHUNK_BYTES_MAX % CHUNK_BYTES_MIN === 0, 'Chunk sizes double from the smallest to the largest')
+assert(CHUNK_BYTES_MAX % CHUNK_BYTES_MIN === 0, 'The largest chunk size must be a multiple of the smallest')
 
-/** Batches back to back. The bytes below `usedBytes` do not change while a tail or a reader has the chunk. */
+/** A buffer of contiguous batches. The bytes below `usedBytes` do not change while a tail or a reader holds the chunk. */
 export class TailChunk {
   readonly buffer: Buffer
   usedBytes = 0
@@ -48,9 +48,9 @@ export class TailChunk {
 
   /** Publishes the batch of `bytes` that the caller has copied after the used bytes. */
   publish(baseOffset: number, bytes: number): void {
-    assert(this.usedBytes + bytes <= this.buffer.length, 'A batch fits into its chunk')
+    assert(this.usedBytes + bytes <= this.buffer.length, 'A batch must fit into its chunk')
     const isNext = this.batchCount === 0 || baseOffset > this.baseOffsets[this.batchCount - 1]!
-    assert(isNext, 'Batches of a chunk are in the order of the log')
+    assert(isNext, 'The batches of a chunk must be in offset order')
     if (this.batchCount === this.positions.length) this.#grow()
     this.baseOffsets[this.batchCount] = baseOffset
     this.positions[this.batchCount] = this.usedBytes
@@ -58,13 +58,13 @@ export class TailChunk {
     this.usedBytes += bytes
   }
 
-  /** Where the batch after this one starts, which is where this one ends. */
+  /** Returns the end position of the batch with this index, which is where the next batch starts. */
   endOf(batch: number): number {
     return batch + 1 < this.batchCount ? this.positions[batch + 1]! : this.usedBytes
   }
 
   reset(): void {
-    assert(this.leases === 0, 'A chunk that is reused has no readers')
+    assert(this.leases === 0, 'A chunk must have no readers when it is reused')
     this.usedBytes = 0
     this.writtenBytes = 0
     this.batchCount = 0
@@ -102,7 +102,7 @@ export class TailBudget {
   #newest: BudgetedTail | null = null
 
   constructor(bytesMax: number) {
-    assert(bytesMax >= CHUNK_BYTES_MIN, 'The budget fits at least one chunk')
+    assert(bytesMax >= CHUNK_BYTES_MIN, 'The budget must fit at least one chunk')
     this.#bytesMax = bytesMax
   }
 
@@ -129,7 +129,7 @@ export class TailBudget {
     return pooled
   }
 
-  /** Lends a chunk to one more reader, until `takeBack`. Returns false if readers hold too much. */
+  /** Lends a chunk to one more reader, until `takeBack`. Returns false if readers already hold their share of the memory. */
   lend(chunk: TailChunk): boolean {
     if (chunk.leases === 0) {
       if (this.#lentBytes >= this.#bytesMax * LENT_SHARE) return false
@@ -141,11 +141,11 @@ export class TailBudget {
 
   /** Called when a reader no longer needs the chunk. */
   takeBack(chunk: TailChunk): void {
-    assert(chunk.leases > 0, 'Leases are counted')
+    assert(chunk.leases > 0, 'A returned chunk must have an outstanding lease')
     chunk.leases--
     if (chunk.leases > 0) return
     this.#lentBytes -= chunk.buffer.length
-    assert(this.#lentBytes >= 0, 'Lent chunks are counted once')
+    assert(this.#lentBytes >= 0, 'The lent byte count must not become negative')
     if (chunk.retired) this.give(chunk)
   }
 
@@ -163,7 +163,7 @@ export class TailBudget {
     chunk.reset()
     const size = chunk.buffer.length
     this.#liveBytes -= size
-    assert(this.#liveBytes >= 0, 'Chunks are given back once')
+    assert(this.#liveBytes >= 0, 'A chunk must be returned to the budget only once')
     const pooledMax = Math.max(this.#bytesMax * IDLE_POOLED_SHARE, this.#bytesMax - this.#liveBytes)
     if (size > CHUNK_BYTES_MAX || this.#pooledBytes + size > pooledMax) {
       freeBuffer(chunk.buffer)
@@ -215,11 +215,11 @@ export class TailBudget {
   verify(): void {
     let pooledBytes = 0
     for (const [size, chunks] of this.#pool) pooledBytes += size * chunks.count
-    assert(pooledBytes === this.#pooledBytes, 'The bytes of free chunks are counted')
-    assert(this.#lentBytes <= this.#liveBytes, 'Lent bytes are live')
+    assert(pooledBytes === this.#pooledBytes, 'The pooled byte count must match the size of the free chunks')
+    assert(this.#lentBytes <= this.#liveBytes, 'The lent bytes must not exceed the live bytes')
   }
 
-  /** `bytes` is the size of a chunk. All tails in the list have chunks, so the oldest tail can usually evict one. */
+  /** Evicts chunks until a new chunk of `bytes` fits. All tails in the list have chunks, so the oldest tail can usually evict one. */
   #makeRoom(bytes: number): void {
     for (let refusals = 0; refusals < REFUSALS_MAX && this.#isOver(bytes); ) {
       // Reuse a free chunk of the right size: it adds no memory, and new memory would cause page faults.

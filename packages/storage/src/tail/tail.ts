@@ -19,7 +19,7 @@ export class Tail implements BudgetedTail {
   #chunks: TailChunk[] = []
   #nextChunkBytes = CHUNK_BYTES_MIN
   /**
-   * Below this offset the files have compacted segments instead. The first chunk may have batches on both sides of it.
+   * Below this offset, the batches have been replaced by compacted segments on disk. The first chunk may have batches on both sides of it.
    */
   #compactedBelow = 0
 
@@ -34,7 +34,7 @@ export class Tail implements BudgetedTail {
     return Math.max(first.baseOffsets[0]!, this.#compactedBelow)
   }
 
-  /** The chunk to put a batch of `bytes` into, at its `usedBytes`; the caller publishes it there. */
+  /** Returns the chunk that has space for a batch of `bytes`. The caller copies the batch to its `usedBytes` position and publishes it. */
   chunkFor(bytes: number): TailChunk {
     this.recent = true
     const last = this.#chunks.at(-1)
@@ -54,7 +54,7 @@ export class Tail implements BudgetedTail {
    */
   read(request: ReadRequest): ReadLease | null {
     const { offset, maxOffset, maxBytes } = request
-    assert(offset >= this.startOffset, 'The tail holds the offset')
+    assert(offset >= this.startOffset, 'The tail must contain the requested offset')
     this.recent = true
     this.#budget.touch(this)
     let index = this.#chunkOf(offset)
@@ -97,7 +97,7 @@ export class Tail implements BudgetedTail {
   evictOldest(): boolean {
     const first = this.#chunks[0]
     if (first === undefined || first.writtenBytes < first.usedBytes) return false
-    // This log is appending its first batch to the chunk right now.
+    // The chunk is empty only while this log is appending the first batch to it, so it must not be evicted.
     if (first.batchCount === 0) return false
     this.#chunks.shift()
     this.#budget.retire(first)
@@ -135,15 +135,18 @@ export class Tail implements BudgetedTail {
   verify(logEndOffset: number): void {
     let lastOffset = -1
     for (const chunk of this.#chunks) {
-      assert(chunk.writtenBytes <= chunk.usedBytes, 'Only published bytes are written')
+      assert(chunk.writtenBytes <= chunk.usedBytes, 'The written bytes of a chunk must not exceed its used bytes')
       for (let batch = 0; batch < chunk.batchCount; batch++) {
         const at = chunk.positions[batch]!
-        assert(chunk.buffer.readInt32BE(at + 8) + 12 === chunk.endOf(batch) - at, 'Batches are back to back')
-        assert(chunk.baseOffsets[batch]! > lastOffset, 'Offsets in the tail increase')
+        assert(
+          chunk.buffer.readInt32BE(at + 8) + 12 === chunk.endOf(batch) - at,
+          'The batches of a chunk must be contiguous',
+        )
+        assert(chunk.baseOffsets[batch]! > lastOffset, 'Offsets in the tail must increase')
         lastOffset = batchLastOffset(chunk.buffer, at)
       }
     }
-    assert(lastOffset === -1 || lastOffset + 1 === logEndOffset, 'The tail ends where the log ends')
+    assert(lastOffset === -1 || lastOffset + 1 === logEndOffset, 'The tail must end at the log end offset')
   }
 
   /** The last chunk that starts at or before the offset. */
@@ -175,7 +178,7 @@ class TailLease implements ReadLease {
   }
 
   release(): void {
-    assert(!this.#released, 'A lease is released once')
+    assert(!this.#released, 'A lease must be released only once')
     this.#released = true
     for (const chunk of this.#chunks) this.#budget.takeBack(chunk)
   }
@@ -186,7 +189,7 @@ class TailLease implements ReadLease {
  */
 function batchHolding(chunk: TailChunk, offset: number): number {
   const batch = countBelow(chunk, offset + 1) - 1
-  assert(batch >= 0, 'The chunk starts at or before the offset')
+  assert(batch >= 0, 'The chunk must start at or before the offset')
   // There is a gap between two batches only if compaction at the leader has left one.
   return batchLastOffset(chunk.buffer, chunk.positions[batch]!) < offset ? batch + 1 : batch
 }

@@ -77,7 +77,7 @@ export function storedBatches(log: Log, fixture: LogFixture, from?: number): Pro
   return fixture.finished(readBatches(log, from))
 }
 
-/** `offset key=value` for each record in the log. */
+/** Returns a line of the form `offset key=value` for each record in the log. */
 export async function contents(log: Log, fixture: LogFixture): Promise<string[]> {
   const batches = await storedBatches(log, fixture)
   return batches.flatMap((batch) =>

@@ -73,7 +73,7 @@ export class JournalFixture {
     for (const [path, size] of sizes) this.disk.replaceFile(path, this.disk.readFile(path).subarray(0, size))
   }
 
-  /** The caller must advance the simulated time. */
+  /** Starts opening a log. The caller must advance the simulated time. */
   opening(name: string, options: Partial<LogOptions> = {}): Promise<Log> {
     const state = { cleanShutdown: false, recoveryPoint: 0, logStartOffset: 0, settings: DEFAULT_LOG_SETTINGS }
     return Log.open({ ...this.shared, ...state, journal: this.journal, directory: `/data/${name}`, ...options })
@@ -83,7 +83,10 @@ export class JournalFixture {
     return this.until(this.opening(name, options))
   }
 
-  /** The logs `t-0`, `t-1` and so on, each with one more batch in its own files. So their next batches go to the journal. */
+  /**
+   * Opens the logs `t-0`, `t-1` and so on, and makes one batch durable in each log's own files, so that their next batches go to the
+   * journal.
+   */
   async openLogs(count: number, prefix = 't'): Promise<Log[]> {
     const logs = await this.until(Promise.all(Array.from({ length: count }, (_, i) => this.opening(`${prefix}-${i}`))))
     await this.append(logs)

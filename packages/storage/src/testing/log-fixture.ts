@@ -44,7 +44,7 @@ interface FixtureOptions {
   readonly random?: Random
   readonly tailBytesMax?: number
   readonly replyBytes?: ByteBudget
-  /** How long each sync takes. Default: it ends at once. */
+  /** How long each fsync takes. By default it completes immediately. */
   readonly syncMs?: (path: string) => number
 }
 

@@ -11,7 +11,7 @@ import {
   type FileStat,
 } from '@ottla/base/disk'
 
-/** `files`: a sync of a file does nothing; `names`: a sync of a directory does nothing. */
+/** The kind of fsync that the disk ignores: `files` for file contents, and `names` for directories. */
 export type Lie = 'files' | 'names'
 
 export interface ProcessDiskOptions {
