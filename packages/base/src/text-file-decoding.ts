@@ -1,7 +1,4 @@
-/**
- * Owns the decoding of text files. Editors, Windows and spreadsheets save files with or without a byte order mark, in UTF-8,
- * UTF-16 or a code page.
- */
+/** Decodes text files. Editors, Windows and spreadsheets save files with or without a byte order mark, in UTF-8, UTF-16 or a code page. */
 import { isUtf8 } from 'node:buffer'
 
 const NEWLINE = 10
@@ -9,19 +6,22 @@ const NEWLINE = 10
 export type MarkedEncoding = 'utf-8' | 'utf-16le' | 'utf-16be'
 
 export interface DecodedText {
-  /** Without a byte order mark. */
+  /** The decoded text, without the byte order mark. */
   readonly text: string
   readonly encoding: MarkedEncoding | 'windows-1252'
 }
 
-/** The encoding that the byte order mark at the start of a file shows; null if the file has none. */
+/** Returns the encoding that the byte order mark at the start of a file indicates, or null if the file has no such mark. */
 export function markedEncoding(start: Uint8Array): MarkedEncoding | null {
   if (start[0] === 0xef && start[1] === 0xbb && start[2] === 0xbf) return 'utf-8'
   if (start[0] === 0xff && start[1] === 0xfe) return 'utf-16le'
   return start[0] === 0xfe && start[1] === 0xff ? 'utf-16be' : null
 }
 
-/** Like `markedEncoding`, but also recognizes UTF-16 without a mark if the first character is ASCII: one byte is zero then. */
+/**
+ * Like `markedEncoding`, but also detects UTF-16 without a byte order mark if the first character is ASCII, because one of its two bytes is
+ * then zero.
+ */
 export function textEncoding(start: Uint8Array): MarkedEncoding | null {
   const marked = markedEncoding(start)
   if (marked !== null || start.length < 2 || (start[0] === 0) === (start[1] === 0)) return marked

@@ -8,13 +8,13 @@
  */
 
 const WORD_BYTES = 8
-/** The young generation then fills up after 32 MB of Buffers. */
+/** One word of filler is allocated per this many Buffer bytes, so that the young generation fills up after 32 MB of Buffers. */
 const BYTES_FOR_A_WORD = 2 * WORD_BYTES
 /** V8 puts larger objects in a separate large-object space. */
 const WORDS_MAX = 8 * 1024
 
 export class YoungGarbage {
-  /** V8 optimizes away allocations that are never referenced. */
+  /** Retains the last filler object, because V8 optimizes away allocations that are never referenced. */
   #last: readonly undefined[] = []
 
   /** Call after allocating this many bytes of Buffers with few other objects. */

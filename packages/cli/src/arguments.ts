@@ -1,10 +1,10 @@
 /**
- * Owns the parsers for arguments: positions, partition lists, pairs, numbers. Each takes the text as typed and returns a
- * value, or throws a UsageError that says what to type instead. No network, no clock.
+ * Parsers for command-line arguments: positions, partition lists, pairs and numbers. Each parser takes the text as typed and returns a
+ * value, or throws a UsageError that describes the expected form. None uses the network or the clock.
  */
 import { parseIsoTime } from '@ottla/base/time'
 
-/** The arguments are invalid: exit code 2. */
+/** Thrown for invalid arguments. The command exits with code 2. */
 export class UsageError extends Error {
   override readonly name = 'UsageError'
 }
@@ -20,7 +20,7 @@ export type Position =
 /** A longer range of partitions is treated as a typo. */
 const PARTITIONS_MAX = 100_000
 
-/** `earliest` and `latest` are the words of Kafka's own tools. */
+/** `earliest` and `latest` are accepted because Kafka's own tools use these names. */
 const NAMED_POSITIONS: ReadonlyMap<string, 'beginning' | 'end'> = new Map([
   ['beginning', 'beginning'],
   ['earliest', 'beginning'],
@@ -28,7 +28,7 @@ const NAMED_POSITIONS: ReadonlyMap<string, 'beginning' | 'end'> = new Map([
   ['latest', 'end'],
 ])
 
-/** `beginning`, `end`, `1234` (offset), `-10` (ten before the end), `2026-03-01T12:00Z` or `@1767225600000` (time). */
+/** Parses `beginning`, `end`, an offset (`1234`), a distance from the end (`-10`), or a time (`2026-03-01T12:00Z` or `@1767225600000`). */
 export function parsePosition(text: string): Position {
   const named = NAMED_POSITIONS.get(text.toLowerCase())
   if (named !== undefined) return { kind: named }
@@ -42,7 +42,7 @@ export function parsePosition(text: string): Position {
   )
 }
 
-/** `0,2-4` gives [0, 2, 3, 4], sorted and without duplicates. */
+/** Parses a partition list into sorted, distinct numbers. For example, `0,2-4` yields [0, 2, 3, 4]. */
 export function parsePartitions(text: string): number[] {
   const partitions = new Set<number>()
   for (const part of text.split(',')) {
@@ -71,7 +71,7 @@ export function parseKnown(text: string, known: readonly string[], what: string)
   return found
 }
 
-/** An ISO 8601 duration without months and years, in ms: `P1DT2H30M`, `PT15S`. */
+/** Parses an ISO 8601 duration without months and years, such as `P1DT2H30M` or `PT15S`, to milliseconds. */
 export function parseDuration(text: string): number {
   const match = /^P(?:(\d+)W)?(?:(\d+)D)?(?:T(?:(\d+)H)?(?:(\d+)M)?(?:(\d+(?:\.\d{1,3})?)S)?)?$/.exec(text)
   const parts = match?.slice(1).filter((part) => part !== undefined) ?? []
@@ -103,7 +103,7 @@ const RATE_UNITS: Readonly<Record<string, number>> = {
   gib: 1024 ** 3,
 }
 
-/** Bytes per second, a whole number of at least 1: `50MB` (50 million), `20MiB`, `1.5GB/s`, `1000000`. */
+/** Parses a rate such as `50MB` (50 million), `20MiB`, `1.5GB/s` or `1000000` to bytes per second, an integer of at least 1. */
 export function parseRate(text: string): number {
   const match = /^(\d+(?:\.\d+)?) ?([a-z]*)(?:\/s)?$/i.exec(text)
   const unit = RATE_UNITS[match?.[2]?.toLowerCase() ?? '']

@@ -1,6 +1,6 @@
 /**
- * Owns a buffer that coalesces small writes, so that a command that writes a million short records makes only a few hundred system calls.
- * It copies the bytes, so the caller may reuse the source immediately.
+ * A buffer that coalesces small writes, so that a command that writes a million short records makes only a few hundred system calls. It
+ * copies the bytes, so the caller may reuse the source immediately.
  */
 
 /** The initial size of the buffer. */
@@ -27,7 +27,7 @@ export class ByteSink {
   }
 
   text(text: string): void {
-    // A UTF-16 unit takes at most three bytes.
+    // A UTF-16 code unit takes at most three bytes in UTF-8.
     this.#reserve(text.length * 3)
     this.#at += this.#block.write(text, this.#at)
   }

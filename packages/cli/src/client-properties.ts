@@ -4,12 +4,12 @@ import { UsageError } from './arguments.ts'
 import type { CommandContext } from './context.ts'
 
 /**
- * `get` throws UsageError for a value that cannot be resolved. An application's file may have other settings whose values are not available
- * here.
+ * `get` throws UsageError if the value cannot be resolved. Values are resolved only on access, because an application's file may contain
+ * unrelated settings that cannot be resolved here.
  */
 export type ClientProperties = Pick<ReadonlyMap<string, string>, 'get' | 'keys'>
 
-/** Rejects with UsageError. */
+/** Reads the properties file. Rejects with UsageError if it cannot be read. */
 export async function clientProperties(context: CommandContext, path: string): Promise<ClientProperties> {
   const { disk, environment = {} } = context
   const values = new Map(propertiesOf(disk, path).map(({ key, value }) => [key, value.trim()]))

@@ -1,4 +1,4 @@
-/** Owns the client settings that a command line can set, with -X or a file. They have the names that Kafka's clients use. */
+/** Parses the client settings given with -X or in a properties file. The settings have the same names as in Kafka's clients. */
 import { parseJaas } from '@ottla/base'
 import type { Clock } from '@ottla/base/time'
 import type { SaslOptions, SaslTokenOptions } from '@ottla/client'
@@ -28,7 +28,7 @@ function milliseconds(text: string): number {
   return parseWhole(text, { min: 1, max: TIMEOUT_MS_MAX })
 }
 
-/** Throws UsageError. */
+/** Parses the NAME=VALUE pairs of -X. Throws UsageError for an unknown name or an invalid value. */
 export function clientSettings(pairs: readonly string[]): ClientSettings {
   return Object.assign(
     {},
@@ -63,7 +63,7 @@ export async function fileSettings(context: CommandContext, path: string): Promi
   return Object.assign({}, ...plain, { tls })
 }
 
-/** No error message includes any part of sasl.jaas.config. */
+/** Reads the SASL settings. Error messages never include any part of sasl.jaas.config, which contains the password. */
 async function saslOf(
   values: ClientProperties,
   { path, ...sources }: { path: string; readFile: (path: string) => Buffer; clock: Clock },
@@ -88,7 +88,7 @@ async function saslOf(
   throw new UsageError(`Invalid "sasl.jaas.config" in ${path}: expected ${example}`)
 }
 
-/** A context whose clients use these settings unless others are given, and which accepts @NAME for a named cluster. */
+/** Returns a context whose clients use these settings by default, and which resolves @NAME to a named cluster. */
 export function withSettings(context: CommandContext, settings: ClientSettings): CommandContext {
   const file = context.clustersFile ?? (() => null)
   const openClient = async (bootstrap: string, others = settings) =>

@@ -1,4 +1,4 @@
-/** Owns the options that several commands share: the brokers to connect to, repeated options, bounded numbers. */
+/** Defines the options that several commands share: the brokers to connect to, repeatable options, and bounded numbers. */
 import { type Command, Option } from 'commander'
 import { parseWhole } from './arguments.ts'
 import type { CommandContext } from './context.ts'
@@ -15,7 +15,7 @@ export function brokerCommand(parent: Command, nameAndArguments: string, descrip
   return command
 }
 
-/** A command whose subcommands connect to brokers. */
+/** Adds a parent command whose subcommands connect to brokers. */
 export function brokerGroup(parent: Command, name: string, description: string): Command {
   return takingBrokerOptions(parent.command(name).description(description))
 }
@@ -31,7 +31,8 @@ export function takingBrokerOptions(command: Command): Command {
  * the default broker. An option after the name takes precedence.
  */
 export function handingDown(command: Command): Command {
-  // Options after the name of a subcommand belong to the subcommand. Each command with both needs this call.
+  // Positional options make the options after a subcommand's name belong to that subcommand. Every command that has both options and
+  // subcommands needs this call.
   return command.enablePositionalOptions().hook('preSubcommand', (parent, child) => {
     for (const [name, value] of Object.entries(parent.opts())) {
       if (parent.getOptionValueSource(name) === 'cli') child.setOptionValueWithSource(name, value, 'cli')

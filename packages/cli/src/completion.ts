@@ -1,6 +1,6 @@
 /**
- * Owns the completion scripts. They are generated from the command tree, so they always match it. They query the broker for the names of
- * topics and groups.
+ * Generates the shell completion scripts from the command tree, so that they always match it. The scripts query the broker for topic and
+ * group names.
  */
 import type { Command, Option } from 'commander'
 
@@ -15,7 +15,7 @@ export function completionScript(program: Command, shell: Shell): string {
 
 /** One command, and the words that may follow it. */
 interface Path {
-  /** For example `['topic', 'create']`. */
+  /** The words that select the command, for example `['topic', 'create']`. */
   readonly words: readonly string[]
   /** Subcommands, or the values that an argument can have. */
   readonly commands: readonly { readonly name: string; readonly description: string }[]
@@ -51,13 +51,17 @@ function listNames(kind: string): string {
   return `ottla ${kind} list --json 2>/dev/null | sed -nE '${expression}'`
 }
 
-/** The options of `ottla start` are not in the tree: the broker has them. */
+/** The options of `ottla start` are defined by the broker and are not in the command tree, so they are extracted from its help. */
 const START_OPTIONS = "ottla start --help 2>/dev/null | grep -oE '^  --[a-z-]+'"
 
 /**
- * The words before the first option select the command. Names from the broker are escaped, and never given to `compgen -W`: it
- * runs the commands in its words, and any client may call its group `$(reboot)`. zsh runs the same script through
- * bashcompinit. In zsh, `path` is the list of directories with programs, so no variable of the script may have this name.
+ * Generates the bash script. The words before the first option select the command.
+ *
+ * Names from the broker are escaped and never passed to `compgen -W`, because `compgen` executes command substitutions, and any client may
+ * name its group `$(reboot)`.
+ *
+ * zsh runs the same script through bashcompinit. In zsh, `path` is the executable search path, so the script must not use that variable
+ * name.
  */
 function bashScript(paths: readonly Path[]): string {
   const cases = paths.map((path) => {

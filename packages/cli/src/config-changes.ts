@@ -1,4 +1,4 @@
-/** Owns the options --set NAME=VALUE and --unset NAME, and changes settings of topics, groups and brokers with them. */
+/** Parses the options --set NAME=VALUE and --unset NAME, and applies them to the settings of topics, groups and brokers. */
 
 import type { Client } from '@ottla/client'
 import { type ConfigChange, type ConfigResource, describeConfigs, incrementalAlterConfigs } from '@ottla/client/admin'
@@ -44,7 +44,7 @@ export async function printWithoutEffect(
   const names = changes.filter(({ operation }) => operation === 'set').map(({ name }) => name)
   if (names.length === 0) return
   const asked = describeConfigs(client, [resource], { names, explained: true, signal: context.signal })
-  // The settings are altered, whether the brokers explain them or not.
+  // Ignore an error here: the settings were altered even if their documentation cannot be fetched.
   const described = await asked.catch(() => [])
   const told = described
     .flatMap(({ entries }) => entries)

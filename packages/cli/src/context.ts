@@ -1,4 +1,4 @@
-/** Owns a command's I/O ports. Tests replace them, and so need no process and no network. */
+/** The I/O dependencies of a command. Tests replace them, and so need neither a child process nor a network. */
 import type { Disk } from '@ottla/base/disk'
 import type { Prompt, Stdio, Terminal, TerminalListener } from '@ottla/base/terminal'
 import type { Clock } from '@ottla/base/time'
@@ -8,7 +8,7 @@ import type { Client, ClientOptions } from '@ottla/client'
 export interface CommandContext {
   readonly streams: Stdio
   readonly clock: Clock
-  /** For data directories. Other files are read through `streams`. */
+  /** The disk on which data directories are accessed. Other files are read through `streams`. */
   readonly disk: Disk
   /** Aborts when the user interrupts the command, or when standard output has closed. */
   readonly signal: AbortSignal
@@ -30,7 +30,7 @@ export interface CommandContext {
 
 /** The client settings that `-X NAME=VALUE` and `--command-config FILE` can set. */
 export type ClientSettings = Pick<ClientOptions, 'clientId' | 'connectTimeoutMs' | 'requestTimeoutMs' | 'sasl'> & {
-  /** For brokers that listen with TLS. Only a file can set it. */
+  /** The TLS settings for connecting to brokers. They can only be set in a properties file. */
   readonly tls?: ClientTls
 }
 
@@ -39,7 +39,7 @@ export interface BrokerOptions {
   readonly bootstrap: string
 }
 
-/** Waits if the reader of standard output is slower than the command. */
+/** Writes to standard output, and waits if its reader is slower than the command. */
 export async function print(context: CommandContext, text: string | Uint8Array): Promise<void> {
   await context.streams.write(text)
 }

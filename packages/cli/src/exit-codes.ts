@@ -1,4 +1,4 @@
-/** Owns the exit codes, which scripts rely on, and the error message of a failed command. */
+/** Defines the exit codes, which scripts rely on, and builds the error message of a failed command. */
 import { printable } from '@ottla/base'
 
 export const EXIT_OK = 0
@@ -8,7 +8,7 @@ export const EXIT_UNREACHABLE = 3
 export const EXIT_NOT_FOUND = 4
 export const EXIT_EXISTS = 5
 export const EXIT_DENIED = 6
-/** As a shell reports a command that SIGINT has ended: 128 + 2. */
+/** The exit code that a shell reports for a command killed by SIGINT: 128 + 2. */
 export const EXIT_INTERRUPTED = 130
 
 export const EXIT_CODES_HELP = `Exit codes:
@@ -21,7 +21,7 @@ export const EXIT_CODES_HELP = `Exit codes:
   6    not authorized
   130  interrupted`
 
-/** By the name of a protocol error, the class name of an error, or the code of a system error. */
+/** The exit codes, keyed by protocol error name, error class name, or system error code. */
 const CODES: Readonly<Record<string, number>> = {
   UsageError: EXIT_USAGE,
   AddressError: EXIT_USAGE,
@@ -49,22 +49,22 @@ const CODES: Readonly<Record<string, number>> = {
   NotFoundError: EXIT_NOT_FOUND,
 }
 
-/** A named thing does not exist: exit code 4. */
+/** Thrown if a named resource does not exist. The command exits with code 4. */
 export class NotFoundError extends Error {
   override readonly name = 'NotFoundError'
 }
 
-/** The schema registry cannot be reached or is failing: exit code 3. */
+/** Thrown if the schema registry is unreachable or failing. The command exits with code 3. */
 export class UnavailableError extends Error {
   override readonly name = 'UnavailableError'
 }
 
-/** Permissions are missing: exit code 6. */
+/** Thrown if a permission is missing. The command exits with code 6. */
 export class DeniedError extends Error {
   override readonly name = 'DeniedError'
 }
 
-/** A failure for which there is no more specific error: exit code 1. */
+/** Thrown for a failure that has no more specific error class. The command exits with code 1. */
 export class CommandError extends Error {
   override readonly name = 'CommandError'
 }

@@ -1,14 +1,13 @@
 /**
- * Owns the form in which `consume` writes a record: a format string like that of kcat, or one JSON object per line. A format
- * string writes the bytes of keys and values unchanged. JSON needs text, so it writes bytes that are not UTF-8 as
- * {"base64": "…"}.
+ * Formats the records that `consume` writes, either with a format string like kcat's or as one JSON object per line. A format string writes
+ * the bytes of keys and values unchanged. JSON requires text, so bytes that are not UTF-8 are written as {"base64": "…"}.
  */
 import { printable } from '@ottla/base'
 import { jsonBytes } from '@ottla/insight/record-json'
 import { parseEscapes, UsageError } from './arguments.ts'
 import type { ByteSink } from './byte-sink.ts'
 
-/** The client's ConsumerRecord has this form. */
+/** The record fields that can be printed. The client's ConsumerRecord satisfies this interface. */
 export interface PrintableRecord {
   readonly topic: string
   readonly partition: number
@@ -17,7 +16,7 @@ export interface PrintableRecord {
   readonly key: Buffer | null
   readonly value: Buffer | null
   readonly headers: readonly { readonly key: string; readonly value: Buffer | null }[]
-  /** The transaction of the record was aborted, or was still open when the record was read. */
+  /** Set if the record's transaction was aborted, or was still open when the record was read. */
   readonly transaction?: 'aborted' | 'open'
   /** Whether the key and the value have been decoded to JSON text. */
   readonly isJson?: { readonly key: boolean; readonly value: boolean }
@@ -66,12 +65,15 @@ export function compileFormat(format: string, { escapes = false }: { escapes?: b
   }
 }
 
-/** One JSON object and a newline: topic, partition, offset, timestamp, key, value, headers; transaction only if it is not committed. */
+/**
+ * Writes the record as one line of JSON with topic, partition, offset, timestamp, key, value and headers. The transaction state is included
+ * only if the record is not committed.
+ */
 export function writeJson(record: PrintableRecord, sink: ByteSink): void {
   sink.text(jsonText(record))
 }
 
-/** The same for a terminal. JSON leaves some control characters unescaped. */
+/** Like `writeJson`, but also escapes the control characters that JSON leaves unescaped, for output to a terminal. */
 export function writeEscapedJson(record: PrintableRecord, sink: ByteSink): void {
   sink.text(printable(jsonText(record), { lines: true }))
 }

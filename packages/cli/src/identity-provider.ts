@@ -27,7 +27,7 @@ const USED_SHARE = 0.8
 /** The retry backoff after a provider failure, while the last token is still valid. */
 const ASK_AGAIN_MS = 10_000
 
-/** Throws UsageError, whose message has no secret, or TlsSettingsError. */
+/** Builds the OAUTHBEARER options. Throws TlsSettingsError or UsageError, whose message never contains a secret. */
 export async function tokenSettings(login: JaasEntry | null, sources: ProviderSources): Promise<SaslTokenOptions> {
   const { values, readFile, clock } = sources
   const options = login?.options ?? new Map<string, string>()
@@ -82,7 +82,7 @@ export function keptToken(ask: () => Promise<string>, clock: Clock): () => Promi
       untilMs = nowMs + validMs * USED_SHARE
     } catch (error) {
       const nowMs = clock.wallMs()
-      // A provider that rejects the client has revoked its access.
+      // If the provider rejects the client, its access has been revoked, so the cached token must not be used.
       const isLastValid = nowMs < last.endMs && !(error instanceof AuthenticationError)
       untilMs = isLastValid ? Math.min(last.endMs, nowMs + ASK_AGAIN_MS) : 0
       if (!isLastValid) throw error
@@ -99,8 +99,8 @@ export function keptToken(ask: () => Promise<string>, clock: Clock): () => Promi
 }
 
 /**
- * Returns the token's remaining lifetime in ms. 0 if it has no expiry time: it is then used for one authentication. If the provider's clock
- * is ahead of ours, the time from issue to expiry is used.
+ * Returns the token's remaining lifetime in ms. Returns 0 if the token has no expiry time, so that it is used for only one authentication.
+ * If the provider's clock is ahead of the local clock, returns the time from issue to expiry.
  */
 function validityMs(token: string, nowMs: number): number {
   try {

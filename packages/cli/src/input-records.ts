@@ -3,7 +3,7 @@ import type { ProducerRecord } from '@ottla/client/producer'
 import { parsePair, UsageError } from './arguments.ts'
 
 export interface LineOptions {
-  /** The bytes between key and value. A line without them has no key. If null, no line has a key. */
+  /** The separator between key and value. A line without the separator has no key. If this is null, no line has a key. */
   readonly keySeparator: Buffer | null
   /** A key or value that is exactly these bytes becomes null. */
   readonly nullMarker: Buffer | null

@@ -1,6 +1,6 @@
 /**
- * Owns the encoding of the input. Files from Windows programs may have a byte order mark, UTF-16 text or carriage returns.
- * These are removed or converted before lines become records. All other bytes stay unchanged.
+ * Handles the encoding of the input. Files written on Windows may contain a byte order mark, UTF-16 text or carriage returns. These are
+ * removed or converted before lines become records. All other bytes stay unchanged.
  */
 import { markedEncoding, textEncoding } from '@ottla/base'
 import { UsageError } from './arguments.ts'
@@ -10,7 +10,7 @@ import { splitLines } from './lines.ts'
 export interface InputForm {
   /** A label that TextDecoder knows, or `raw` for no conversion. If undefined, the byte order mark decides. */
   readonly encoding: string | undefined
-  /** The lines are text, not arbitrary bytes. Then UTF-16 is recognized without a byte order mark too. */
+  /** Whether the lines are known to be text and not arbitrary bytes. If so, UTF-16 is detected even without a byte order mark. */
   readonly isText: boolean
 }
 
@@ -38,7 +38,7 @@ function decoderOf(encoding: string): TextDecoder {
   }
 }
 
-/** Null for UTF-8, which needs no decoder. Its byte order mark is removed elsewhere. */
+/** Returns the decoder for the input, or null for UTF-8, which needs none. A UTF-8 byte order mark is removed elsewhere. */
 function decoderFor(start: Buffer, { isText }: InputForm): TextDecoder | null {
   const encoding = isText ? textEncoding(start) : markedEncoding(start)
   return encoding === null || encoding === 'utf-8' ? null : decoderOf(encoding)
@@ -56,7 +56,8 @@ async function* inUtf8(
       continue
     }
     start = Buffer.concat([start, chunk])
-    // Wait for more bytes only if these may be the start of a byte order mark: a user who types a line expects a result.
+    // Wait for more bytes only if the input so far may be the start of a byte order mark, so that a line typed interactively is processed
+    // immediately.
     if (start.length === 0 || (start.length < MARK_BYTES_MAX && MARK_STARTS.includes(start[0]))) continue
     decoder = decoderAt(start)
     yield* decoded(withoutMark(start, decoder), decoder)
@@ -73,7 +74,7 @@ function withoutMark(start: Buffer, decoder: TextDecoder | null): Buffer {
   return decoder === null && markedEncoding(start) === 'utf-8' ? start.subarray(MARK_BYTES_MAX) : start
 }
 
-/** `bytes` is null at the end of the input. Yields no empty buffer, because that would count as a line. */
+/** Decodes one chunk. `bytes` is null at the end of the input. Never yields an empty buffer, which would be treated as a line. */
 function* decoded(bytes: Buffer | null, decoder: TextDecoder | null): Generator<Buffer> {
   if (decoder === null) {
     if (bytes !== null && bytes.length > 0) yield bytes

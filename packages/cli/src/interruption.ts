@@ -1,4 +1,4 @@
-/** Ends the reading of an input that may never end, such as a terminal or a pipe, when the user interrupts the command. */
+/** Stops reading an unbounded input, such as a terminal or a pipe, when the user interrupts the command. */
 import { deferred } from '@ottla/base'
 
 /** Throws the reason of the signal when it aborts. */

@@ -1,9 +1,12 @@
 /**
- * Owns the splitting of a byte stream into lines at each line feed. All other bytes are unchanged, including `\r` and invalid UTF-8. A last
- * line without a newline is yielded too.
+ * Splits a byte stream into lines at each line feed. All other bytes are unchanged, including `\r` and invalid UTF-8. A last line without a
+ * newline is yielded too.
  */
 
-/** In bytes. A longer line probably means a wrong file: the default of message.max.bytes is far lower. */
+/**
+ * The maximum line length in bytes. A longer line probably means that the wrong file was given, because the default of message.max.bytes is
+ * far lower.
+ */
 export const LINE_BYTES_MAX = 64 * 1024 * 1024
 
 const NEWLINE = 10

@@ -1,4 +1,4 @@
-/** The process of the command line. Owns its arguments, signals and exit code. */
+/** The entry point of the command-line tool, which handles the process's arguments, signals and exit code. */
 import { NodeDisk } from '@ottla/base/disk'
 import { NodeNetwork } from '@ottla/base/network'
 import { endProcess, onTerminationSignal } from '@ottla/base/process'

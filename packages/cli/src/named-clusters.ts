@@ -1,10 +1,10 @@
-/** Owns the names that a user gives to clusters: `--bootstrap @prod` uses the brokers listed for `prod` in the clusters file. */
+/** Resolves the names that a user gives to clusters. `--bootstrap @prod` uses the brokers listed for `prod` in the clusters file. */
 
 import { decodeText } from '@ottla/base'
 import type { Disk } from '@ottla/base/disk'
 import { UsageError } from './arguments.ts'
 
-/** This file is written by hand, so it is small. */
+/** The size limit of the clusters file, which is written by hand and therefore small. */
 const FILE_BYTES_MAX = 1_000_000
 
 export const CLUSTERS_HELP = `Named clusters:
@@ -12,7 +12,7 @@ export const CLUSTERS_HELP = `Named clusters:
   lists for "prod": {"prod": "kafka1:9092,kafka2:9092"}
   The environment variable OTTLA_CLUSTERS can name another file.`
 
-/** Null if the file does not exist. */
+/** Reads the clusters file, or returns null if it does not exist. */
 export function readClustersFile(disk: Disk, env: Readonly<Record<string, string | undefined>>): Buffer | null {
   const configs = env['XDG_CONFIG_HOME'] ?? `${env['HOME'] ?? ''}/.config`
   const path = env['OTTLA_CLUSTERS'] ?? `${configs}/ottla/clusters.json`

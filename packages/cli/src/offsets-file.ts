@@ -1,10 +1,10 @@
 /**
- * Owns the format of the offsets file for `reset-offsets --from-file`: rows of topic, partition and offset, as
- * `kafka-consumer-groups --export` writes them. If the file has several groups, each row begins with the group.
+ * Defines the format of the offsets file for `reset-offsets --from-file`: rows of topic, partition and offset, as `kafka-consumer-groups
+ * --export` writes them. If the file has several groups, each row begins with the group.
  *
- * `export-offsets --times` writes a first row with the names of the columns, and two more columns: `next-time`, the timestamp of
- * the first record that the group has not read, or `last-time`, that of the last record if it has read all. Both are empty for a
- * partition without records. They find the place in a copy whose records have other offsets.
+ * `export-offsets --times` adds a header row and two more columns. `next-time` is the timestamp of the first record that the group has not
+ * read. If the group has read all records, `last-time` is the timestamp of the last record instead. Both are empty for a partition without
+ * records. These timestamps locate the group's position in a copy of the topic that has different offsets.
  */
 import { parseWhole, UsageError } from './arguments.ts'
 import { NotFoundError } from './exit-codes.ts'
@@ -14,11 +14,11 @@ export interface GivenOffset {
   readonly topic: string
   readonly partition: number
   readonly offset: number
-  /** Absent if the file has none. */
+  /** The timestamps of the row. Absent if the file has no timestamp columns. */
   readonly times?: ReadTimes
 }
 
-/** The names that brokers accept. Titles and totals that a spreadsheet adds do not match. */
+/** The topic names that brokers accept. The pattern rejects title and total rows that a spreadsheet may add. */
 const TOPIC_NAME = /^[\w.-]+$/
 const COLUMNS = ['group', 'topic', 'partition', 'offset']
 const [NEXT_TIME, LAST_TIME] = ['next-time', 'last-time']
@@ -45,9 +45,9 @@ export function parseOffsetsFile(text: string, groupId: string): GivenOffset[] {
   })
 }
 
-/** The names of the columns, if the first row has them; null if the first row is an offset. */
+/** Returns the column names if the first row is a header, or null if it contains an offset. */
 function columnsOf(first: Row | undefined): readonly string[] | null {
-  // Kafka's tool heads its own table with NEW-OFFSET.
+  // Kafka's tool names the offset column NEW-OFFSET in its own table.
   const names = first?.cells.map((cell) => cell.toLowerCase().replace(/^new-/, '')) ?? []
   return ['topic', 'partition', 'offset'].every((name) => names.includes(name)) ? names : null
 }
@@ -75,7 +75,7 @@ function offsetOf({ cells, line }: Row, named: readonly string[] | null) {
   }
 }
 
-/** Tools that use floating-point numbers write `12.0`. */
+/** Parses an integer cell. It also accepts `12.0`, as written by tools that use floating-point numbers. */
 function wholeAt(line: number, text: string): number {
   try {
     return parseWhole(text.replace(/^(\d+)\.0$/, '$1'), { min: 0 })
@@ -98,17 +98,16 @@ function rejectDuplicates(
 }
 
 interface Row {
-  /** Without spaces around the text, and without empty cells at the end. */
+  /** The trimmed cells, without trailing empty cells. */
   readonly cells: readonly string[]
   /** The line where the row begins, counted from 1. */
   readonly line: number
 }
 
 /**
- * Parses a table in a text file (RFC 4180). Cells are separated by commas, semicolons or tabs, as spreadsheets in
- * different countries write them, and may have quotation marks. The caller knows what the cells mean.
- * Leaves out empty rows. The first separator outside quotation marks is the separator of the whole text. Throws UsageError if
- * a quotation mark is not closed.
+ * Parses CSV text (RFC 4180) into rows of uninterpreted cells, and skips empty rows. Cells may be quoted, and are separated by commas,
+ * semicolons or tabs, depending on the locale of the spreadsheet. The first separator outside quotation marks determines the separator for
+ * the whole text. Throws UsageError if a quotation mark is not closed.
  */
 function parseRows(text: string): Row[] {
   const separator = separatorOf(text)
@@ -116,7 +115,7 @@ function parseRows(text: string): Row[] {
   let line = 1
   let cells: string[] = []
   let rowLine = 1
-  // A cell and its end: a separator, the end of the line, or the end of the text.
+  // The pattern matches a cell and its terminator, which is a separator, the end of the line, or the end of the text.
   const pattern = new RegExp(
     `[^\\S\\r\\n${separator}]*(?:"((?:[^"]|"")*)"([^${separator}\\r\\n]*)|([^${separator}\\r\\n]*))(${separator}|\\r\\n|\\r|\\n|$)`,
     'gy',

@@ -1,18 +1,18 @@
 /**
- * Owns the form of results: aligned tables for people, JSON for programs, and a progress line on a terminal. All functions
- * return text. Only Progress writes, to standard error.
+ * Formats command output: aligned tables, JSON, and a progress line on a terminal. All functions return text. Only the Progress class
+ * writes output itself, to standard error.
  */
 import { printable } from '@ottla/base'
 import type { Stdio } from '@ottla/base/terminal'
 import type { Clock } from '@ottla/base/time'
 import { padded, widthOf } from './text-width.ts'
 
-/** The last line of a deletion with --dry-run. */
+/** The last line that a delete command prints with --dry-run. */
 export const NOTHING_DELETED = 'Nothing was deleted, because of --dry-run.\n'
 
 export type Cell = string | number | null
 
-/** Columns are two spaces apart, numbers are aligned right, null is `-`, and no line ends in a space. */
+/** Formats a table. Columns are two spaces apart, numbers are right-aligned, null is shown as `-`, and lines have no trailing spaces. */
 export function table(columns: readonly string[], rows: readonly (readonly Cell[])[]): string {
   const texts = [columns, ...rows.map((row) => row.map(cellText))]
   const widths = columns.map((_, column) => Math.max(...texts.map((row) => widthOf(row[column] ?? ''))))
@@ -37,7 +37,7 @@ export function json(value: unknown): string {
   return `${printable(JSON.stringify(value, null, 2), { lines: true })}\n`
 }
 
-/** `1536` → `1.5 KiB`. */
+/** Formats a size, for example `1536` as `1.5 KiB`. */
 export function bytesText(bytes: number): string {
   const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB']
   let value = bytes
@@ -49,12 +49,12 @@ export function bytesText(bytes: number): string {
   return `${unit === 0 ? Math.round(value) : value.toFixed(1)} ${units[unit]}`
 }
 
-/** `1234567` → `1,234,567`. */
+/** Formats a count, for example `1234567` as `1,234,567`. */
 export function countText(count: number): string {
   return String(Math.round(count)).replace(/\B(?=(\d{3})+$)/g, ',')
 }
 
-/** `1 record`, `2,000 records`. */
+/** Formats a count with its noun, for example `1 record` or `2,000 records`. */
 export function countOf(count: number, what: string): string {
   return `${countText(count)} ${what}${count === 1 ? '' : 's'}`
 }

@@ -1,4 +1,4 @@
-/** Owns the command `ottla acl` in the tree of commands. program.ts has the others. */
+/** Defines the `ottla acl` command and its options. program.ts assembles the full command tree. */
 import type { Command } from 'commander'
 import { brokerCommand, brokerGroup, collect, type Runner } from './command-options.ts'
 

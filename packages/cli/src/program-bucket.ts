@@ -1,4 +1,4 @@
-/** Owns the command `ottla bucket` in the tree of commands. program.ts has the others. */
+/** Defines the `ottla bucket` command and its options. program.ts assembles the full command tree. */
 import type { Command } from 'commander'
 import {
   brokerCommand,
@@ -48,13 +48,13 @@ export function addBucket(program: Command, run: Runner): void {
     .addHelpText('after', VERIFY_HELP)
     .action((store, options) => run(async (context) => (await inspection()).verify(context, store, options)))
   offline('rebuild', 'rebuild lost or outdated manifests from the objects')
-    .option('--skip-lost', 'accept the loss of offsets that no object has: consumers skip them')
+    .option('--skip-lost', 'accept the loss of offsets that are missing from the object store; consumers skip them')
     .option('--dry-run', 'only show what would be rebuilt')
     .addHelpText('after', REBUILD_HELP)
     .action((store, options) =>
       run(async (context) => (await import('./commands/bucket-rebuild.ts')).rebuild(context, store, options)),
     )
-  offline('quarantine', 'list the objects that no manifest lists').action((store, options) =>
+  offline('quarantine', 'list the objects that are not referenced by any manifest').action((store, options) =>
     run(async (context) => (await inspection()).quarantine(context, store, options)),
   )
   creating(brokerCommand(bucket, 'restore <store> <key...>', 'create a topic with the records of quarantined objects'))
@@ -66,8 +66,12 @@ export function addBucket(program: Command, run: Runner): void {
     )
   creating(selecting(brokerCommand(bucket, 'attach <store>', 'recover the topics of a lost cluster into this one')))
     .option('--from <store>', 'the object store of the lost cluster, if it is not STORE')
-    .option('--as <name>', 'with one --topic: its name in this cluster')
-    .option('--partitions <count>', 'with one --topic: its number of partitions', wholeUpTo(PARTITIONS_MAX, 1))
+    .option('--as <name>', 'name of the topic in this cluster; requires exactly one --topic')
+    .option(
+      '--partitions <count>',
+      'partition count of the topic; requires exactly one --topic',
+      wholeUpTo(PARTITIONS_MAX, 1),
+    )
     .addHelpText('after', ATTACH_HELP)
     .action((store, options) => run(async (context) => (await attachment()).attach(context, store, options)))
 }
@@ -83,6 +87,6 @@ function selecting(command: Command): Command {
 function creating(command: Command): Command {
   return takingSettings(command, 'setting of the new topics, which overrides the stored one')
     .option('--replication-factor <count>', 'replicas of each partition', wholeUpTo(REPLICAS_MAX, 1))
-    .option('--skip-lost', 'accept the loss of offsets that no object has: consumers skip them')
+    .option('--skip-lost', 'accept the loss of offsets that are missing from the object store; consumers skip them')
     .option('--dry-run', 'only check, and show what would be copied')
 }

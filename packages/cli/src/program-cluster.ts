@@ -1,4 +1,4 @@
-/** Owns the commands `ottla top`, `ottla cluster` and `ottla broker` in the tree of commands. program.ts has the others. */
+/** Defines the commands `ottla top`, `ottla cluster` and `ottla broker` and their options. program.ts assembles the full command tree. */
 import { Argument, type Command } from 'commander'
 import { parseRate } from './arguments.ts'
 import {
@@ -15,7 +15,7 @@ import { LISTS } from './top/readings.ts'
 
 export function addTop(program: Command, run: Runner): void {
   brokerCommand(program, 'top', 'show the throughput, problems and consumer lag of the cluster, live on a terminal')
-    .addArgument(new Argument('[page]', 'the first page').choices(LISTS).default('overview'))
+    .addArgument(new Argument('[page]', 'the page to show first').choices(LISTS).default('overview'))
     .option('--once', 'print the page as a table and exit; this is the default without a terminal')
     .option('--json', 'print the page as JSON and exit')
     .action((page, options) => run(async (context) => (await import('./commands/top.ts')).top(context, page, options)))
@@ -74,7 +74,7 @@ function addClusterChanges(cluster: Command, run: Runner): void {
     .action((options) => run(async (context) => (await load()).elect(context, options)))
   brokerCommand(cluster, 'features', 'show the finalized levels of features, and change them')
     .option('-s, --set <name=level>', 'upgrade a feature to this level; may be repeated', collect)
-    .option('--downgrade', 'let --set lower a level if no metadata is lost')
+    .option('--downgrade', 'allow --set to lower a feature level, provided that no metadata is lost')
     .option('--json', 'print JSON')
     .action((options) => run(async (context) => (await load()).features(context, options)))
 }
@@ -85,7 +85,7 @@ export function addBroker(program: Command, run: Runner): void {
   const id = wholeUpTo(BROKER_ID_MAX, 0)
   brokerCommand(broker, 'describe', 'show the settings of a broker that differ from the defaults')
     .argument('[broker]', 'broker id (default: show the settings for all brokers)', id)
-    .option('--all', 'include settings that have their default')
+    .option('--all', 'include settings that have their default value')
     .option('--json', 'print JSON')
     .action((broker, options) => run(async (context) => (await load()).describe(context, broker, options)))
   takingSettings(brokerCommand(broker, 'alter', 'change settings of a running broker'), 'broker setting')
@@ -99,7 +99,7 @@ export function addBroker(program: Command, run: Runner): void {
     ])
     .option('--json', 'print JSON')
     .action((brokers, options) => run(async (context) => (await load()).disks(context, brokers, options)))
-  brokerCommand(broker, 'unregister', 'unregister a broker that is permanently gone')
+  brokerCommand(broker, 'unregister', 'unregister a broker that has been permanently removed')
     .argument('<broker>', 'broker id', id)
     .action((broker, options) => run(async (context) => (await load()).unregister(context, broker, options)))
 }

@@ -1,4 +1,4 @@
-/** Owns the command `ottla link` in the tree of commands. program.ts has the others. */
+/** Defines the `ottla link` command and its options. program.ts assembles the full command tree. */
 import type { Command } from 'commander'
 import { brokerCommand, brokerGroup, collect, type Runner } from './command-options.ts'
 
@@ -41,7 +41,7 @@ export function addLink(program: Command, run: Runner): void {
     .option('--json', 'print JSON')
     .action((options) => run(async (context) => (await load()).list(context, options)))
   brokerCommand(link, 'describe <name>', 'show the lag of the mirrors, and their differences from the source')
-    .option('--partitions', 'a line for each partition, instead of each topic')
+    .option('--partitions', 'show one row per partition instead of one per topic')
     .option('--json', 'print JSON')
     .action((name, options) => run(async (context) => (await loadDescribe()).describe(context, name, options)))
   brokerCommand(link, 'verify <name>', 'compare this cluster with the source')

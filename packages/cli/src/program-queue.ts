@@ -1,4 +1,4 @@
-/** Owns the command `ottla queue` in the tree of commands. program.ts has the others. */
+/** Defines the `ottla queue` command and its options. program.ts assembles the full command tree. */
 import type { Command } from 'commander'
 import { brokerCommand, brokerGroup, type Runner, wholeUpTo } from './command-options.ts'
 
@@ -10,11 +10,11 @@ export function addQueue(program: Command, run: Runner): void {
     .option('--json', 'print JSON')
     .action((names, options) => run(async (context) => (await load()).describe(context, names, options)))
   brokerCommand(queue, 'dead <queue>', 'show the oldest dead jobs with their errors')
-    .option('-n, --count <count>', 'show at most this many', wholeUpTo(10_000, 1), 20)
+    .option('-n, --count <count>', 'maximum number of jobs to show', wholeUpTo(10_000, 1), 20)
     .option('--json', 'print JSON')
     .action((name, options) => run(async (context) => (await load()).dead(context, name, options)))
-  brokerCommand(queue, 'retry <queue>', 'move dead jobs back into the queue, each once')
-    .option('-n, --count <count>', 'only this many, the oldest first', count)
+  brokerCommand(queue, 'retry <queue>', 'move dead jobs back into the queue; each job is retried only once')
+    .option('-n, --count <count>', 'maximum number of jobs to retry, oldest first', count)
     .option('--json', 'print JSON')
     .action((name, options) => run(async (context) => (await load()).retry(context, name, options)))
 }

@@ -1,4 +1,4 @@
-/** Owns the command `ottla quota` in the tree of commands. program.ts has the others. */
+/** Defines the `ottla quota` command and its options. program.ts assembles the full command tree. */
 import type { Command } from 'commander'
 import { brokerCommand, brokerGroup, type Runner } from './command-options.ts'
 
@@ -27,10 +27,10 @@ export function addQuota(program: Command, run: Runner): void {
 
 function entity(command: Command): Command {
   return command
-    .option('--user <name>', 'user, without "User:"')
+    .option('--user <name>', 'user name, without the "User:" prefix')
     .option('--client-id <id>', 'client id')
     .option('--every-user', 'the default quota for users')
     .option('--every-client-id', 'the default quota for client ids')
-    .option('--address <host>', 'IP address, or host')
+    .option('--address <host>', 'IP address or host name')
     .option('--every-address', 'the default quota for addresses')
 }

@@ -1,4 +1,4 @@
-/** Owns the command `ottla schema` in the tree of commands. program.ts has the others. */
+/** Defines the `ottla schema` command and its options. program.ts assembles the full command tree. */
 import { type Command, Option } from 'commander'
 import { brokerCommand, brokerGroup, collect, type Runner, registryOption } from './command-options.ts'
 
@@ -16,10 +16,10 @@ export function addSchema(program: Command, run: Runner): void {
   const command = (usage: string, description: string): Command =>
     brokerCommand(schema, usage, description).addOption(registryOption()).option('--json', 'print JSON')
   command('list [subject]', 'list the subjects, or the versions of one subject')
-    .option('--deleted', 'include what is soft-deleted')
+    .option('--deleted', 'include soft-deleted subjects and versions')
     .action((subject, options) => run(async (context) => (await load()).list(context, subject, options)))
   command('get [subject] [version]', 'print a schema (default: the latest version)')
-    .option('--id <id>', 'the schema with this id, instead of a version of a subject')
+    .option('--id <id>', 'look up the schema by this id instead of by subject and version')
     .option('--deleted', 'also find a soft-deleted version')
     .action((subject, version, options) =>
       run(async (context) => (await load()).get(context, { subject, version }, options)),
@@ -27,30 +27,30 @@ export function addSchema(program: Command, run: Runner): void {
   takingFile(command('register <subject> <file>', 'register a schema, and the files that it imports')).action(
     (subject, file, options) => run(async (context) => (await load()).register(context, { subject, file }, options)),
   )
-  takingFile(command('check <subject> <file>', 'test whether a schema is valid and compatible, without a change'))
+  takingFile(command('check <subject> <file>', 'test whether a schema is valid and compatible, without registering it'))
     .addHelpText('after', CHECK_HELP)
     .action((subject, file, options) =>
       run(async (context) => (await load()).check(context, { subject, file }, options)),
     )
   command('delete <subject> [version]', 'soft-delete a subject or a version; its records can still be decoded')
-    .option('--permanent', 'remove what is already soft-deleted; its records can no longer be decoded')
+    .option('--permanent', 'permanently delete a soft-deleted subject or version; its records can no longer be decoded')
     .action((subject, version, options) =>
       run(async (context) => (await load()).remove(context, { subject, version }, options)),
     )
 }
 
 function takingFile(command: Command): Command {
-  const type = new Option('-t, --type <type>', 'schema type (default: by the extension of the file)')
+  const type = new Option('-t, --type <type>', 'schema type (default: derived from the file extension)')
   return command
     .addOption(type.choices(['avro', 'json', 'protobuf']))
     .option(
       '-r, --reference <name=subject[@version]>',
-      'a registered schema that this one uses; may be repeated',
+      'a registered schema that this schema references; may be repeated',
       collect,
     )
     .option(
       '-I, --proto-path <directory>',
-      "where imports are (default: the file's directory, then .); may be repeated",
+      "directory to search for imports (default: the file's directory, then .); may be repeated",
       collect,
     )
     .option('--normalize', 'normalize the schema first')

@@ -1,4 +1,4 @@
-/** Owns the command `ottla sql` in the tree of commands. program.ts has the others. */
+/** Defines the `ottla sql` command and its options. program.ts assembles the full command tree. */
 import { type Command, Option } from 'commander'
 import { brokerCommand, type Runner, registryOption } from './command-options.ts'
 
@@ -11,17 +11,20 @@ latest.TOPIC has the last value of each key, raw.TOPIC the undecoded values, and
 do not fit. See docs/develop/sql.md.`
 
 export function addSql(program: Command, run: Runner): void {
-  const format = new Option('--format <format>', 'result format (default: by the extension of --output, or table)')
+  const format = new Option(
+    '--format <format>',
+    'result format (default: derived from the extension of --output, otherwise table)',
+  )
   brokerCommand(program, 'sql [query]', 'query topics with SQL, or export them as CSV, JSON lines or Parquet')
     .option('-f, --file <file>', 'read the statements from this file')
     .addOption(format.choices(['table', 'csv', 'jsonl', 'parquet']))
     .option('-o, --output <file>', 'write the result of the last statement to this file')
     .option('--keep-formulas', "in CSV, do not put ' before text that a spreadsheet would evaluate")
     .addOption(registryOption())
-    .option('--strict', 'fail if records do not fit, or are deleted during the scan')
-    .option('--full-scan', 'read whole topics, so that the columns of JSON do not depend on WHERE and LIMIT')
+    .option('--strict', 'fail if records cannot be decoded as rows, or are deleted during the scan')
+    .option('--full-scan', 'scan whole topics, so that the columns inferred from JSON do not depend on WHERE and LIMIT')
     .option('--memory <size>', "DuckDB's memory limit; larger sorts and joins spill to disk", '1GB')
-    .option('--temp-dir <directory>', "where scanned records are stored (default: the system's temporary directory)")
+    .option('--temp-dir <directory>', "directory for scanned records (default: the system's temporary directory)")
     .addHelpText('after', SQL_HELP)
     .action((query, options) =>
       run(async (context) => (await import('./commands/sql.ts')).sql(context, query, options)),

@@ -1,9 +1,9 @@
-/** Owns the command `ottla streams` in the tree of commands. program.ts has the others. */
+/** Defines the `ottla streams` command and its options. program.ts assembles the full command tree. */
 import type { Command } from 'commander'
 import { brokerCommand, brokerGroup, type Runner } from './command-options.ts'
 
 export function addStreams(program: Command, run: Runner): void {
-  const streams = brokerGroup(program, 'streams', 'reset applications of ottla/streams')
+  const streams = brokerGroup(program, 'streams', 'reset stream processing applications built with ottla/streams')
   const load = () => import('./commands/streams.ts')
   brokerCommand(
     streams,

@@ -1,4 +1,4 @@
-/** Owns the command `ottla telemetry` in the tree of commands. program.ts has the others. */
+/** Defines the `ottla telemetry` command and its options. program.ts assembles the full command tree. */
 import type { Command } from 'commander'
 import { brokerCommand, brokerGroup, collect, type Runner } from './command-options.ts'
 
@@ -16,7 +16,11 @@ export function addTelemetry(program: Command, run: Runner): void {
   brokerCommand(telemetry, 'set <name>', 'create or update a subscription')
     .option('--metrics <prefixes>', 'prefixes of metric names, separated by commas, or "*" for all metrics')
     .option('--interval <duration>', 'push interval, for example PT30S, up to PT1H (default: PT5M)')
-    .option('--match <key=pattern>', 'only matching clients; may be repeated, and all must match', collect)
+    .option(
+      '--match <key=pattern>',
+      'apply only to clients that match; if repeated, a client must match all patterns',
+      collect,
+    )
     .option('--json', 'print JSON')
     .addHelpText('after', HELP)
     .action((name, options) => run(async (context) => (await load()).set(context, name, options)))

@@ -1,4 +1,4 @@
-/** Owns the command `ottla user` in the tree of commands. program.ts has the others. */
+/** Defines the `ottla user` command and its options. program.ts assembles the full command tree. */
 import { type Command, Option } from 'commander'
 import { brokerCommand, brokerGroup, type Runner } from './command-options.ts'
 

@@ -1,6 +1,6 @@
 /**
- * Owns the tree of commands: names, arguments, options and help. The completion scripts are made from the same tree. The
- * code of a command is loaded when the command runs, so that help and completion start quickly.
+ * Defines the command tree: names, arguments, options and help. The completion scripts are generated from the same tree. The code of a
+ * command is loaded only when the command runs, so that help and completion start quickly.
  */
 import { VERSION } from '@ottla/base'
 import { Argument, Command, Option } from 'commander'
@@ -96,25 +96,25 @@ export function buildProgram(runner: Runner): Command {
   return program
 }
 
-/** Gives every command the option --version, and has its errors name its own help. */
+/** Adds the option --version to every command, and makes each command's usage errors point to its own help. */
 function completeAll(command: Command, words: string): void {
   command.showHelpAfterError(`(see ${words} --help)`)
   for (const child of command.commands) {
     child.version(VERSION)
-    // Only the help of `ottla` itself shows it.
+    // Only the top-level help lists --version.
     child.options.at(-1)!.hideHelp()
     completeAll(child, `${words} ${child.name()}`)
   }
 }
 
-/** The launcher handles `start` itself, if it is the first word. */
+/** Called only if `start` is not the first argument. Otherwise the launcher handles the command itself. */
 function startElsewhere(): never {
-  throw new UsageError('Give the word "start" first: ottla start [options]')
+  throw new UsageError('"start" must be the first argument: ottla start [options]')
 }
 
 function addServe(program: Command, run: Runner): void {
   const serving = (command: Command, service: string): Command =>
-    takingSettings(command, 'setting of the service, which overrides the file').option(
+    takingSettings(command, 'service setting, which overrides the config file').option(
       '--config-file <file>',
       `a properties file with settings of the service, such as ${service}.token`,
     )
@@ -142,7 +142,7 @@ function addTopic(program: Command, run: Runner): void {
     )
     .option(
       '-r, --replication-factor <count>',
-      "replicas of each partition (default: the brokers' default.replication.factor, or one on each machine, up to 3)",
+      "replicas of each partition (default: the brokers' default.replication.factor, or one per host, up to 3)",
       wholeUpTo(REPLICAS_MAX, 1),
     )
     .option(
@@ -253,9 +253,9 @@ function addProduce(program: Command, run: Runner): void {
     )
     .option('--encoding <name>', 'encoding of the input, for example windows-1252; raw: store every byte unchanged')
     .option('--schema <schema>', 'values are JSON; encode them with this schema: latest, an id, or SUBJECT[@VERSION]')
-    .option('--key-schema <schema>', 'the same for keys')
-    .option('--message <name>', 'the message of a Protobuf value (default: the first in the schema)')
-    .option('--key-message <name>', 'the same for keys')
+    .option('--key-schema <schema>', 'like --schema, but for keys')
+    .option('--message <name>', 'Protobuf message type of the values (default: the first in the schema)')
+    .option('--key-message <name>', 'like --message, but for keys')
     .addOption(registryOption())
     .option('-q, --quiet', 'print no summary')
     .addHelpText('after', LINES_HELP)
@@ -273,7 +273,7 @@ function addConsume(program: Command, run: Runner): void {
     )
     .option(
       '-u, --until <position>',
-      'stop before this position, given as for --from (default: the end at the start of the command)',
+      'stop before this position, in the same format as --from (default: the end offset when the command starts)',
     )
     .option('-p, --partitions <list>', 'partitions, for example 0,2-4 (default: all)')
     .option('-n, --count <count>', 'stop after this many records', wholeUpTo(Number.MAX_SAFE_INTEGER, 0))
@@ -282,7 +282,10 @@ function addConsume(program: Command, run: Runner): void {
       '-g, --group <id>',
       'join this consumer group, read the partitions that it assigns, and commit offsets, until interrupted',
     )
-    .option('-s, --share <id>', 'join this share group, and accept each record that is written, until interrupted')
+    .option(
+      '-s, --share <id>',
+      'join this share group, and acknowledge each record once it is written, until interrupted',
+    )
     .addOption(
       new Option(
         '--protocol <protocol>',
@@ -352,7 +355,7 @@ function addGroup(program: Command, run: Runner): void {
     )
     .option(
       '--by-duration <duration>',
-      'set the offsets to the first record that is not older than this, for example PT1H',
+      'reset to the first record that is no older than this duration, for example PT1H',
     )
     .option(
       '--from-file <path>',
@@ -397,7 +400,7 @@ function addGroupSettings(group: Command, run: Runner): void {
     .option('--json', 'print JSON')
     .action((name, options) => run(async (context) => (await load()).show(context, name, options)))
   takingSettings(
-    brokerCommand(group, 'alter <group>', 'change the settings of a group, also before its first member'),
+    brokerCommand(group, 'alter <group>', 'change the settings of a group, even before it has any members'),
     'group setting',
   )
     .option('-u, --unset <name>', 'restore the default of a setting; may be repeated', collect)
@@ -434,7 +437,7 @@ function addTransaction(program: Command, run: Runner): void {
     )
     .option(
       '--max-transaction-timeout <minutes>',
-      'only transactions whose last record is older than this; at least the transaction.max.timeout.ms of the brokers',
+      'only transactions whose last record is older than this; should be at least the transaction.max.timeout.ms of the brokers',
       wholeUpTo(MINUTES_MAX, 0),
       TRANSACTION_MINUTES,
     )

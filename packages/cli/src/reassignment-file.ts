@@ -1,17 +1,17 @@
-/** Owns the format of a reassignment plan, which is that of kafka-reassign-partitions. */
+/** Parses reassignment plans in the format of kafka-reassign-partitions. */
 import { decodeText } from '@ottla/base'
 import { UsageError } from './arguments.ts'
 
 export interface PlannedReplicas {
   readonly topic: string
   readonly partition: number
-  /** Broker ids, the preferred leader first. */
+  /** The broker ids of the replicas, with the preferred leader first. */
   readonly replicas: readonly number[]
 }
 
 const VERSION = 1
 
-/** Throws UsageError with the file and the row. */
+/** Parses a plan. If it is invalid, throws a UsageError that names the file and the row. */
 export function parseReassignment(bytes: Buffer, path: string): PlannedReplicas[] {
   const { version, partitions } = parsed(bytes, path)
   if (version !== undefined && version !== VERSION)

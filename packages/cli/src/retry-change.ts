@@ -1,16 +1,21 @@
 /**
- * Retries changes whose outcome is unknown: a broker got no response from the controller and returned REQUEST_TIMED_OUT, or the broker's
- * response was lost and the client could not determine the outcome. The changes are idempotent, but a retry may return an error, for
- * example that the topic exists. `mayBeDone` indicates to the caller that the first attempt may be the reason. Retriable errors, such as a
- * missing leader, are then retried too: only a definite outcome shows what was done.
+ * Retries changes whose outcome is unknown. That happens if a broker got no response from the controller and returned REQUEST_TIMED_OUT, or
+ * if the broker's response was lost and the client could not determine the outcome.
+ *
+ * The changes are idempotent, but a retry may return an error, for example that the topic already exists. `mayBeDone` indicates to the
+ * caller that an earlier attempt may have caused this error. Once an outcome is unknown, retriable errors such as a missing leader are
+ * retried too, because only a definite outcome shows whether the change was applied.
  */
 import { type Client, isLostConnection, isRetriable, retryRequest } from '@ottla/client'
 
-/** Long enough for a broker restart or a failover. */
+/** The timeout is long enough for a broker restart or a failover. */
 const RETRY_TIMEOUT_MS = 30_000
 const UNKNOWN = 'REQUEST_TIMED_OUT'
 
-/** `change` resolves with anything, or with outcomes: errors, or objects that may have an `error`. */
+/**
+ * `change` may resolve with any value. If it resolves with outcomes (errors, or objects with an optional `error`), they are checked for
+ * unknown results too.
+ */
 export async function retryChange<T>(
   client: Pick<Client, 'backoff' | 'ports'>,
   change: (mayBeDone: boolean) => Promise<T>,
@@ -30,9 +35,9 @@ export async function retryChange<T>(
   try {
     return await retryRequest(client, attempt, { canRetry, signal, timeoutMs: RETRY_TIMEOUT_MS })
   } catch (error) {
-    // Some of the outcomes may be known.
+    // Return the partial result, because some of its outcomes may be known.
     if (error instanceof UnknownOutcome) return error.result as T
-    // A later error would suggest that nothing had been changed.
+    // Prefer the original error with the unknown outcome, because a later retriable error would wrongly suggest that nothing was changed.
     throw lost !== null && !(lost instanceof UnknownOutcome) && isRetriable(error) ? lost : error
   }
 }
@@ -41,7 +46,7 @@ class UnknownOutcome extends Error {
   readonly result: unknown
 
   constructor(result: unknown) {
-    super('The outcome is unknown')
+    super('The outcome of the change is unknown')
     this.result = result
   }
 }

@@ -1,4 +1,4 @@
-/** Owns one run of the command line, from arguments to exit code. The context provides its streams and broker connections. */
+/** Runs one invocation of the command-line tool, from arguments to exit code. The context provides its streams and broker connections. */
 import { outputFailure } from '@ottla/base/terminal'
 import { type Command, CommanderError } from 'commander'
 import type { CommandContext } from './context.ts'
@@ -33,13 +33,13 @@ async function runToItsEnd(args: readonly string[], context: CommandContext): Pr
   }
 }
 
-/** `help topic create` means `topic create --help`. The library itself considers only the first name. */
+/** Rewrites `help topic create` to `topic create --help`, because commander considers only the first name after `help`. */
 function asOption(args: readonly string[]): string[] {
   const [first, ...names] = args
   return first === 'help' && names.length > 1 ? [...names, '--help'] : [...args]
 }
 
-/** For this command and all its subcommands, because commander keeps these settings for each command. */
+/** Configures the output of this command and all its subcommands, because commander stores these settings per command. */
 function configureOutput(command: Command, context: CommandContext): void {
   const { streams } = context
   command.exitOverride().configureOutput({

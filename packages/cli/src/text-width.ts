@@ -2,7 +2,7 @@
 import { LazyModule } from '@ottla/base'
 import type stringWidth from 'string-width'
 
-/** Loading it takes about 40 ms, which a command that prints only ASCII does not spend. */
+/** The library is loaded lazily, because loading takes about 40 ms and a command that prints only ASCII does not need it. */
 const library = new LazyModule<{ default: typeof stringWidth }>('string-width')
 
 const ASCII = /^[ -~]*$/

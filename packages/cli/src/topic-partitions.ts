@@ -1,11 +1,11 @@
-/** Owns the form of partitions in arguments: `orders` for all partitions of the topic, or `orders:0,2-4`. */
+/** Parses topic and partition arguments: `orders` for all partitions of the topic, or `orders:0,2-4` for some of them. */
 import type { Client } from '@ottla/client'
 import { parsePartitions } from './arguments.ts'
 import { NotFoundError } from './exit-codes.ts'
 
 export interface TopicPartitions {
   readonly topic: string
-  /** Null: all partitions. */
+  /** The selected partitions, or null for all partitions. */
   readonly partitions: readonly number[] | null
 }
 
@@ -15,7 +15,7 @@ export function parseTopicPartitions(text: string): TopicPartitions {
   return { topic: text.slice(0, at), partitions: parsePartitions(text.slice(at + 1)) }
 }
 
-/** The same text form again, for messages. */
+/** Formats the selection in the argument syntax, for use in messages. */
 export function partitionsOf(selected: readonly TopicPartitions[]): string {
   return selected
     .map(({ topic, partitions }) => (partitions === null ? topic : `${topic}:${partitions.join(',')}`))
@@ -34,7 +34,7 @@ export async function resolvePartitions(
     const missing = partitions?.find((partition) => partition >= length)
     if (missing !== undefined)
       throw new NotFoundError(`Topic "${topic}" has no partition ${missing}: it has ${length}, numbered from 0`)
-    // A partition that is named twice is one partition.
+    // A partition that is listed twice is returned only once.
     for (const partition of partitions ?? Array.from({ length }, (_, index) => index))
       places.set(`${topic} ${partition}`, { topic, partition })
   }

@@ -16,7 +16,7 @@ export interface ApiError {
   readonly code?: string
 }
 
-/** `GET /cluster` */
+/** The response of `GET /cluster`. */
 export interface ClusterOverview {
   readonly clusterId: string
   readonly version: string
@@ -29,9 +29,9 @@ export interface ClusterOverview {
   readonly brokers: readonly BrokerSummary[]
   readonly topics: number
   readonly partitions: number
-  /** Null if a broker does not respond. */
+  /** The number of groups, or null if a broker does not respond. */
   readonly groups: number | null
-  /** The most severe first. Empty if the cluster is healthy. */
+  /** The current problems, most severe first. Empty if the cluster is healthy. */
   readonly problems: readonly Problem[]
   readonly rates: Rates
 }
@@ -48,7 +48,9 @@ export interface MirrorSummary {
   readonly error: string | null
 }
 
-/** `GET /topics?internal=true`: all topic names with their metadata. Cheap even with 10,000 topics. */
+/**
+ * An entry in the response of `GET /topics?internal=true`, which lists all topics with their metadata. It is cheap even with 10,000 topics.
+ */
 export interface TopicSummary {
   readonly name: string
   readonly internal: boolean
@@ -59,7 +61,7 @@ export interface TopicSummary {
   readonly underReplicated: number
 }
 
-/** `POST /topics` */
+/** The request body of `POST /topics`. */
 export interface NewTopic {
   readonly name: string
   /** If absent, the broker's default applies. */
@@ -68,7 +70,7 @@ export interface NewTopic {
   readonly settings?: Readonly<Record<string, string>>
 }
 
-/** `GET /topics/NAME`; `DELETE /topics/NAME` deletes it; `POST /topics/NAME/partitions` adds partitions. */
+/** The response of `GET /topics/NAME`. `DELETE /topics/NAME` deletes the topic, and `POST /topics/NAME/partitions` adds partitions. */
 export interface Topic extends TopicSummary {
   readonly id: string
   readonly partitionList: readonly Partition[]
@@ -91,7 +93,9 @@ export interface Deletion {
   readonly plan: DeletionPlan
 }
 
-/** `GET /topics/NAME/oldest`. Null if the topic is empty, or if the caller is not authorized to read it. */
+/**
+ * The response of `GET /topics/NAME/oldest`. The timestamp is null if the topic is empty, or if the caller is not authorized to read it.
+ */
 export interface OldestRecord {
   readonly timestampMs: number | null
 }
@@ -104,19 +108,22 @@ export interface Partition {
   readonly start: number | null
   readonly end: number | null
   readonly bytes: number | null
-  /** For a tiered topic: the part that is in the object store. */
+  /** The part of a tiered topic that is in the object store. */
   readonly stored?: StoredPart
 }
 
-/** `POST /topics/NAME/partitions`: the new partition count. */
+/** The request body of `POST /topics/NAME/partitions`, with the new partition count. */
 export interface PartitionTotal {
   readonly total: number
 }
 
-/** `PATCH /topics/NAME/settings`, `PATCH /brokers/ID/settings`. Null restores the default. Settings that are not listed are unchanged. */
+/**
+ * The request body of `PATCH /topics/NAME/settings` and `PATCH /brokers/ID/settings`. Null restores the default. Settings that are not
+ * listed are unchanged.
+ */
 export type SettingChanges = Readonly<Record<string, string | null>>
 
-/** `GET /topics/NAME/settings`, `GET /brokers/ID/settings` */
+/** An entry in the response of `GET /topics/NAME/settings` and `GET /brokers/ID/settings`. */
 export interface Setting {
   readonly name: string
   /** Null for a password, which is never shown. */
@@ -136,7 +143,7 @@ export interface SearchCursor {
   readonly cursor: string
 }
 
-/** `POST /topics/NAME/records`. The response is a `RecordPlace`. */
+/** The request body of `POST /topics/NAME/records`. The response is a `RecordPlace`. */
 export interface NewRecord {
   readonly partition?: number
   readonly key: Bytes
@@ -149,18 +156,18 @@ export interface RecordPlace {
   readonly offset: number
 }
 
-/** Null is a missing key, or a tombstone. */
+/** The content of a key, value or header. Null denotes a missing key, or a tombstone if it is the value. */
 export type Bytes = null | { readonly text: string } | { readonly base64: string }
 
-/** `GET /groups/NAME/jobs`: the records of a share group by state. */
+/** The response of `GET /groups/NAME/jobs`, which counts the records of a share group by state. */
 export interface JobCounts {
-  /** Unfinished, and neither active nor known to be delayed. */
+  /** The number of unfinished jobs that are neither active nor known to be delayed. */
   readonly waiting: number
-  /** Held by a member: running, or in the backoff after a failed attempt. */
+  /** The number of jobs that a member has acquired. They are running, or in the backoff after a failed attempt. */
   readonly active: number
-  /** Null while no member is connected. */
+  /** The number of delayed jobs, or null while no member is connected. */
   readonly delayed: number | null
-  /** Null if the group has no dead-letter topic. */
+  /** The number of dead jobs, or null if the group has no dead-letter topic. */
   readonly dead: number | null
   readonly deadTopic: string | null
 }
@@ -184,34 +191,37 @@ export type OffsetPlan = readonly {
   readonly partition: number
   readonly old: number | null
   readonly new: number
-  /** No record is at or after the requested time, or the offset does not exist yet, so `new` is the end offset of the partition. */
+  /**
+   * Whether `new` is the end offset of the partition because no record is at or after the requested time, or the requested offset does not
+   * exist yet.
+   */
   readonly isBeyond?: boolean
 }[]
 
 /**
- * `POST /groups/NAME/offsets`. A plan is applied exactly, or rejected with 409 if the group has committed since. A move is planned and
- * applied in one step.
+ * The request body of `POST /groups/NAME/offsets`. A previewed plan is applied exactly, or rejected with 409 if the group has committed
+ * since the preview. An `OffsetMove` is planned and applied in one step.
  */
 export type OffsetChange = OffsetMove | { readonly plan: OffsetPlan }
 
-/** `GET /subjects` */
+/** An entry in the response of `GET /subjects`. */
 export interface SubjectEntry {
   readonly name: string
-  /** The topic for a subject named `TOPIC-key` or `TOPIC-value`. It need not exist. */
+  /** The topic of a subject that is named `TOPIC-key` or `TOPIC-value`. The topic need not exist. */
   readonly topic: string | null
 }
 
-/** `GET /subjects/NAME` */
+/** The response of `GET /subjects/NAME`. */
 export interface SubjectDetail {
   readonly name: string
   readonly topic: string | null
-  /** In ascending order. */
+  /** The version numbers, in ascending order. */
   readonly versions: readonly number[]
-  /** For example `BACKWARD`. Null if the registry does not report it. */
+  /** The compatibility level, for example `BACKWARD`. Null if the registry does not report it. */
   readonly compatibility: string | null
 }
 
-/** `GET /subjects/NAME/versions/VERSION` */
+/** The response of `GET /subjects/NAME/versions/VERSION`. */
 export interface SchemaVersion {
   readonly version: number
   readonly id: number
@@ -221,7 +231,7 @@ export interface SchemaVersion {
   readonly references: readonly { readonly name: string; readonly subject: string; readonly version: number }[]
 }
 
-/** `GET /acls`, `GET /users`, `GET /quotas` */
+/** An entry in the response of `GET /acls`. */
 export interface AclEntry {
   readonly principal: string
   readonly host: string
@@ -238,7 +248,7 @@ export interface UserEntry {
 }
 
 export interface QuotaEntry {
-  /** For example `user alice, client id report` or `every user`. */
+  /** The quota entity as text, for example `user alice, client id report` or `every user`. */
   readonly entity: string
   /** The same entity in structured form: its names by `user`, `client-id` and `ip`. Null denotes the default entity. */
   readonly names: Readonly<Record<string, string | null>>

@@ -15,9 +15,9 @@ import { type Disk, DiskError } from '@ottla/base/disk'
 export interface PageFile {
   readonly contentType: string
   readonly body: string
-  /** For the `etag` header; a matching `if-none-match` gets a 304. */
+  /** The value of the `etag` header. A request with a matching `if-none-match` gets status 304. */
   readonly etag: string
-  /** Whether no page has this URL. The body then says so. */
+  /** Whether the URL matches no page. The body then shows a "not found" page. */
   readonly isMissing?: boolean
 }
 
@@ -37,7 +37,7 @@ const PACKAGES: Readonly<Record<string, string>> = {
 }
 
 const ASSETS = '/assets/'
-/** The first path segment of each page; app.ts selects the page by it. */
+/** The first path segment of each page, which app.ts uses to select the page. */
 const SECTIONS: ReadonlySet<string> = new Set(['', 'topics', 'groups', 'schemas', 'brokers', 'access'])
 
 export class PageFiles {

@@ -1,4 +1,4 @@
-/** The console as a service: its API below `/api/v1`, and the files of its pages at every other path. */
+/** The console service, which serves its API below `/api/v1` and the files of its pages at every other path. */
 import { NodeDisk } from '@ottla/base/disk'
 import { fieldsIn, Masks, type SchemasTime } from '@ottla/insight/records'
 import { HttpError, type Service, type ServiceContext } from '@ottla/service'
@@ -28,7 +28,7 @@ function addPages(routes: ServiceContext['routes']): void {
     const { contentType, etag, body, isMissing = false } = file
     const headers = { 'content-type': contentType, 'cache-control': 'no-cache' }
     if (isMissing) return c.body(body, 404, headers)
-    // A proxy that compresses the pages marks the tag as weak: W/"…".
+    // Match by substring, because a proxy that compresses the pages turns the ETag into a weak one: W/"…".
     const isCached = c.req.header('if-none-match')?.includes(etag) === true
     return isCached ? c.body(null, 304, { ...headers, etag }) : c.body(body, 200, { ...headers, etag })
   })

@@ -59,7 +59,7 @@ test('an ACL that can match nothing is rejected with the intended form, but can 
   assert.match(await add(2, '--allow', 'read', '-t', 't', '--host', 'app1.example.com'), /expected an IP address/)
   assert.match(await ottla(['acl', 'add', 'user:test', '--allow', 'read', '-t', 't'], { code: 2 }), /use User:test/)
   // A group may have any name.
-  assert.match(await add(0, '--allow', 'read', '-g', 'bill*'), /bill\*[\s\S]*Perhaps you mean.*--group bill --prefix/)
+  assert.match(await add(0, '--allow', 'read', '-g', 'bill*'), /bill\*[\s\S]*Use this syntax.*--group bill --prefix/)
   assert.match(await ottla(['acl', 'remove', 'User:a', '-g', 'bill*']), /bill\*/)
   assert.match(await ottla(['acl', 'remove', 'user:test', '-t', 'pay*']), /No ACL matches: nothing was removed/)
 })

@@ -122,7 +122,7 @@ test('a reassignment file is shown, then executed; partitions with problems are 
   )
   assert.match(await ottla(['topic', 'describe', 'moved']), /0 +2 +2 +2/)
   const again = await ottla(['cluster', 'reassign', 'plan.json', '--execute'], { file })
-  assert.match(again, /0 reassignments have started.*\n1 partition had these replicas already\.\n$/)
+  assert.match(again, /0 reassignments have started.*\n1 partition already had the requested replicas\.\n$/)
   assert.match(await ottla(['cluster', 'elect-leaders', '--topic', 'moved:0']), /^0 partitions/)
   assert.equal(await ottla(['topic', 'list', '--under-replicated']), 'TOPIC  PARTITION  LEADER  REPLICAS  ISR\n')
   assert.doesNotMatch(await ottla(['topic', 'list', '--match', 'mov.*']), /old/)
@@ -207,7 +207,7 @@ test('a probable typo causes a warning, although the command succeeds', async ()
   assert.equal(await ottla([...provided, '2']), '')
   assert.match(await ottla([...provided, '20']), /^Topic typed is unchanged, with 2 partitions/)
   const reset = ['group', 'reset-offsets', 'far', '--topic', 'typed', '--to', '2262-01-01']
-  assert.match(await ottla(reset), /^2262-01-01 is in the future: the group skips every record/)
+  assert.match(await ottla(reset), /^2262-01-01 is in the future, so the group will skip all earlier records/)
   const resetTo = ['group', 'reset-offsets', 'far', '--topic', 'typed', '--to']
   assert.match(await ottla(resetTo.with(2, 'fra').concat('5')), /^Group "fra" does not exist\. .*\nTOPIC/)
   assert.match(

@@ -77,7 +77,7 @@ test('a damaged object store without names is verified, rebuilt, and attached fr
   assert.match(await ottla(attach, { code: 1 }), /no names for these topics/)
   await ottla([...attach, '--topic', topicId, '--as', 'copy'], { code: 2 })
   const named = [...attach, '--cluster', clusterId, '--topic', topicId, '--as', 'copy', '--partitions', '1']
-  assert.match(await ottla(named, { code: 1 }), /no object has offsets 1 to 1/)
+  assert.match(await ottla(named, { code: 1 }), /offsets 1 to 1 are missing from the object store/)
   assert.match(await ottla([...named, '--skip-lost']), /offsets 0 to 3, .*; lost: offsets 1 to 1/)
   await using client = await openClient({ bootstrap: broker.bootstrap })
   const read = async (topic: string) => (await readValues(client, topic)).map((value) => value.trimEnd())

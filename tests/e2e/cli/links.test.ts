@@ -59,7 +59,7 @@ test('a failed mirror is promoted only with --now, and the command says so', asy
   await there(['topic', 'create', 'bills'])
   await waitUntil('the failure', shows(/^bills +1 +failed /m))
   const refusal = await here(['link', 'promote', 'broken'], { code: 2 })
-  assert.match(refusal, /Cannot copy bills-0 to its end: The topic was deleted and created again/)
+  assert.match(refusal, /Cannot mirror bills-0 up to its end offset: The topic was deleted and created again/)
   assert.match(await here(['link', 'promote', 'broken', '--now']), /^Promoted bills/m)
   await here(['link', 'delete', 'broken'])
 })

@@ -29,8 +29,9 @@ export interface SeededSuite {
 }
 
 /**
- * Calls `run` with each seed, one after the other. The error of a failed seed names the seed and the command that replays it. Returns
- * whether the seeds were those of `npm test`: only then may a test assert a sum over all seeds, which other seeds can miss by chance.
+ * Calls `run` with each seed in turn. If a seed fails, the error names the seed and the command that replays it. Returns whether the
+ * default seeds of `npm test` were used. Only then may a test assert a total over all seeds, because other seeds can miss that total by
+ * chance.
  */
 export async function eachSeed(
   { file, count }: SeededSuite,
@@ -48,7 +49,7 @@ export async function eachSeed(
   return single === null && wanted === null && from === null
 }
 
-/** For properties, which try many values with one seed: the seeds, and the number of values for each. */
+/** Returns the seeds for a property test, and how many values to generate from each seed. */
 export function chosenRuns({ file, count }: SeededSuite): { readonly seed: number; readonly numRuns: number }[] {
   const { single, wanted, from } = requested()
   const seeds = single === null ? [from ?? 1, ...regressionSeeds(file)] : [single]

@@ -1,8 +1,8 @@
 /**
- * The port to background threads. A background thread runs until its owner is disposed, and uses messages and shared memory. It
- * is for work that must not wait for the event loop, such as keeping a lease alive. threads.ts is for jobs that end.
+ * The interface for background threads. A background thread runs until its owner is disposed, and communicates through messages and shared
+ * memory. It is for work that must not wait for the event loop, such as renewing a lease. For finite jobs, see threads.ts.
  *
- * The module of the thread calls `serveBackgroundThread` at its top level, and does nothing else there.
+ * The thread's module calls `serveBackgroundThread` at its top level, and does nothing else there.
  */
 export interface BackgroundThreads {
   /** Starts a thread that runs the module. The thread does not keep the process alive. */
@@ -10,7 +10,7 @@ export interface BackgroundThreads {
 }
 
 export interface BackgroundThreadOptions {
-  /** Copied to the thread, except SharedArrayBuffers, which are shared. */
+  /** The initial data. It is copied to the thread, except for SharedArrayBuffers, which are shared. */
   readonly data: unknown
   readonly onMessage: (message: unknown) => void
   /** Called at most once, if the thread throws or exits unexpectedly. */

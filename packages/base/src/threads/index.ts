@@ -1,4 +1,4 @@
-/** The ports for jobs in worker threads, and for long-lived background threads. */
+/** The interfaces for jobs in worker threads, and for long-lived background threads. */
 export type {
   BackgroundThread,
   BackgroundThreadHost,

@@ -1,4 +1,4 @@
-/** Background threads on `node:worker_threads`: the code that starts a thread, and the code that runs in it. */
+/** Implements BackgroundThreads with `node:worker_threads`. This file contains both the owner's side and the thread's side. */
 import { parentPort, Worker, workerData } from 'node:worker_threads'
 import { assert } from '../assert.ts'
 import type {
@@ -10,7 +10,7 @@ import type {
 
 class NodeBackgroundThreads implements BackgroundThreads {
   start(module: URL, options: BackgroundThreadOptions): BackgroundThread {
-    // Node's warnings about experimental features are for developers, not for the log. Deno rejects the flag.
+    // Suppress Node's warnings about experimental features, which do not belong in the broker's log. Deno rejects this flag.
     const execArgv = 'Deno' in globalThis ? [] : ['--disable-warning=ExperimentalWarning']
     const worker = new Worker(module, { workerData: options.data, execArgv })
     worker.on('message', options.onMessage)
@@ -22,7 +22,7 @@ class NodeBackgroundThreads implements BackgroundThreads {
     worker.on('error', fail)
     // `process.exit` in a thread ends only that thread, and without an error.
     worker.on('exit', (code) => fail(new Error(`The thread has exited with code ${code}`)))
-    // Must follow the listeners, because adding a message listener refs the worker again.
+    // This call must come after the listeners are added, because adding a message listener refs the worker again.
     worker.unref()
     return {
       post: (message) => worker.postMessage(message),

@@ -18,7 +18,7 @@ export interface StartMessage {
   readonly exportName: string
   readonly input: unknown
   readonly costPerSecondMax: number
-  /** One int32: 1 asks the job to stop. */
+  /** A shared int32 flag. The value 1 requests that the job stop. */
   readonly stop: Int32Array
 }
 

@@ -1,7 +1,7 @@
 /** Lowers the CPU priority of a thread relative to the other threads of the process. */
 import { fs, os } from '../node-modules.ts'
 
-/** As `nice -n 10`. */
+/** The same priority as `nice -n 10`. */
 const LOWER = 10
 
 /**
@@ -12,6 +12,6 @@ export function lowerThreadPriority(): void {
     const threadId = Number(fs.readlinkSync('/proc/thread-self').split('/').at(-1))
     if (threadId !== process.pid) os.setPriority(threadId, LOWER)
   } catch {
-    // The thread also works at the default priority.
+    // The failure is ignored, because the thread also works at the default priority.
   }
 }

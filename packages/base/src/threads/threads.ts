@@ -1,24 +1,24 @@
 /**
- * The port to jobs that would block the event loop for too long. A job is a generator that does one short step at a time, so that
- * it can be slowed down and stopped between two steps. node-threads.ts runs jobs in a worker thread with a disk of its own.
- * event-loop-threads.ts runs them on the event loop, for disks in memory and for tests.
+ * The interface for jobs that would block the event loop for too long. A job is a generator that does one short step at a time, so that it
+ * can be throttled and stopped between steps. node-threads.ts runs jobs in a worker thread with its own Disk. event-loop-threads.ts runs
+ * them on the event loop, for in-memory disks and for tests.
  */
 import type { BlockingDisk } from '../disk/disk.ts'
 
 /** The result of one step: its cost for rate limiting, and a report to the owner of the job. */
 export interface JobStep<Report> {
-  /** In the unit of `costPerSecondMax`. */
+  /** The cost of the step, in the same unit as `costPerSecondMax`. */
   readonly cost: number
   readonly report?: Report
 }
 
-/** Input, reports and result are copied between threads, so they are plain data. */
+/** The input, reports and result are copied between threads, so they must be plain data. */
 export type JobFunction<Input, Report, Result> = (
   input: Input,
   ports: JobPorts,
 ) => Generator<JobStep<Report>, Result, void>
 
-/** What a job may use in its thread. */
+/** The dependencies that are available to a job in its thread. */
 export interface JobPorts {
   readonly disk: BlockingDisk
 }
@@ -56,7 +56,7 @@ export class JobStoppedError extends Error {
   override readonly name = 'JobStoppedError'
 }
 
-/** The job failed. `code` is that of the DiskError if its disk failed, otherwise null. */
+/** Thrown if a job fails. `code` is the code of the DiskError if a disk operation failed, and null otherwise. */
 export class JobError extends Error {
   override readonly name = 'JobError'
   readonly code: string | null

@@ -1,6 +1,6 @@
 /**
- * The only place that reads the time. Wall time is for timestamps of records and for people, and may jump. Monotonic time is for
- * durations and deadlines, and never goes back.
+ * The only source of the current time. Wall-clock time is for record timestamps and for display, and may jump. Monotonic time is for
+ * durations and deadlines, and never goes backwards.
  */
 export interface Clock {
   /** Integer milliseconds since the Unix epoch. May jump in both directions. */
@@ -10,8 +10,8 @@ export interface Clock {
 }
 
 /**
- * The runtime's own timer functions, as they were when this module was loaded. Test runners replace the global ones with fakes that only
- * the test advances. Sockets continue in real time, so a client or broker on such fakes would hang.
+ * The runtime's real timer functions, captured when this module is loaded. Test runners replace the global functions with fakes that only
+ * the test advances. Sockets still run in real time, so a client or broker that used those fakes would hang.
  */
 export const realTime = {
   setTimeout: original(globalThis, 'setTimeout').bind(globalThis) as typeof setTimeout,
@@ -21,14 +21,17 @@ export const realTime = {
   performance: original(globalThis, 'performance'),
 }
 
-/** Vitest and Jest fake with @sinonjs/fake-timers. Its fakes refer to their clock, which retains each original as `_name`. */
+/**
+ * Returns the real function behind a fake. Vitest and Jest use @sinonjs/fake-timers, whose fakes refer to a clock that retains each
+ * original as `_name`.
+ */
 function original<Owner extends object, Name extends keyof Owner & string>(owner: Owner, name: Name): Owner[Name] {
   const { clock } = setTimeout as { clock?: Readonly<Record<string, Owner[Name] | undefined>> }
   return clock?.[`_${name}`] ?? owner[name]
 }
 
 export const systemClock: Clock = {
-  // This follows a Date that a test has faked, as the timestamps of the application do.
+  // If a test has faked Date, this returns the faked time, which is consistent with the application's own timestamps.
   wallMs: () => Date.now(),
   monotonicMs: () => realTime.performance.now(),
 }

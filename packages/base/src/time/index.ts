@@ -1,4 +1,4 @@
-/** The clock and timer ports, retries, and work that is sliced across turns of the event loop. */
+/** The Clock and Timers interfaces, retries, and long jobs that are split across event loop turns. */
 export { type Clock, systemClock } from './clock.ts'
 export { dateOf, formatIsoTime, msOfDate, parseIsoTime } from './iso-time.ts'
 export { systemTimers } from './node-timers.ts'

@@ -1,9 +1,9 @@
-/** Owns the conversion between wall time and ISO 8601 text, because only this package may use Date. Reads no clock. */
+/** Converts between wall-clock time and ISO 8601 text. It lives here because only this package may use Date. It never reads the clock. */
 
-/** `2026-03-01`, `2026-03-01T12:00Z`, `2026-03-01 12:00:00+02:00` … ; without a zone it is UTC. */
+/** Matches times such as `2026-03-01`, `2026-03-01T12:00Z` and `2026-03-01 12:00:00+02:00`. A time without a zone is UTC. */
 const ISO_TIME = /^\d{4}-\d{2}-\d{2}(?:[T ]\d{2}:\d{2}(?::\d{2}(?:\.\d{1,9})?)?(Z|[+-]\d{2}:?\d{2})?)?$/
 
-/** Milliseconds since 1970 of an ISO 8601 date or time, or null when it is not one. Without a zone it is UTC. */
+/** Parses an ISO 8601 date or time to epoch milliseconds. Returns null if the text is invalid. A time without a zone is UTC. */
 export function parseIsoTime(text: string): number | null {
   const match = ISO_TIME.exec(text)
   if (match === null || !isInCalendar(text.slice(0, 10))) return null
@@ -12,18 +12,18 @@ export function parseIsoTime(text: string): number | null {
   return Number.isNaN(timeMs) ? null : timeMs
 }
 
-/** `Date.parse` accepts the 31st of a shorter month, and returns a day of the next month. */
+/** Whether the day exists. `Date.parse` accepts the 31st of a shorter month, and returns a day of the next month. */
 function isInCalendar(day: string): boolean {
   return formatIsoTime(Date.parse(day)).startsWith(day)
 }
 
-/** `2026-03-01T12:00:00.000Z`, or the number as text if Date cannot represent it. */
+/** Formats a time as `2026-03-01T12:00:00.000Z`, or as a plain number if Date cannot represent it. */
 export function formatIsoTime(timeMs: number): string {
   const date = new Date(timeMs)
   return Number.isNaN(date.getTime()) ? String(timeMs) : date.toISOString()
 }
 
-/** For APIs that return times to applications as a Date. */
+/** Converts epoch milliseconds to a Date, for APIs that return times to applications. */
 export function dateOf(timeMs: number): Date {
   return new Date(timeMs)
 }

@@ -5,7 +5,7 @@
 import { realTime } from './clock.ts'
 import { sleepWith, type Timer, type Timers } from './timers.ts'
 
-/** Node fires a timer with a longer delay at once. So a longer wait uses several timers. */
+/** Node's maximum timer delay. A timer with a longer delay would fire immediately, so a longer wait chains several timers. */
 const NODE_DELAY_MS_MAX = 2 ** 31 - 1
 
 class NodeTimers implements Timers {
@@ -41,7 +41,7 @@ class NodeTimers implements Timers {
     }
   }
 
-  /** If a callback throws, the remaining callbacks still run, because they belong to other callers. */
+  /** Requeues the remaining callbacks after one has thrown. They must still run, because they belong to other callers. */
   #putBack(callbacks: (() => void)[]): void {
     if (this.#queued.length === 0) realTime.setImmediate(this.#runQueued)
     this.#queued = callbacks.concat(this.#queued)

@@ -8,9 +8,12 @@ export interface RetryOptions {
   readonly canRetry: (error: unknown, failures: number) => boolean
   /** The wait before the next attempt. Called after each failed attempt, before `canRetry`. */
   readonly backoffMs: (failures: number, error: unknown) => number
-  /** No backoff begins that would end after `atMs` of the monotonic clock. A running attempt is not interrupted. Default: none. */
+  /**
+   * No backoff is started if it would end after `atMs` on the monotonic clock. A running attempt is not interrupted. By default there is no
+   * deadline.
+   */
   readonly deadline?: { readonly clock: Pick<Clock, 'monotonicMs'>; readonly atMs: number }
-  /** Ends a backoff: the promise rejects with the signal's reason. */
+  /** Aborting this signal interrupts a backoff, and the promise rejects with the signal's reason. */
   readonly signal?: AbortSignal | undefined
 }
 

@@ -1,12 +1,12 @@
 /**
- * Runs long jobs in short slices, so that the event loop can serve others between them. In each turn of the event loop
- * all jobs together get a few milliseconds, one slice each in rotation. Owns the queue of jobs.
+ * Runs long jobs in short slices, so that the event loop can serve requests in between. In each event loop turn, all jobs share a few
+ * milliseconds, and they run one slice each in round-robin order.
  */
 import { deferred } from '../deferred.ts'
 import type { Clock } from './clock.ts'
 import type { Timers } from './timers.ts'
 
-/** No slice begins later than this in a turn. A slice takes a few milliseconds at most, so a turn stays below ten. */
+/** No slice starts after this many ms of a turn. A slice takes at most a few milliseconds, so a turn stays below 10 ms. */
 const TURN_MS_MAX = 4
 
 export interface JobEnd<Result> {
@@ -15,14 +15,17 @@ export interface JobEnd<Result> {
 }
 
 export interface Job {
-  /** No slice runs afterwards, and neither `done` nor `failed` is called. Idempotent. */
+  /** Cancels the job. No further slice runs, and neither `done` nor `failed` is called. Idempotent. */
   cancel(): void
 }
 
 export class SlicedJobs {
   readonly #clock: Clock
   readonly #timers: Timers
-  /** Bounded by the callers: one job for each load, and one for each key of a machine's background work. */
+  /**
+   * The queued jobs. The callers bound their number: there is one job for each state that is being loaded, and one for each key of a state
+   * machine's background work.
+   */
   readonly #jobs: SlicedJob[] = []
   #isTurnAsked = false
 

@@ -1,6 +1,6 @@
 /**
- * The port to timers and to the end of the current turn of the event loop. node-timers.ts implements it, and fake-time.ts does
- * for tests and the simulator.
+ * The interface for timers and for callbacks at the end of the current event loop turn. node-timers.ts implements it for production, and
+ * fake-time.ts for tests and the simulator.
  */
 import { deferred } from '../deferred.ts'
 
@@ -8,8 +8,8 @@ export interface Timers {
   /** Calls `callback` once, after `delayMs` (at least 0). The timer does not keep the process alive. */
   after(delayMs: number, callback: () => void): Timer
   /**
-   * Calls `callback` after all input that is ready in this turn of the event loop has been read. So the appends and responses
-   * of all requests of one turn become one write. Callbacks run in the order of the calls.
+   * Calls `callback` after all input that is ready in this event loop turn has been read. This lets the appends and responses of all
+   * requests in a turn be batched into one write. Callbacks run in the order in which they were added.
    */
   endOfTurn(callback: () => void): void
   /**
@@ -25,11 +25,11 @@ export interface Timers {
 }
 
 export interface Timer {
-  /** Idempotent. A cancelled timer never calls its callback. */
+  /** Cancels the timer, so that its callback is never called. Idempotent. */
   cancel(): void
 }
 
-/** `sleep` for implementations of Timers. `after` starts the timer that ends it. */
+/** A helper for implementing `Timers.sleep`. `after` starts the timer that ends the sleep. */
 export async function sleepWith(after: (wake: () => void) => Timer, signal: AbortSignal | undefined): Promise<void> {
   signal?.throwIfAborted()
   const { promise, resolve, reject } = deferred<void>()
@@ -44,7 +44,7 @@ export async function sleepWith(after: (wake: () => void) => Timer, signal: Abor
   }
 }
 
-/** Resolves after all input that is ready has been read. Long work on the event loop waits for it from time to time. */
+/** Resolves after all pending input has been read. Long-running work awaits this periodically to yield to the event loop. */
 export function nextTurn(timers: Pick<Timers, 'endOfTurn'>): Promise<void> {
   const { promise, resolve } = deferred<void>()
   timers.endOfTurn(resolve)

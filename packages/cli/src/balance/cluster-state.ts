@@ -5,20 +5,26 @@ export interface BalancedBroker {
   readonly rack: string | null
   /** The advertised host: brokers without a rack that have the same host are treated as one machine. Absent if unknown. */
   readonly host?: string
-  /** How many bytes may be copied to the broker, excluding the reserve. Undefined, meaning no limit, if the broker does not report it. */
+  /**
+   * The number of bytes that may be copied to the broker, excluding the reserve. Undefined if the broker does not report its free space, in
+   * which case there is no limit.
+   */
   readonly freeBytes?: number
 }
 
 export interface BalancedPartition {
   readonly topic: string
   readonly partition: number
-  /** Broker ids, the preferred leader first. If the partition is being reassigned, the replicas that it will have. */
+  /**
+   * The broker ids of the replicas, with the preferred leader first. For a partition that is being reassigned, these are the target
+   * replicas.
+   */
   readonly replicas: readonly number[]
-  /** −1 if the partition has no leader. */
+  /** The id of the leader, or −1 if the partition has no leader. */
   readonly leader: number
   /** The size of one replica. */
   readonly bytes: number
-  /** The partition is being reassigned already. The plan does not change it. */
+  /** Whether the partition is already being reassigned. The plan leaves such a partition unchanged. */
   readonly isMoving: boolean
   /**
    * The ISR, for internal topics only. Internal topics gain replicas automatically when brokers join, so one replica may stay on a drained

@@ -1,10 +1,10 @@
 /**
- * Owns the execution of a plan: starts a bounded number of moves, starts the next ones as the cluster finishes them, and finally elects the
- * preferred leaders. If a topic is deleted or its replication factor changes before its move starts, the move is skipped and the next plan
- * decides. While brokers or the controller are unavailable, requests are retried (retries.ts).
+ * Executes a plan: starts a bounded number of moves, starts further moves as the cluster completes them, and finally elects the preferred
+ * leaders. If a topic is deleted or its replication factor changes before its move starts, the move is skipped and left to the next plan.
+ * While brokers or the controller are unavailable, requests are retried (retries.ts).
  *
- * The cluster continues moves that have started even if this command exits, and their throttle remains. A new run waits for these moves and
- * then removes the throttle.
+ * The cluster continues moves that have started even if this command exits, and their throttle stays in place. A new run waits for these
+ * moves and then removes the throttle.
  */
 import { pause } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
@@ -23,16 +23,22 @@ import { isPassing, OUTAGE_MS_MAX, retryDuringOutage } from './retries.ts'
 import { keyOf, presentBrokers, type Snapshot } from './snapshot.ts'
 import { type Copy, Throttle } from './throttle.ts'
 
-/** The number of partitions that move concurrently. More would only share the same disks and the same network. */
+/** The maximum number of concurrent partition moves. More moves would only compete for the same disks and network. */
 const MOVES_IN_FLIGHT_MAX = 20
 const CHECK_INTERVAL_MS = 500
-/** The broker that reports the replicas may learn of the end of a move later than the one that lists the moves in progress. */
+/**
+ * How long a move may be neither in progress nor complete before it is treated as cancelled. The broker that reports the replicas may learn
+ * that a move has ended later than the broker that lists the reassignments.
+ */
 const STRAY_MS_MAX = 5_000
 /** While all moves are waiting for missing brokers or for a leader, polling backs off. */
 const STUCK_INTERVAL_MS_MAX = 30_000
-/** Long enough for a broker restart. After it the command reports what the moves are waiting for, and after OUTAGE_MS_MAX the run fails. */
+/**
+ * How long all moves may be blocked before the command reports what they are waiting for. This is long enough for a broker restart. After
+ * OUTAGE_MS_MAX the run fails.
+ */
 const STUCK_REPORT_MS = 60_000
-/** How long the end of a run waits for missing brokers, to remove their throttle. */
+/** How long a finished run waits for offline brokers to return, so that it can remove their throttle. */
 const GONE_MS_MAX = 60_000
 
 export interface MoveProgress {
@@ -44,15 +50,17 @@ export interface MoveProgress {
 
 export interface ExecutionOptions {
   readonly signal: AbortSignal
-  /** Null for no throttle. */
+  /** The replication throttle, or null for no throttle. */
   readonly bytesPerSecond: number | null
-  /** A user-supplied plan may change the replication factor, and does not affect the leaders of other partitions. */
+  /**
+   * Whether the user supplied the plan. Such a plan may change the replication factor, and does not affect the leaders of other partitions.
+   */
   readonly isOfUser: boolean
   readonly onProgress: (progress: MoveProgress) => void
   readonly onLeftoverThrottle: () => void
   /** Called for a retriable error; the run continues once it has cleared. */
   readonly onTrouble: (error: Error) => void
-  /** These brokers are offline, and will still have their throttle configured when they return. */
+  /** Called with the brokers that are offline and will still have their throttle configured when they return. */
   readonly onThrottleLeft: (brokers: readonly number[]) => void
 }
 
@@ -94,14 +102,14 @@ export class Execution {
     this.#brokers = state.brokers.map(({ id }) => id)
     const sizes = new Map(state.partitions.map((partition) => [keyOf(partition), partition.bytes]))
     for (const row of running) this.#running.set(keyOf(row), runningMoveOf(row, sizes.get(keyOf(row)) ?? 0))
-    // A partition that is moving already and moves elsewhere in this plan counts once.
+    // If this plan gives a new target to a partition that is already moving, count the partition only once.
     for (const move of this.#waiting) this.#running.delete(keyOf(move))
     const moves = [...this.#running.values()]
     this.#moves = this.#waiting.length + moves.length
     this.#bytes = [...this.#waiting, ...moves].reduce((sum, { bytes }) => sum + bytes, 0)
   }
 
-  /** How many moves the cluster is working on. */
+  /** The number of moves that are in progress in the cluster. */
   get runningMoves(): number {
     return this.#running.size
   }
@@ -153,7 +161,7 @@ export class Execution {
     await this.#throttle.addReplicas([...this.#running.values()])
   }
 
-  /** An interrupted run does not wait for brokers. */
+  /** Removes the throttle. If the run was interrupted, this does not wait for offline brokers. */
   async #endThrottle(): Promise<void> {
     const { signal, onThrottleLeft } = this.#options
     const remove = () => this.#throttle.removeAll()
@@ -229,7 +237,7 @@ export class Execution {
     return new Set(rows.filter(({ leader }) => leader < 0).map(keyOf))
   }
 
-  /** Returns what all moves are waiting for; null if one of them can make progress. */
+  /** Returns an error that describes what all moves are waiting for, or null if at least one move can make progress. */
   #stuckBy(present: ReadonlySet<number>, leaderless: ReadonlySet<string>): CommandError | null {
     const moves = [...this.#running.values()]
     const canBegin = this.#waiting.length > 0 && moves.length < MOVES_IN_FLIGHT_MAX
@@ -255,7 +263,7 @@ export class Execution {
     if (next.length === 0) return
     const moves = new Map(next.map((move) => [keyOf(move), { ...move, adding: addedBy(move) }]))
     await this.#retry(() => this.#throttle.addReplicas([...moves.values()]))
-    // Count the moves before the request: if its response is lost, they may have started.
+    // Record the moves as running before the request is sent, because they may have started even if the response is lost.
     for (const [key, move] of moves) this.#running.set(key, move)
     await this.#retry(() => this.#start(moves))
   }
@@ -288,7 +296,7 @@ export class Execution {
     await this.#throttle.removeReplicas([move])
   }
 
-  /** Bytes that the running moves have copied so far. Only for the progress line, so an error counts as 0. */
+  /** Returns the bytes that the running moves have copied so far. The value is only used for the progress line, so it is 0 on error. */
   async #copiedBytes(present: ReadonlySet<number>): Promise<number> {
     const { signal } = this.#options
     const moves = [...this.#running.values()].filter(({ adding }) => adding.length > 0)
@@ -319,7 +327,7 @@ export class Execution {
   }
 }
 
-/** The topic has changed since the plan was made. */
+/** These errors mean that the topic has changed since the plan was made. */
 const OUTDATED: ReadonlySet<string> = new Set(['INVALID_REPLICATION_FACTOR', 'UNKNOWN_TOPIC_OR_PARTITION'])
 const HARMLESS: ReadonlySet<string> = new Set(['ELECTION_NOT_NEEDED', 'PREFERRED_LEADER_NOT_AVAILABLE'])
 
@@ -328,8 +336,8 @@ function addedBy({ from, to }: Move): number[] {
 }
 
 /**
- * Returns the missing brokers for which a move is waiting: its target replicas and, if none of its current replicas is running, all of
- * those too.
+ * Returns the offline brokers that block a move. These are its offline target replicas, and also its current replicas if none of them is
+ * running.
  */
 function missingFor({ from, to }: RunningMove, present: ReadonlySet<number>): number[] {
   const isGone = (id: number): boolean => !present.has(id)

@@ -1,10 +1,10 @@
 /**
- * Balances leaders by moving replicas, where changing the order of replicas is not enough. Example: a new broker has its share
- * of the bytes in a few large partitions, which are too few to lead its share of partitions. Pure.
+ * Balances leaders by moving replicas, in cases where reordering replicas is not enough. For example, a new broker may hold its share of
+ * the bytes in a few large partitions, so that it has too few replicas to lead its share of partitions. This file has no side effects.
  *
- * A broker that leads too many partitions gives its smallest ones to a broker that leads too few, as long as the bytes of
- * both stay balanced. Otherwise the receiving broker gives back one replica of the same size: a replica that it does not
- * lead, or one that it leads in exchange for several. Smaller replicas are tried first, because less is copied then.
+ * A broker that leads too many partitions gives its smallest partitions to a broker that leads too few, as long as the bytes of both stay
+ * balanced. Otherwise the receiving broker gives back one replica of the same size: either a replica that it does not lead, or a replica
+ * that it leads in exchange for several smaller ones. Smaller replicas are tried first, to minimize data movement.
  */
 import { firstIndex } from '@ottla/base'
 import type { BalancedBroker } from './cluster-state.ts'
@@ -24,11 +24,13 @@ export function moveLeaders(placement: Placement, brokers: readonly BalancedBrok
 interface Pair {
   readonly from: number
   readonly to: number
-  /** How many leaders may go from `from` to `to`. */
+  /** The maximum number of leaderships that may move from `from` to `to`. */
   readonly gainMax: number
 }
 
-/** The total weight that the receiving broker may get, so that both brokers stay balanced, or at least do not get worse. */
+/**
+ * The range of total weight that the receiving broker may get, such that both brokers stay balanced or at least become no less balanced.
+ */
 interface Range {
   readonly least: number
   readonly most: number
@@ -40,7 +42,10 @@ class LeaderMoves {
   readonly #most: number
   readonly #least: number
   readonly #meanWeight: number
-  /** Pairs of brokers without a possible move, with the versions of both. They are retried only after a change. */
+  /**
+   * The pairs of brokers for which no move was found, with the versions of both brokers. A pair is retried only after one of them has
+   * changed.
+   */
   readonly #inVain = new Map<string, string>()
 
   constructor(placement: Placement, brokers: readonly BalancedBroker[]) {
@@ -65,7 +70,10 @@ class LeaderMoves {
     return false
   }
 
-  /** Pairs with the most and the fewest leaders first. At least one broker of a pair is out of balance. */
+  /**
+   * Yields pairs of brokers, starting with the brokers that have the most and the fewest leaders. In each pair, at least one broker is out
+   * of balance.
+   */
   *#pairs(): Generator<Pair> {
     const byCount = [...this.#counts].sort(([a, m], [b, n]) => n - m || a - b)
     for (const [from, many] of byCount) {
@@ -78,8 +86,8 @@ class LeaderMoves {
   }
 
   /**
-   * The largest number of leaders that improves the balance of the two brokers together. One of them may get worse if the
-   * other improves by more.
+   * Returns the largest number of leaderships whose transfer improves the combined balance of the two brokers. One broker may become less
+   * balanced if the other improves by more.
    */
   #gainMax(many: number, few: number): number {
     const beyond = (count: number) => Math.max(0, count - this.#most, this.#least - count)
@@ -95,11 +103,11 @@ class LeaderMoves {
     const led = movable.filter((index) => this.#placement.leaderOf(index) === from)
     if (pair.gainMax > 0 && this.#exchange(led, pair)) return true
     const [missing, spare] = [this.#least - this.#counts.get(to)!, this.#most - this.#counts.get(from)!]
-    // Partitions that a third broker leads also help, if that broker leads enough of them.
+    // Moving partitions that a third broker leads also helps, provided that the third broker has leaderships to spare.
     return missing > 0 && spare > 0 && this.#exchange(this.#ledByOthers(movable, from), { from, to, gainMax: missing })
   }
 
-  /** Takes from each leader only as many as it has above the lower bound. */
+  /** Returns the movable partitions that other brokers lead, taking from each leader only as many as it has above the lower bound. */
   #ledByOthers(movable: readonly number[], from: number): number[] {
     const taken = new Map<number, number>()
     return movable.filter((index) => {
@@ -137,7 +145,7 @@ class LeaderMoves {
     return false
   }
 
-  /** Partitions that may move from one broker to the other, the smallest first. */
+  /** Returns the partitions that may move from one broker to the other, smallest first. */
   #movable(from: number, to: number): number[] {
     return this.#placement
       .heldBy(from)
@@ -148,19 +156,23 @@ class LeaderMoves {
   #rangeOf({ from, to }: Pair): Range {
     const [giver, taker] = [this.#placement.weightHeldBy(from), this.#placement.weightHeldBy(to)]
     const slack = this.#meanWeight * TOLERANCE
-    // Racks may keep both brokers above or below the mean. Then balanced means that the two are equal.
+    // Rack constraints may keep both brokers above or below the mean. In that case, they are considered balanced when their loads are
+    // equal.
     const isApart =
       Math.min(giver, taker) > this.#meanWeight + slack || Math.max(giver, taker) < this.#meanWeight - slack
     const middle = isApart ? (giver + taker) / 2 : this.#meanWeight
     const [low, high] = [middle - slack, middle + slack]
-    // A broker that is already out of balance must not get worse.
+    // A broker that is already out of balance must not move further from the mean.
     return {
       least: Math.max(Math.min(low, taker) - taker, giver - Math.max(high, giver)),
       most: Math.min(Math.max(high, taker) - taker, giver - Math.min(low, giver)),
     }
   }
 
-  /** Returns the fewest partitions whose total weight is in the range: adjacent by weight, except that the last may be heavier. */
+  /**
+   * Returns the smallest set of partitions whose total weight is in the range. They are consecutive in order of weight, except that the
+   * last one may be heavier.
+   */
   #fitting(led: readonly number[], range: Range, counts: { countMin: number; countMax: number }): number[] {
     const sums = [0]
     for (const index of led) sums.push(sums.at(-1)! + this.#placement.weightOf(index))

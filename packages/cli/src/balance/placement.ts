@@ -1,6 +1,6 @@
 /**
- * Owns the planned location of each replica during planning, and the steps that move replicas. plan.ts decides the order of the steps.
- * Deterministic: equal clusters get equal plans.
+ * Tracks the planned location of each replica during planning, and implements the steps that move replicas. plan.ts decides the order of
+ * the steps. Planning is deterministic: the same cluster state always yields the same plan.
  *
  * The weight of a partition is its size in bytes plus a small constant. Without the constant, empty partitions would never move to a new
  * broker.
@@ -8,11 +8,14 @@
 import { firstIndex } from '@ottla/base'
 import type { BalancedBroker, BalancedPartition } from './cluster-state.ts'
 
-/** Brokers are balanced if none deviates from the mean by more than this. It is half of the promised 10 %, because writes continue. */
+/**
+ * Brokers are balanced if none deviates from the mean by more than this fraction. It is half of the documented 10 %, because writes
+ * continue while replicas move.
+ */
 export const TOLERANCE = 0.05
-/** The constant part of a partition's weight, as a share of the mean size. */
+/** The constant part of a partition's weight, as a fraction of the mean partition size. */
 const EMPTY_WEIGHT = 0.01
-/** Among this many replicas of similar size, the one whose move spreads its topic best is chosen. */
+/** The number of similarly sized replicas that are compared, to choose the replica whose move best spreads its topic over the brokers. */
 const ALIKE_MAX = 16
 const ALIKE_SHARE = 0.9
 
@@ -21,22 +24,22 @@ interface Placed {
   readonly weight: number
   readonly isFixed: boolean
   readonly replicas: number[]
-  /** The replicas before the plan. Moving a replica back there copies nothing. */
+  /** The replicas before planning. Moving a replica back to one of these brokers copies no data. */
   readonly original: readonly number[]
-  /** How many replicas are on missing brokers. The other replicas cannot move until these are back and in sync. */
+  /** The number of replicas on offline brokers. The other replicas cannot move until these replicas are back in sync. */
   away: number
 }
 
 interface Holder {
   readonly id: number
-  /** Without racks, each machine is treated as a rack. */
+  /** The broker's rack. If no racks are configured, each host is treated as a rack. */
   readonly rack: string
   weight: number
   /** The total weight of replicas that may still be copied to the disks of this broker. */
   room: number
-  /** Increases with every change. */
+  /** A counter that increases whenever the broker gains or loses a replica. */
   version: number
-  /** Indexes of partitions, the heaviest first. */
+  /** The indexes of the partitions on this broker, heaviest first. */
   readonly held: number[]
   readonly topics: Map<string, number>
 }
@@ -45,14 +48,15 @@ export class Placement {
   readonly #holders: ReadonlyMap<number, Holder>
   readonly #partitions: readonly Placed[]
   /**
-   * Pairs of brokers without a useful move, with the versions of both: within one call of `evenBytes` they are retried only after a change.
+   * The pairs of brokers for which no useful move was found, with the versions of both brokers. Within one call of `evenBytes`, a pair is
+   * retried only after one of them has changed.
    */
   readonly #inVain = new Map<string, string>()
   #changes = 0
 
   constructor(brokers: readonly BalancedBroker[], partitions: readonly BalancedPartition[]) {
     const totalBytes = partitions.reduce((sum, { bytes }) => sum + bytes, 0)
-    // An integer, so that sums do not depend on the order of additions.
+    // The constant is an integer, so that sums of weights do not depend on the order of additions.
     const extra = Math.max(1, Math.round((EMPTY_WEIGHT * totalBytes) / Math.max(1, partitions.length)))
     this.#holders = new Map(brokers.map((broker) => [broker.id, holderOf(broker)]))
     this.#partitions = partitions.map(({ topic, bytes, isMoving, replicas, leader }) => {
@@ -70,17 +74,17 @@ export class Placement {
     return this.#partitions[index]!.replicas
   }
 
-  /** The first replica on a running broker. */
+  /** Returns the planned leader, which is the first replica on a running broker. */
   leaderOf(index: number): number | undefined {
     return this.replicasOf(index).find((id) => this.#holders.has(id))
   }
 
-  /** Increases with every step. */
+  /** A counter that increases with every planning step. */
   get changes(): number {
     return this.#changes
   }
 
-  /** Indexes, the heaviest first. */
+  /** Returns the indexes of the partitions on the broker, heaviest first. */
   heldBy(id: number): readonly number[] {
     return this.#holders.get(id)!.held
   }
@@ -94,7 +98,7 @@ export class Placement {
     return this.#holders.get(id)!.room
   }
 
-  /** Increases with every replica that the broker gains or loses. */
+  /** Returns a counter that increases whenever the broker gains or loses a replica. */
   versionOf(id: number): number {
     return this.#holders.get(id)!.version
   }
@@ -116,12 +120,12 @@ export class Placement {
     return this.#mayMove(index, this.#holders.get(from)!, this.#holders.get(to)!)
   }
 
-  /** The new replica takes the old one's place in the order of replicas. */
+  /** Moves a replica. The new replica takes the position of the old one in the replica list. */
   move(index: number, from: number, to: number): void {
     this.#move(index, from, this.#holders.get(to)!)
   }
 
-  /** Makes `id` the preferred leader, and gives its place in the order to the previous one. */
+  /** Makes `id` the preferred leader by swapping it with the previous preferred leader in the replica list. */
   prefer(index: number, id: number): void {
     const { replicas } = this.#partitions[index]!
     const [first, at] = [replicas.indexOf(this.leaderOf(index)!), replicas.indexOf(id)]
@@ -130,8 +134,8 @@ export class Placement {
   }
 
   /**
-   * Moves a replica off a broker: to the broker with which the partition is in the most racks, and among these to the least
-   * loaded. Returns false if no broker can take it.
+   * Moves a replica off a broker. The target is the broker that spreads the partition over the most racks, and ties go to the least loaded
+   * broker. Returns false if no broker can take the replica.
    */
   moveOffBroker(index: number, from: number): boolean {
     let best: { holder: Holder; racks: number } | null = null
@@ -147,14 +151,14 @@ export class Placement {
     return best !== null
   }
 
-  /** Among the brokers that lack disk space for the partition, the one that lacks the least. */
+  /** Among the brokers that lack disk space for the partition, returns the broker with the smallest shortfall. */
   smallestShortfall(index: number): { readonly broker: number; readonly bytes: number } | null {
     const others = [...this.#holders.values()].filter(({ id }) => !this.replicasOf(index).includes(id))
     const lacks = others.map(({ id, room }) => ({ broker: id, bytes: Math.ceil(this.weightOf(index) - room) }))
     return lacks.sort((a, b) => a.bytes - b.bytes)[0] ?? null
   }
 
-  /** If a partition has two replicas in one rack and none in another rack, one of the two moves there. */
+  /** Moves a replica to an unused rack for each partition that has two replicas in the same rack. */
   spreadOverRacks(): void {
     for (const [index, { replicas, isFixed, away }] of this.#partitions.entries()) {
       if (isFixed || away > 0) continue
@@ -164,13 +168,16 @@ export class Placement {
 
   /** Moves replicas from brokers above the mean to brokers below it, until all are balanced or no move helps. */
   evenBytes(): void {
-    // A replica on a third broker may have blocked a move, and has moved since.
+    // Retry all pairs, because a replica on a third broker that blocked a move may have moved since.
     this.#inVain.clear()
     // Each move lowers the sum of the squared loads, so this terminates. The bound guards against rounding errors in large sums.
     for (let steps = this.#partitions.length * 4; steps > 0; steps--) if (!this.#evenOne()) return
   }
 
-  /** First from a broker above the mean to one below it. If racks forbid that, between any two unequal brokers. */
+  /**
+   * Makes one move, preferably from a broker above the mean to a broker below it. If rack constraints prevent that, moves a replica between
+   * any two brokers with unequal loads.
+   */
   #evenOne(): boolean {
     const mean = this.meanWeight
     return this.#evenPair(mean, mean) || this.#evenPair(mean, null)
@@ -198,7 +205,10 @@ export class Placement {
     return weight / Math.max(1, this.#holders.size)
   }
 
-  /** Moves the heaviest replica that takes neither broker past the mean; otherwise the lightest replica that helps. */
+  /**
+   * Moves the heaviest replica that pushes neither broker past the mean. If there is none, moves the lightest replica that improves the
+   * balance.
+   */
   #giveOne(giver: Holder, taker: Holder, mean: number): boolean {
     const tried = `${giver.id}>${taker.id}@${mean}`
     const versions = `${giver.version} ${taker.version}`
@@ -216,7 +226,7 @@ export class Placement {
         return true
       }
     }
-    // The move must help enough: otherwise the two brokers would only exchange their loads.
+    // The move must improve the balance by a margin. Otherwise the two brokers would merely swap their loads.
     if (lightest === null || this.#partitions[lightest]!.weight > helps * (1 - TOLERANCE)) {
       this.#inVain.set(tried, versions)
       return false
@@ -225,7 +235,10 @@ export class Placement {
     return true
   }
 
-  /** Among replicas of about the same weight as that at `at`, the one whose move spreads its topic best over both brokers. */
+  /**
+   * Among the replicas of about the same weight as the replica at position `at`, returns the one whose move best spreads its topic over the
+   * two brokers.
+   */
   #bestAlike(at: number, giver: Holder, taker: Holder): number {
     const first = giver.held[at]!
     const weightMin = this.#partitions[first]!.weight * ALIKE_SHARE
@@ -267,7 +280,7 @@ export class Placement {
     return doubled !== undefined && isFree && this.moveOffBroker(index, doubled)
   }
 
-  /** The number of racks of the partition if `to` replaces `from`. */
+  /** Returns the number of racks that the partition would span if `to` replaced `from`. */
   #racksWith(index: number, from: number, to: Holder): number {
     return this.#racks(this.replicasOf(index).map((id) => (id === from ? to.id : id)))
   }

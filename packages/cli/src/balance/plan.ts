@@ -37,7 +37,7 @@ export interface BrokerLoad {
   readonly rack: string | null
   readonly bytes: number
   readonly replicas: number
-  /** The current leaders before the moves, and the preferred leaders after them. */
+  /** The number of partitions that the broker leads. It counts current leaders before the moves, and preferred leaders after them. */
   readonly leaders: number
 }
 
@@ -53,10 +53,10 @@ export interface BalancePlan {
 
 const ROUNDS_MAX = 10
 
-/** The remaining brokers are too few for the replicas of a partition, or have too little disk space. */
+/** Thrown if too few brokers remain for the replicas of a partition, or if the remaining brokers have too little disk space. */
 export class TooFewBrokersError extends Error {}
 
-/** Throws TooFewBrokersError. */
+/** Computes the plan. Throws TooFewBrokersError if the broker cannot be drained. */
 export function planBalance(state: ClusterState, options: { readonly drain?: number } = {}): BalancePlan {
   const drained = options.drain ?? null
   const brokers = state.brokers.filter(({ id }) => id !== drained)
@@ -86,7 +86,7 @@ function even(placement: Placement, brokers: readonly BalancedBroker[]): void {
   }
 }
 
-/** Moves the largest replicas first. The small ones can then fill the gaps. */
+/** Moves all replicas off the broker, largest first, so that the small replicas can fill the remaining space. */
 function drain(placement: Placement, { partitions }: ClusterState, drained: number): void {
   const held = partitions.flatMap(({ replicas, bytes, leader }, index) =>
     replicas.includes(drained) && leader >= 0 ? [{ index, bytes }] : [],
@@ -101,7 +101,7 @@ function drain(placement: Placement, { partitions }: ClusterState, drained: numb
         : 'start another broker, or reduce the replication factor of its topic with ottla cluster reassign'
     const reason =
       lack === null
-        ? `has ${replicas.length} replicas, and no other broker can take this one: ${help}`
+        ? `has ${replicas.length} replicas, and no other broker can take the drained replica: ${help}`
         : `has ${bytesText(partitions[index]!.bytes)}, and broker ${lack.broker}, which has the most free space for it, lacks ` +
           `${bytesText(lack.bytes)} (a tenth of each disk is reserved): free up space there, or start another broker`
     throw new TooFewBrokersError(`Cannot drain broker ${drained}: "${topic}-${partition}" ${reason}`)
@@ -109,13 +109,16 @@ function drain(placement: Placement, { partitions }: ClusterState, drained: numb
 }
 
 function moveOf({ topic, partition, replicas, bytes }: BalancedPartition, to: readonly number[]): Move[] {
-  assert(to.length === replicas.length && new Set(to).size === to.length, 'A plan preserves the replication factor')
+  assert(to.length === replicas.length && new Set(to).size === to.length, 'A plan must preserve the replication factor')
   if (replicas.every((id, i) => id === to[i])) return []
   const added = to.filter((id) => !replicas.includes(id)).length
   return [{ topic, partition, from: replicas, to, bytes: bytes * added }]
 }
 
-/** A null `placement` means the current state. Includes missing brokers if they have replicas. */
+/**
+ * Returns the load of each broker under `placement`, or its current load if `placement` is null. Offline brokers are included if they have
+ * replicas.
+ */
 function loads({ brokers, partitions }: ClusterState, placement: Placement | null): BrokerLoad[] {
   const rows = new Map(brokers.map(({ id, rack }) => [id, { broker: id, rack, bytes: 0, replicas: 0, leaders: 0 }]))
   const rowOf = (broker: number) => {

@@ -1,16 +1,16 @@
 /**
- * Balances the number of partitions for which each broker is the preferred leader. Changes only the order of replicas, so
- * nothing is copied. Pure.
+ * Balances the number of partitions for which each broker is the preferred leader. It only reorders replicas, so no data is copied. This
+ * file has no side effects.
  *
- * A broker that leads too many partitions passes one to another replica. If that broker then leads too many, it passes one on
- * too. The shortest such chain to a broker that leads too few is used.
+ * A broker that leads too many partitions passes one leadership to another replica. If that replica's broker then leads too many, it passes
+ * on a leadership in turn. The shortest such chain that ends at a broker with too few leaderships is used.
  */
 import type { BalancedBroker } from './cluster-state.ts'
 import { type Placement, TOLERANCE } from './placement.ts'
 
 export function evenLeaders(placement: Placement, brokers: readonly BalancedBroker[]): void {
   const leading = new PreferredLeaders(placement, brokers)
-  // Each chain takes a leader from a broker with too many, or gives one to a broker with too few.
+  // Each chain takes a leadership from a broker that has too many, or gives one to a broker that has too few.
   for (let steps = placement.count; steps > 0; steps--) if (!leading.passOne()) return
 }
 
@@ -25,7 +25,7 @@ export function boundsOfLeaders(counts: readonly number[]): { readonly least: nu
 
 class PreferredLeaders {
   readonly #placement: Placement
-  /** By leader, then by another broker: the partitions whose leadership can go from the first to the second. */
+  /** The partitions whose leadership can be transferred, indexed by the current leader and then by the receiving broker. */
   readonly #passable = new Map<number, Map<number, Set<number>>>()
   readonly #counts = new Map<number, number>()
   readonly #most: number
@@ -60,7 +60,7 @@ class PreferredLeaders {
     return false
   }
 
-  /** Breadth-first search, so that as few partitions as possible change. */
+  /** Finds the chain with a breadth-first search, so that as few partitions as possible change their leader. */
   #passAlong(from: number, isEnd: (id: number) => boolean): boolean {
     const reached = new Map<number, number>([[from, from]])
     const queue = [from]

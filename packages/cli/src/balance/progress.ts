@@ -1,4 +1,6 @@
-/** Owns the progress display of an execution: one updating line on a terminal, otherwise a new line every 10 seconds. */
+/**
+ * Displays the progress of a plan's execution. On a terminal it updates a single line, and otherwise it prints a new line every 10 seconds.
+ */
 import type { Stdio } from '@ottla/base/terminal'
 import type { Clock } from '@ottla/base/time'
 import { errorText } from '../exit-codes.ts'

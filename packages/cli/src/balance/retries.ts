@@ -1,6 +1,6 @@
 /**
- * Retries requests while brokers or the controller are unavailable: moves take days, and the command runs unattended. Only for idempotent
- * requests, because the response may have been lost.
+ * Retries requests while brokers or the controller are unavailable, because moves can take days and the command runs unattended. Use it
+ * only for idempotent requests, because a request whose response was lost is sent again.
  */
 import { type Client, isRetriable, retryRequest } from '@ottla/client'
 

@@ -1,4 +1,4 @@
-/** Runs the moves of a plan with a progress display. If it ends early, it reports what is left and how to continue. */
+/** Runs the moves of a plan and displays their progress. If the run ends early, it reports the remaining moves and how to continue. */
 import type { Client } from '@ottla/client'
 import type { CommandContext } from '../context.ts'
 import { CommandError, throwFirst } from '../exit-codes.ts'
@@ -9,7 +9,7 @@ import type { Snapshot } from './snapshot.ts'
 
 export interface RunOptions {
   readonly client: Client
-  /** Null for no throttle. */
+  /** The replication throttle, or null for no throttle. */
   readonly bytesPerSecond: number | null
   readonly isOfUser?: boolean
   readonly progress: BalanceProgress

@@ -1,4 +1,4 @@
-/** Owns reading the state of the cluster for a plan: brokers, replicas with their sizes, and running reassignments. */
+/** Reads the cluster state that a plan needs: the brokers, the replicas with their sizes, and the ongoing reassignments. */
 
 import type { Client } from '@ottla/client'
 import {
@@ -21,7 +21,7 @@ export function keyOf({ topic, partition }: { readonly topic: string; readonly p
 }
 
 export async function readCluster(client: Client, options: { readonly signal: AbortSignal }): Promise<Snapshot> {
-  // The client can query a broker that has just joined only once it knows its address.
+  // Refresh the metadata first, because the client needs the address of a broker that has just joined.
   await client.metadata.refresh(options)
   const { brokers } = await describeCluster(client, options)
   const topics = await listTopics(client, options)
@@ -31,7 +31,7 @@ export async function readCluster(client: Client, options: { readonly signal: Ab
   if (directories instanceof Error) {
     const present = await presentBrokers(client, options)
     if (nodeIds.every((id) => present.has(id))) throw directories
-    // A broker died during the requests, and the cluster has noticed by now: read the new state.
+    // A broker failed during the requests and has since been removed from the metadata, so read the state again.
     return await readCluster(client, options)
   }
   const bytes = sizesOf(directories)
@@ -61,8 +61,8 @@ const RESERVE_SHARE = 0.1
 const NO_ROOM = -1
 
 /**
- * How many bytes may be copied to each broker that reports the free space of its disks. A broker puts the same number of
- * replicas into each log directory that is not cordoned, so the fullest of these limits all.
+ * Returns how many bytes may be copied to each broker that reports its free disk space. A broker places the same number of replicas in each
+ * log directory that is not cordoned, so the fullest directory determines the limit.
  */
 function freeBytesByBroker(directories: readonly LogDirectory[]): Map<number, number> {
   const usable = directories.filter(
@@ -87,7 +87,7 @@ export async function presentBrokers(
   return new Set(brokers.map(({ nodeId }) => nodeId))
 }
 
-/** The size of the largest replica of each partition, because the others may still be copying. */
+/** Returns the size of the largest replica of each partition, because the other replicas may still be catching up. */
 function sizesOf(directories: readonly LogDirectory[]): Map<string, number> {
   const bytes = new Map<string, number>()
   for (const replica of directories.flatMap(({ replicas }) => replicas)) {

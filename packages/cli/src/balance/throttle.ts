@@ -1,10 +1,9 @@
 /**
- * Owns the replication throttle of an execution: the rates in the settings of brokers, and the lists of throttled replicas in
- * the settings of topics. It removes only what it has set: other entries of a list stay, and a broker gets back the rate that
- * it had before.
+ * Manages the replication throttle while a plan executes: the rates in the broker settings, and the lists of throttled replicas in the
+ * topic settings. It removes only what it has set. Other list entries are preserved, and each broker's previous rate is restored.
  *
- * An earlier run that was killed or interrupted may have left its throttle. Its list entries have the form `partition:broker`,
- * never `*`. If no topic has `*`, rates on brokers are also taken for leftovers, because nothing else uses them.
+ * An earlier run that was killed or interrupted may have left its throttle in place. Its list entries have the form `partition:broker`,
+ * never `*`. If no topic has `*`, the rates on the brokers are also treated as left over from such a run, because nothing else uses them.
  */
 
 import type { Client } from '@ottla/client'
@@ -25,9 +24,9 @@ export interface Copy {
 
 export class Throttle {
   readonly #client: Client
-  /** By broker: the changes that restore its previous rates. */
+  /** The config changes that restore the previous rates, by broker id. */
   readonly #rates = new Map<number, readonly ConfigChange[]>()
-  /** By topic and list: the entries that this run has added. */
+  /** The list entries that this run has added, by topic and list. */
   readonly #entries = new Map<string, Set<string>>()
 
   constructor(client: Client) {
@@ -41,7 +40,7 @@ export class Throttle {
   async setRates(brokers: readonly number[], bytesPerSecond: number): Promise<void> {
     for (const id of brokers) {
       const resource = { type: 'broker', name: String(id) } as const
-      // After a lost response this is retried, and the broker may already have the new rate.
+      // Save the previous rates only once. If this call is retried after a lost response, the broker may already have the new rate.
       if (!this.#rates.has(id)) {
         const before = await this.#own(resource, RATES)
         this.#rates.set(
@@ -65,7 +64,7 @@ export class Throttle {
         const added = [...new Set(rows.flatMap((copy) => entriesOf(copy, name)))].filter(
           (entry) => !there.includes(entry),
         )
-        // `*` throttles all replicas already.
+        // A list that contains `*` already throttles all replicas.
         if (there.includes('*') || added.length === 0) return []
         const key = `${topic} ${name}`
         this.#entries.set(key, new Set([...(this.#entries.get(key) ?? []), ...added]))
@@ -88,10 +87,10 @@ export class Throttle {
   }
 
   /**
-   * Removes the whole throttle. Idempotent. After an error it continues with the other settings, and throws at the end.
+   * Removes the whole throttle. Idempotent. If one change fails, it continues with the other settings and throws at the end.
    *
-   * Only a broker itself can change its settings, so the rates of missing brokers stay: returns these brokers. When such a
-   * broker comes back, the rate applies to no replica, and the next run removes it.
+   * Only a broker itself can change its settings, so the rates of offline brokers stay in place. Returns the ids of these brokers. When
+   * such a broker returns, its rate applies to no replica, and the next run removes it.
    */
   async removeAll(): Promise<number[]> {
     const errors: Error[] = []
@@ -144,13 +143,13 @@ export class Throttle {
     if (gone.length === 0) return
     const resource = { type: 'topic', name: topic } as const
     const rest = itemsOf((await this.#own(resource, LISTS)).get(name)).filter((entry) => !gone.includes(entry))
-    // Delete the setting if the list is empty, because an empty list would still be a setting.
+    // Delete the setting if its list becomes empty, because an empty list would remain as a topic override.
     const change = { name, operation: 'subtract', value: gone.join(',') } as const
     await this.#alter(resource, [rest.length === 0 ? restored(name, null) : change])
     for (const entry of gone) ours!.delete(entry)
   }
 
-  /** The settings of the resource itself, without defaults. Empty if the topic no longer exists. */
+  /** Returns the settings that are set on the resource itself, without defaults. The result is empty if the topic no longer exists. */
   async #own(resource: ConfigResource, names: readonly string[]): Promise<Map<string, string>> {
     const [described] = await describeConfigs(this.#client, [resource], { names })
     if (described!.error !== null && described!.error.error !== 'UNKNOWN_TOPIC_OR_PARTITION') throw described!.error

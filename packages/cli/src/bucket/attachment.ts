@@ -1,6 +1,6 @@
 /**
- * Creates topics with records from an object store: validates all of them, and then copies and creates them one at a time. Each step is
- * idempotent, so an interrupted command resumes when it is run again.
+ * Creates topics whose records are in an object store. It validates all topics first, and then copies and creates them one at a time. Each
+ * step is idempotent, so an interrupted command resumes when it is run again.
  */
 import { printable } from '@ottla/base'
 import {
@@ -27,10 +27,10 @@ import { bytesText, countOf, json, Progress } from '../output.ts'
 import { lossText, offsetsText } from './selection.ts'
 
 export interface Attachment {
-  /** Identifies the records. */
+  /** Identifies the source of the records. */
   readonly origin: object
   readonly topic: NewTopic & { readonly partitions: number }
-  /** Settings that the topic gets only where this cluster would give it another value. */
+  /** Settings that are applied to the topic only if they differ from this cluster's defaults. */
   readonly defaults: Readonly<Record<string, string>>
   /** The partitions that have objects. */
   readonly partitions: readonly number[]
@@ -52,20 +52,20 @@ interface Plan {
   readonly attachment: Attachment
   readonly topic: Attachment['topic']
   readonly origin: string
-  /** Left by an earlier run. */
+  /** The staged topic that an earlier run left in the object store, if any. */
   readonly staged: StagedTopic | null
-  /** The earlier run has created the topic. */
+  /** Whether an earlier run has already created the topic. */
   readonly isDone: boolean
 }
 
 type Copied = Pick<RecoveredPartition, 'startOffset' | 'endOffset' | 'lost'> & { partition: number; bytes: number }
 
 const POLL_MS = 250
-/** The brokers may just have started. */
+/** The lease is polled several times, because the brokers may have started only just now. */
 const LEASE_POLLS_MAX = 20
-/** It includes a leader's wait for the lease on the object store. */
+/** How long to wait until the partitions are served. This includes the time that a leader waits for the lease on the object store. */
 const SERVING_TIMEOUT_MS = 120_000
-/** A valid request, so that a cluster that cannot attach topics reports this before anything is copied. */
+/** A valid attachment for a trial request, so that a cluster that cannot attach topics reports this before anything is copied. */
 const TRIAL = formatAttachment({ topicId: 'AAAAAAAAAAAAAAAAAAAAAg', leaderEpoch: 1 })
 
 export async function attachAll(attachments: readonly Attachment[], options: AttachmentOptions): Promise<void> {
@@ -92,7 +92,7 @@ export async function attachAll(attachments: readonly Attachment[], options: Att
   throwFirst(errors)
 }
 
-/** Otherwise the topics would be created without records. */
+/** Throws unless the target is this cluster's object store. With a different store, the topics would be created without records. */
 async function assertSameStore({ target, clusterId }: AttachmentOptions): Promise<void> {
   for (let attempt = 1; !(await isUsedBy(target, clusterId)); attempt++) {
     if (attempt === LEASE_POLLS_MAX) {
@@ -171,7 +171,7 @@ async function carryOut(
     const results = await createTopics(client, [{ ...topic, configs }], { validateOnly, signal: context.signal })
     throwFirst(results.map(({ error }) => error))
   }
-  // The name may have been taken meanwhile. After the claim, a failure costs another copy.
+  // Validate again, because another topic may have taken the name in the meantime. A failure after the claim would require another copy.
   await create(true)
   await claimTopic(target, staged)
   await create(false)
@@ -182,7 +182,9 @@ async function carryOut(
   return copied
 }
 
-/** The run that created the topic may have been interrupted, or have timed out, before the leaders served it. */
+/**
+ * Verifies a topic that an earlier run created. That run may have been interrupted, or have timed out, before the leaders served the topic.
+ */
 async function confirm({ topic, staged }: Plan, options: AttachmentOptions): Promise<Copied[]> {
   const [copied, withPlaceholder]: [Copied[], Copied[]] = [[], []]
   for (const partition of await readPartitions(options.target, staged!)) {
@@ -206,7 +208,7 @@ function bytesOf(segments: RecoveredPartition['segments']): number {
   return segments.reduce((sum, { sizes }) => sum + sizes.log, 0)
 }
 
-/** Success is judged by what the brokers serve, not by what was copied. */
+/** Waits until the leaders serve the records. The command reports success based on what the brokers serve, not on what was copied. */
 async function awaitLeaders(
   { topic, copied }: { readonly topic: string; readonly copied: readonly Copied[] },
   { context: { signal }, client }: AttachmentOptions,
@@ -224,7 +226,7 @@ async function awaitLeaders(
   )
 }
 
-/** A partition that is attached without records has a placeholder before its start offset. */
+/** Deletes the placeholder that a partition attached without records has before its start offset. */
 async function deletePlaceholders(
   { topic, partitions }: { readonly topic: string; readonly partitions: readonly Copied[] },
   { context: { signal }, client }: AttachmentOptions,

@@ -25,7 +25,7 @@ export interface SelectionOptions {
 export interface SelectedPartition {
   readonly clusterId: string
   readonly topicId: string
-  /** Null if the object store does not have its name. */
+  /** The topic name, or null if it is not recorded in the object store. */
   readonly topic: string | null
   readonly partition: number
 }
@@ -41,7 +41,7 @@ export async function openBucket(
   return { store, ...ports, [Symbol.asyncDispose]: async () => await store[Symbol.asyncDispose]() }
 }
 
-/** Rejects with NotFoundError rather than selecting nothing: a mistyped prefix must not pass for an intact store. */
+/** Rejects with NotFoundError if no topic is selected, so that a mistyped prefix is not reported as an intact store. */
 export async function selectTopics(access: BucketAccess, options: SelectionOptions): Promise<StoredTopic[]> {
   const { cluster, topic: wanted } = options
   const topics: StoredTopic[] = []
@@ -58,13 +58,13 @@ export async function selectTopics(access: BucketAccess, options: SelectionOptio
     )
     if (found.length > 0) return found
     throw new NotFoundError(
-      `The object store has no active topic "${text}". "ottla bucket list" shows the ids of the others`,
+      `The object store has no active topic "${text}". "ottla bucket list" shows the ids of inactive topics`,
     )
   })
   return named === undefined ? topics : [...new Set(named)]
 }
 
-/** The partitions that have objects. A topic that is being deleted lacks some, so it is included only if it is named. */
+/** Yields the partitions that have objects. A topic that is being deleted is incomplete, so it is included only if the user names it. */
 export async function* partitionsOf(
   access: BucketAccess,
   { topics, options }: { readonly topics: readonly StoredTopic[]; readonly options: SelectionOptions },
@@ -96,7 +96,7 @@ export function offsetsText({
 /** Describes what is missing from the partition; null if nothing is. */
 export function lossText({ lost, corrupt, folder }: RecoveredPartition): string | null {
   const parts = [
-    ...lost.map((range) => `no object has ${offsetsText(range)}`),
+    ...lost.map((range) => `${offsetsText(range)} are missing from the object store`),
     ...corrupt.map((name) => `${folder.prefix}${name} is corrupt`),
   ]
   return parts.length === 0 ? null : parts.join('; ')

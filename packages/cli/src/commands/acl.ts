@@ -1,4 +1,4 @@
-/** Owns `ottla acl list`, `add` and `remove`. */
+/** Implements `ottla acl list`, `add` and `remove`. */
 import { type Acl, type AclQuery, createAcls, deleteAcls, listAcls } from '@ottla/client/admin'
 import { parseKnown, UsageError } from '../arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
@@ -11,7 +11,7 @@ const EVERY = '*'
 const TOPIC_NAME = /^[\w.-]{1,249}$/
 const IPV4 = /^\d{1,3}(\.\d{1,3}){3}(\/\d{1,2})?$/
 const IPV6 = /^[\da-fA-F:.]*:[\da-fA-F:.]*(\/\d{1,3})?$/
-/** The options that name resources. A cluster has only one name. */
+/** The command-line option that names each type of resource. The cluster resource has only one possible name. */
 const OPTIONS: Readonly<Record<string, string>> = {
   topic: '--topic',
   group: '--group',
@@ -54,7 +54,7 @@ export async function list(
 ): Promise<void> {
   const resources = resourcesOf(options)
   const ofPrincipal = principal === undefined ? {} : { principal: principalOf(principal) }
-  // With a name, also lists the patterns that match it.
+  // If a resource name is given, also list the ACLs whose patterns match that name.
   const patternType = options.prefix === true ? 'prefixed' : 'match'
   const queries: AclQuery[] = resources.map((resource) => ({ ...resource, ...ofPrincipal, patternType }))
   await using client = await context.openClient(options.bootstrap)
@@ -102,7 +102,7 @@ export async function remove(
   await retryChange(
     client,
     async () => {
-      // If the response is lost, only this listing shows which ACLs existed.
+      // List the ACLs before deleting them. If the delete response is lost, only this listing shows which ACLs existed.
       for (const query of queries) keep(await listAcls(client, query, { signal }))
       if (options.dryRun !== true) keep(await deleteAcls(client, queries, { signal }))
     },
@@ -162,14 +162,14 @@ async function show(context: CommandContext, acls: readonly Acl[], options: Reso
   await print(context, table(['PRINCIPAL', 'PERMISSION', 'OPERATION', 'RESOURCE', 'NAME', 'HOST'], rows))
 }
 
-/** `transactionalId` → `transactional id` */
+/** Converts a resource type to words, for example `transactionalId` to `transactional id`. */
 function wordOf(resourceType: Acl['resourceType']): string {
   return resourceType.replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`)
 }
 
 /**
- * Rejects ACLs that can match nothing, and suggests the form that was probably intended: an ineffective deny would be noticed too late.
- * ACLs that may match, but probably not as intended, get a note. Throws UsageError. Returns a note for the user, or null.
+ * Throws UsageError for an ACL that can never match, and suggests the form that was probably intended, because an ineffective deny rule
+ * would be noticed too late. Returns a note for the user if the ACL can match but probably not as intended, and null otherwise.
  */
 export function checkedAcl({ principal, host, ...resource }: Acl): string | null {
   checkPrincipal(principal)
@@ -214,7 +214,7 @@ function checkName({ resourceType, resourceName: name, patternType }: Omit<Acl, 
       ? `for all names: ${option} '*'`
       : `for names that begin with ${start}: ${option} ${start} --prefix`
   if (resourceType !== 'topic')
-    return name === start ? null : `${said}, although it contains an asterisk. Perhaps you mean, ${meant}\n`
+    return name === start ? null : `${said}, although it contains an asterisk. Use this syntax ${meant}\n`
   if (TOPIC_NAME.test(name)) return null
   if (name !== start && (start === '' || TOPIC_NAME.test(start))) {
     throw new UsageError(`${said}, and topic names cannot contain an asterisk; ${meant}`)

@@ -1,4 +1,4 @@
-/** Owns `ottla broker …`: settings and disks of brokers, and removing the registration of a broker. */
+/** Implements `ottla broker …`, which shows and changes broker settings, shows disks, and unregisters brokers. */
 
 import { forEachAtOnce } from '@ottla/base'
 import type { Client } from '@ottla/client'
@@ -71,7 +71,7 @@ export async function disks(
     try {
       return await describeLogDirs(client, { signal, nodeIds: [nodeId] })
     } catch (error) {
-      // Exit code 3 would mean that no broker at all could be reached.
+      // Convert the error, because its exit code 3 would mean that no broker at all could be reached.
       throw error instanceof BrokersUnreachableError ? new CommandError(error.message) : error
     }
   }

@@ -1,4 +1,7 @@
-/** Owns `ottla bucket attach` and `ottla bucket restore`: which topics they create, and with which settings. bucket/attachment.ts does it. */
+/**
+ * Implements `ottla bucket attach` and `ottla bucket restore`. This file selects the topics and their settings, and bucket/attachment.ts
+ * creates them.
+ */
 import { printable } from '@ottla/base'
 import {
   type BucketAccess,
@@ -33,7 +36,7 @@ export interface AttachOptions extends CreationOptions, SelectionOptions {
 /** These settings refer to brokers or links of the old cluster. */
 const NOT_ATTACHED = /^(leader|follower)\.replication\.throttled\.replicas$|^mirror\./
 const TIERED = { 'remote.storage.enable': 'true' }
-/** Where the old retention is not known, the default of the new cluster must not delete the records. */
+/** Retention is unlimited if the original retention is unknown, so that the new cluster's default does not delete the records. */
 const UNLIMITED = { 'retention.ms': '-1', 'retention.bytes': '-1' }
 const PARTITION_KEY = /^([^/]+)\/([\w-]{22})\/(\d{1,9})\/([^/]+)$/
 

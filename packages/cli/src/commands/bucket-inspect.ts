@@ -1,4 +1,4 @@
-/** Owns the `ottla bucket` commands that only read: `list`, `verify` and `quarantine`. */
+/** Implements the read-only `ottla bucket` commands: `list`, `verify` and `quarantine`. */
 import { printable } from '@ottla/base'
 import {
   type BucketFinding,
@@ -29,7 +29,8 @@ const REMEDIES: Readonly<Record<BucketFinding['kind'], string>> = {
   gap: `Restore the objects and the manifest. If they are lost, ${SKIP}`,
   manifest: 'Run "ottla bucket rebuild"',
   unreadable: 'Check the object store and the credentials, and retry. Nothing is known to be lost',
-  quarantined: 'Nothing, unless records are missing: then run "ottla bucket rebuild" or "ottla bucket restore"',
+  quarantined:
+    'No action is needed unless records are missing. If they are, run "ottla bucket rebuild" or "ottla bucket restore"',
 }
 const DESCRIPTOR_REMEDY = 'A running controller rewrites it within an hour. Otherwise attach the topic by its id'
 

@@ -1,4 +1,4 @@
-/** Owns `ottla bucket rebuild`. A partition that fails does not keep the others from being rebuilt. */
+/** Implements `ottla bucket rebuild`. If one partition fails, the other partitions are still rebuilt. */
 
 import { printable } from '@ottla/base'
 import { hasFailed } from '@ottla/base/objects'

@@ -1,8 +1,8 @@
 /**
- * Owns `ottla cluster plan`, `balance` and `drain`: shows which replicas should move, and moves them with --execute.
+ * Implements `ottla cluster plan`, `balance` and `drain`, which show the replicas that should move, and move them with --execute.
  *
- * Moves take time, and partitions may grow or be created meanwhile. So the command makes a new plan after each round, until the
- * plan is empty or after ROUNDS_MAX rounds.
+ * Moves take time, and partitions may grow or be created meanwhile. So the command makes a new plan after each round, until the plan is
+ * empty or ROUNDS_MAX rounds have run.
  */
 import type { Client } from '@ottla/client'
 import { UsageError } from '../arguments.ts'
@@ -17,12 +17,12 @@ import { bytesText, type Cell, countOf, json, table } from '../output.ts'
 
 export interface BalanceOptions extends BrokerOptions {
   readonly execute?: boolean
-  /** Bytes per second, for each broker, in each direction. */
+  /** The replication throttle in bytes per second. It applies to each broker in each direction. */
   readonly throttle?: number
   readonly json?: boolean
 }
 
-/** Bounds the command if new records unbalance the brokers as fast as it balances them. */
+/** This limit ends the command if new records unbalance the brokers as fast as the moves balance them. */
 const ROUNDS_MAX = 5
 
 interface Work {

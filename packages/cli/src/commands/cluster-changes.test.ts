@@ -8,6 +8,6 @@ test('prints the offset range of each replica after an unclean election', () => 
   assert.equal(electionText([clean]), '1 partitions have a new leader.\n')
   assert.equal(
     electionText([{ topic: 't', partition: 0, replicas }, clean]),
-    `2 partitions have a new leader.\nThese may lack acknowledged records:\nt-0: ${replicas}\n`,
+    `2 partitions have a new leader.\nThese partitions may have lost acknowledged records:\nt-0: ${replicas}\n`,
   )
 })

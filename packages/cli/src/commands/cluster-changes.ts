@@ -1,4 +1,4 @@
-/** Owns `ottla cluster elect-leaders` and `features`. */
+/** Implements `ottla cluster elect-leaders` and `features`. */
 import { describeFeatures, electLeaders, updateFeatures } from '@ottla/client/admin'
 import { parsePair, parseWhole, UsageError } from '../arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
@@ -23,7 +23,7 @@ export async function elect(
   const outcomes = await retryChange(
     client,
     async (mayBeDone) => {
-      // The brokers do not report the leaders that an earlier attempt elected.
+      // Warn the user, because the response to a retry does not include the leaders that an earlier attempt elected.
       if (mayBeDone)
         context.streams.writeError('A response was lost. More leaders may have been elected than are reported here.\n')
       return await electLeaders(client, election, { signal, ...partitions })
@@ -45,7 +45,7 @@ export function electionText(
   const unclean = elected.filter(({ replicas }) => replicas !== undefined)
   if (unclean.length === 0) return count
   const lines = unclean.map(({ topic, partition, replicas }) => `${topic}-${partition}: ${replicas}\n`)
-  return `${count}These may lack acknowledged records:\n${lines.join('')}`
+  return `${count}These partitions may have lost acknowledged records:\n${lines.join('')}`
 }
 
 export async function features(

@@ -1,4 +1,4 @@
-/** Owns `ottla cluster`: shows the cluster id, the controller and the brokers. */
+/** Implements `ottla cluster`, which shows the cluster id, the controller and the brokers. */
 import { describeCluster } from '@ottla/client/admin'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { fields, json, table } from '../output.ts'

@@ -1,11 +1,16 @@
-/** Owns `ottla consume --share`: writes the records that a share group delivers to this member, and accepts each once it is written. */
+/**
+ * Implements `ottla consume --share`, which prints the records that a share group delivers to this member, and acknowledges each record
+ * once it is written.
+ */
 import { ShareConsumer } from '@ottla/client/consumer'
 import { UsageError } from '../arguments.ts'
 import { ByteSink } from '../byte-sink.ts'
 import type { CommandContext } from '../context.ts'
 import { type ConsumeOptions, decoderOf, untilInterrupted, writeOut, writerOf } from './consume.ts'
 
-/** The options that the group determines. `from` has a default, so it is not possible to detect here whether it was given. */
+/**
+ * The options that conflict with --share, because the group controls them. `from` is checked separately, because it has a default value.
+ */
 const OF_THE_GROUP = {
   group: '--group',
   partitions: '--partitions',
@@ -34,7 +39,7 @@ export async function consumeShared(
   await using client = await context.openClient(options.bootstrap)
   await untilInterrupted(context, async () => {
     const { signal } = context
-    // Records acquired beyond the count would stay locked until this command exits.
+    // Acquire no more records than were requested, because extra records would stay locked until this command exits.
     await using consumer = ShareConsumer.join(client, { group, topics, recordsMax: Math.min(countMax, 100) })
     const sink = new ByteSink()
     let count = 0

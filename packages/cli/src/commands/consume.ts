@@ -1,7 +1,7 @@
 /**
- * Owns `ottla consume`: writes each record to standard output. Without --group it reads the partitions up to their end at the
- * start of the command, or further with --follow. With --group it reads as a member of the group, commits the offsets of
- * the records that it has written, and leaves the group when the user interrupts it. consume-shared.ts has --share.
+ * Implements `ottla consume`, which writes each record to standard output. Without --group it reads each partition up to the end offset
+ * that it had when the command started, or indefinitely with --follow. With --group it joins the group, commits the offsets of the records
+ * that it has written, and leaves the group when the user interrupts it. consume-shared.ts implements --share.
  */
 import { formatIsoTime, pause, type Timers } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
@@ -88,8 +88,8 @@ async function readPartitions(
 }
 
 /**
- * `produce --json` reads this JSON, and would turn a record of an aborted transaction into a valid one. So the JSON marks such records,
- * unless the user specifies an isolation level. With --follow, records of an open transaction are written when it has ended.
+ * Unless the user specifies an isolation level, JSON output marks the records of aborted transactions, because `produce --json` would
+ * otherwise turn them into valid records. With --follow, the records of an open transaction are written once it has ended.
  */
 async function* batchesOf(
   context: CommandContext,
@@ -156,7 +156,7 @@ async function readAsMember(
   })
 }
 
-/** An interruption and a closed output are not failures. `runCommand` reports output that was lost. */
+/** Runs `act`, and treats an interruption or a closed output as success. `runCommand` reports any output that was lost. */
 export async function untilInterrupted(context: CommandContext, act: () => Promise<void>): Promise<void> {
   try {
     await act()
@@ -174,7 +174,7 @@ export function writerOf(options: ConsumeOptions, { streams }: CommandContext): 
   return compileFormat(options.format ?? '%v\\n', { escapes })
 }
 
-/** Null without --decode. */
+/** Returns the record decoder, or null without --decode. */
 export async function decoderOf(context: CommandContext, options: ConsumeOptions): Promise<RecordDecoder | null> {
   if (options.decode !== true) return null
   return await (await import('../schemas/record-decoding.ts')).RecordDecoder.open(context, options)
@@ -184,7 +184,10 @@ interface WriteOptions {
   readonly write: RecordWriter
   readonly decoder: RecordDecoder | null
   readonly countMax: number
-  /** Write each batch when it arrives: a user may be watching, and a group commits only records that are written. */
+  /**
+   * Whether to write each batch as soon as it arrives. This is needed if a user is watching, or because a group commits only written
+   * records.
+   */
   readonly atOnce: boolean
   readonly progress: Progress
 }
@@ -193,7 +196,7 @@ async function* unmarked(batches: AsyncIterable<FetchedBatch>): AsyncGenerator<M
   for await (const batch of batches) yield { batch, transaction: null }
 }
 
-/** The next offset, if reading stopped at `countMax` records; null if the source ended. */
+/** Writes the records. Returns the next offset if it stopped after `countMax` records, or null if the source ended. */
 async function writeAll(
   context: CommandContext,
   source: AsyncIterable<MarkedBatch>,
@@ -257,8 +260,8 @@ interface WaitOptions {
 }
 
 /**
- * Reads committed records indefinitely. Records after the first open transaction of their partition are blocked, so this reports what the
- * command is waiting for.
+ * Reads committed records indefinitely. An open transaction blocks all later records of its partition, so this also reports which
+ * transactions the command is waiting for.
  */
 async function* committedBatches(
   consumer: AssignedConsumer,
@@ -272,7 +275,7 @@ async function* committedBatches(
     for (;;) {
       reader.isWaiting = true
       const { done, value } = await batches.next()
-      // While the output is slow, nothing is fetched, and the state of the partitions is stale.
+      // While the command waits for slow output it fetches nothing, so the partition state is stale and must not be reported as blocked.
       reader.isWaiting = false
       if (done === true) return
       yield value

@@ -1,6 +1,6 @@
 /**
- * Owns `ottla topic delete-records`: finds the offset before which records are deleted in each partition, and deletes them. The offsets are
- * fixed before the first deletion, so a retried request deletes no more.
+ * Implements `ottla topic delete-records`, which determines for each partition the offset before which to delete, and then deletes the
+ * records. The offsets are fixed before the first request, so a retry does not delete additional records.
  */
 import { formatIsoTime } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
@@ -87,7 +87,7 @@ async function planOf(
   return { deletions, errors: [...beginnings.errors, ...ends.errors, ...found.errors] }
 }
 
-/** A wrong year would empty the topic. */
+/** Rejects a time in the future, because a mistyped year would delete all records of the topic. */
 function rejectFuture(deletions: readonly Deletion[], timeMs: number, nowMs: number): void {
   if (timeMs <= nowMs + CLOCK_DIFFERENCE_MS_MAX) return
   if (!deletions.some(({ began, begins, ends }) => begins === ends && began < ends)) return
@@ -103,7 +103,7 @@ function rejectBeyondEnd(deletions: readonly Deletion[]): void {
   throw new CommandError(`Nothing was deleted, because the offset is beyond the end: ${places}`)
 }
 
-/** Returns what was deleted. After a failure this is read from the partitions' offsets. */
+/** Deletes the records and returns what was deleted. After a failure, it derives the result from the partitions' current offsets. */
 async function carryOut(
   { signal }: CommandContext,
   client: Client,

@@ -1,4 +1,4 @@
-/** Owns `ottla group export-offsets` and `delete-offsets`. reset-offsets.ts sets offsets. */
+/** Implements `ottla group export-offsets` and `delete-offsets`. reset-offsets.ts implements `reset-offsets`. */
 import { deleteGroupOffsets, listGroupOffsets } from '@ottla/client/admin'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { NotFoundError, throwFirst } from '../exit-codes.ts'
@@ -33,7 +33,7 @@ export async function deleteOffsets(
   await using client = await context.openClient(options.bootstrap)
   const { signal } = context
   const committed = await listGroupOffsets(client, groupId, { signal })
-  // Ask the group for the partitions, not the topic: a deleted topic may still have committed offsets.
+  // Take the partitions from the group's offsets and not from topic metadata, because a deleted topic may still have committed offsets.
   const partitions = selected.flatMap(({ topic, partitions: wanted }) =>
     committed.filter((row) => row.topic === topic && (wanted === null || wanted.includes(row.partition))),
   )

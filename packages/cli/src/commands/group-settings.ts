@@ -1,4 +1,4 @@
-/** Owns `ottla group settings` and `alter`. A group can have settings before it exists. */
+/** Implements `ottla group settings` and `alter`. A group can have settings before it exists. */
 import { describeConfigs } from '@ottla/client/admin'
 import { alterConfigs, changesOf, printWithoutEffect } from '../config-changes.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'

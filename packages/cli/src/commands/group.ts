@@ -1,4 +1,7 @@
-/** Owns `ottla group list`, `describe`, `members` and `delete`. reset-offsets.ts, group-offsets.ts and group-settings.ts have the other commands. */
+/**
+ * Implements `ottla group list`, `describe`, `members` and `delete`. The other group commands are in reset-offsets.ts, group-offsets.ts and
+ * group-settings.ts.
+ */
 
 import { forEachAtOnce } from '@ottla/base'
 import type { Client } from '@ottla/client'
@@ -96,7 +99,7 @@ export async function remove(
   }
   await using client = await context.openClient(options.bootstrap)
   const { signal } = context
-  // Each group has its own coordinator.
+  // Send one request per group, because the groups may have different coordinators.
   const deleteOne = async (groupId: string) => await deleteGroups(client, [groupId], { signal })
   const { results, errors } = await forEachAtOnce(groupIds, deleteOne, { signal })
   const outcomes = results.flat()
@@ -141,13 +144,16 @@ async function detailsOf(client: Client, group: GroupDescription, signal: AbortS
   return { group: groupId, state, type, assignor, epoch, members: group.members.length, partitions }
 }
 
-/** By `partitionKey`. */
+/** Returns the in-flight records of a share group, indexed by `partitionKey`. */
 async function recordsInFlight(client: Client, groupId: string, signal: AbortSignal) {
   const records = await describeShareRecords(client, groupId, { signal, timeoutMs: RECORDS_MS_MAX })
   return new Map(records.map(({ topic, partition, ...counts }) => [partitionKey({ topic, partition }), counts]))
 }
 
-/** Several members of a share group may be assigned one partition. Null if their values differ. */
+/**
+ * Returns the value that all members have for the field, or null if they differ. In a share group, several members may be assigned the same
+ * partition.
+ */
 function common(members: readonly GroupMember[], field: 'memberId' | 'clientId' | 'host'): string | null {
   const values = new Set(members.map((member) => member[field]))
   return values.size === 1 ? [...values][0]! : null

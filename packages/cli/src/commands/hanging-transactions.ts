@@ -1,6 +1,6 @@
 /**
- * Owns `ottla transaction find-hanging` and `abort`. A transaction is hanging if it is open in a partition but unknown to its coordinator:
- * nothing will end it, and read_committed consumers are blocked at its first record.
+ * Implements `ottla transaction find-hanging` and `abort`. A transaction is hanging if it is open in a partition but unknown to its
+ * coordinator. Such a transaction never ends, and read_committed consumers are blocked at its first record.
  */
 import { formatIsoTime } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
@@ -24,7 +24,7 @@ import { retryChange } from '../retry-change.ts'
 import { parseTopicPartitions } from '../topic-partitions.ts'
 
 const MS_IN_MINUTE = 60_000
-/** The number of partitions per request, because a broker reads the state of all of them before it handles another request. */
+/** The number of partitions per request is limited, because a broker reads the state of all of them before it handles another request. */
 const REQUEST_PARTITIONS_MAX = 500
 const COORDINATORS_TOPIC = '__transaction_state'
 
@@ -34,7 +34,7 @@ interface OpenTransaction extends GroupPartition, PartitionProducer {}
 export interface FindOptions extends BrokerOptions {
   readonly broker?: number
   readonly topic?: readonly string[]
-  /** In minutes. */
+  /** The maximum transaction timeout, in minutes. */
   readonly maxTransactionTimeout: number
   readonly json?: boolean
 }
@@ -156,7 +156,7 @@ interface Search {
   readonly nodeId?: number
 }
 
-/** Also returns the errors of partitions that could not be searched. */
+/** Returns the open transactions, and the errors of the partitions that could not be queried. */
 async function openTransactions(
   client: Client,
   partitions: readonly GroupPartition[],
@@ -173,7 +173,7 @@ async function openTransactions(
   return { open, errors: found.map(({ error }) => error) }
 }
 
-/** The transactions that no coordinator will end. */
+/** Returns the transactions that no coordinator will end. */
 async function withoutCoordinator(
   client: Client,
   open: readonly OpenTransaction[],
@@ -183,7 +183,8 @@ async function withoutCoordinator(
   const expected = await expectedEnds(client, new Set(open.map(({ producerId }) => producerId)), search.signal)
   const hanging = open.filter((row) => !expected.has(`${row.producerId} ${partitionKey(row)}`))
   if (hanging.length === 0) return []
-  // A coordinator forgets the partitions of a transaction that ended after they were first described.
+  // Check again that the transactions are still open. One may have ended since the first query, and its coordinator then no longer lists
+  // its partitions.
   const { open: stillOpen, errors } = await openTransactions(client, hanging, search)
   throwFirst(errors)
   const keyOf = (row: OpenTransaction): string => `${row.transactionStartOffset} ${partitionKey(row)}`
@@ -191,7 +192,7 @@ async function withoutCoordinator(
   return hanging.filter((row) => keys.has(keyOf(row)))
 }
 
-/** Producer ids, each with a partition in which a coordinator will end the open transaction. */
+/** Returns the pairs of producer id and partition for which a coordinator will end the open transaction. */
 async function expectedEnds(
   client: Client,
   producerIds: ReadonlySet<number>,
@@ -209,7 +210,7 @@ async function expectedEnds(
   )
 }
 
-/** If a coordinator were missing, its transactions would appear to be hanging. */
+/** Throws if a transaction coordinator is unavailable, because its transactions would wrongly appear to be hanging. */
 async function requireCoordinators(client: Client, signal: AbortSignal): Promise<void> {
   const [topic] = await describeTopics(client, [COORDINATORS_TOPIC], { signal })
   const missing = topic?.partitions.find(({ leader }) => leader < 0)

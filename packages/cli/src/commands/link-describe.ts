@@ -1,4 +1,7 @@
-/** Owns `ottla link describe` and `ottla link verify`: the mirroring progress of a link, and how this cluster differs from its source. */
+/**
+ * Implements `ottla link describe`, which shows the mirroring progress of a link, and `ottla link verify`, which shows how this cluster
+ * differs from its source.
+ */
 import { printable } from '@ottla/base'
 import {
   describeMirrors,

@@ -1,4 +1,4 @@
-/** Owns how the commands of `ottla link` get, accept and print the differences between a cluster and the source of a link. */
+/** Helpers with which the `ottla link` commands fetch, accept and print the differences between this cluster and the source of a link. */
 import { printable } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import {
@@ -14,7 +14,7 @@ export interface AcceptOptions {
   readonly accept?: readonly string[]
 }
 
-/** For commands that continue whatever the source responds. */
+/** The comparison timeout for commands that continue regardless of the result. */
 export const BRIEF_TIMEOUT_MS = 3000
 
 /** A failed comparison is also treated as a difference. */
@@ -29,7 +29,10 @@ export async function compare(client: Client, link: string, options: VerifyOptio
   }
 }
 
-/** Returns the differences that are not notes, and that `--accept` does not name. `topic:T` includes the records and settings of T. */
+/**
+ * Returns the differences that are neither notes nor named by `--accept`. Accepting `topic:T` also accepts differences in the records and
+ * settings of T.
+ */
 export function unaccepted(differences: readonly LinkDifference[], { accept = [] }: AcceptOptions): LinkDifference[] {
   return differences.filter(({ name, status }) => {
     const names = [name, name.replace(/^(records|settings):/, 'topic:')]

@@ -1,6 +1,6 @@
 /**
- * Owns `ottla link promote`. It compares this cluster with the source before it stops mirroring, and again afterwards, and succeeds only if
- * each difference was accepted by name.
+ * Implements `ottla link promote`. It compares this cluster with the source before it stops mirroring, and again afterwards, and succeeds
+ * only if the user has accepted each difference by name.
  */
 
 import type { Client } from '@ottla/client'
@@ -38,12 +38,12 @@ export async function promote(context: CommandContext, link: string, options: Pr
   await mustExist(client, link, context)
   const promotion = { context, client, link, options }
   if (options.now === true) return await promoteNow(promotion)
-  // A wrong name is reported before any wait.
+  // Validate the topic names first, so that a wrong name is reported before the command starts waiting.
   if (options.topic !== undefined) await mirrorsToPromote(promotion)
   const accepted = await untilEqual(promotion)
   await print(context, differencesText(accepted))
   const topics = await mirrorsToPromote(promotion)
-  // Such a mirror would never catch up with the source.
+  // A mirror with an accepted difference would never catch up with the source, so it is promoted without waiting.
   const stuck = new Set(
     accepted.filter(({ status }) => status === 'different' || status === 'unknown').map(({ name }) => name),
   )
@@ -77,7 +77,9 @@ async function refusal(promotion: Promotion, open: readonly LinkDifference[]): P
   const text = `Nothing was promoted, because this cluster differs from the source:\n${differencesText(open)}${advice}`
   const failed = (await statesOf(promotion)).find(({ state }) => state === 'failed')
   if (failed === undefined) return new CommandError(text)
-  return new UsageError(`Cannot copy ${failed.topic}-${failed.partition} to its end: ${failed.error}\n${text}`)
+  return new UsageError(
+    `Cannot mirror ${failed.topic}-${failed.partition} up to its end offset: ${failed.error}\n${text}`,
+  )
 }
 
 async function promoteNow(promotion: Promotion): Promise<void> {
@@ -124,7 +126,10 @@ async function statesOf({ context, client, link, options }: Promotion): Promise<
   return mirrors.filter(({ topic }) => options.topic?.includes(topic) ?? true)
 }
 
-/** Named topics that are writable already are skipped, so that the same command completes an interrupted promotion. */
+/**
+ * Returns the mirrors to promote. Named topics that are already writable are skipped, so that rerunning the command completes an
+ * interrupted promotion.
+ */
 async function mirrorsToPromote(promotion: Promotion): Promise<readonly string[]> {
   const { context, client, link, options } = promotion
   const names = (await listTopics(client, { signal: context.signal })).map(({ name }) => name)
@@ -148,7 +153,10 @@ async function linksOf({ context, client }: Promotion, names: readonly string[])
   return new Map(described.map(({ resource, entries }) => [resource.name, entries[0]?.value ?? null]))
 }
 
-/** Progress means a new minimum of the remaining work. A source that is still being written to soon shows none. */
+/**
+ * Detects a stall. Only a new minimum of the remaining work is treated as progress, so a source that still receives writes soon appears
+ * stalled.
+ */
 class Progress {
   readonly #clock: Client['ports']['clock']
   #least = Number.POSITIVE_INFINITY

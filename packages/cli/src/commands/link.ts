@@ -1,4 +1,4 @@
-/** Owns the commands of `ottla link` that create, change, list and delete links to other clusters. */
+/** Implements the `ottla link` commands that create, alter, list and delete links to other clusters. */
 
 import { matchesWildcards } from '@ottla/base'
 import type { Client } from '@ottla/client'
@@ -50,7 +50,7 @@ export async function create(context: CommandContext, name: string, options: Cre
   const { from, topics, groups, fromConfig } = options
   const rights = { ...(options.acls && { acls: 'true' }), ...(options.quotas && { quotas: 'true' }) }
   const login = fromConfig === undefined ? {} : await loginOf(context, fromConfig)
-  // Reports an invalid address, credentials or pattern now, rather than in a broker's log.
+  // Connect to the source now, so that an invalid address, credential or pattern is reported here and not only in a broker's log.
   await using source = await context.openClient(
     from,
     fromConfig === undefined ? {} : await fileSettings(context, fromConfig),
@@ -90,7 +90,7 @@ function itemsOf(list: string): string[] {
   return list.split(',').flatMap((item) => item.trim() || [])
 }
 
-/** Sends the requests that the link will send for settings, ACLs and quotas. */
+/** Sends the requests that the link will send for settings, ACLs and quotas, and returns those that the source denies. */
 async function deniedRequests(
   source: Client,
   topics: readonly { readonly name: string }[],
@@ -116,7 +116,7 @@ interface AlterOptions
   extends BrokerOptions,
     Partial<Pick<CreateOptions, 'from' | 'topics' | 'groups' | 'fromConfig'>> {}
 
-/** For example after the password for the other cluster was changed. */
+/** Changes the settings of a link, for example after the password for the source cluster has changed. */
 export async function alterLink(context: CommandContext, name: string, options: AlterOptions): Promise<void> {
   const { from, topics, groups, fromConfig } = options
   const plain = { ...(from && { 'bootstrap.servers': from }), ...(topics && { topics }), ...(groups && { groups }) }
@@ -142,7 +142,7 @@ export async function alterLink(context: CommandContext, name: string, options: 
   await print(context, `Changed link ${name}.\n`)
 }
 
-/** Includes the certificates themselves, because each broker needs them. */
+/** Reads the connection settings from a properties file. The certificates are inlined, because every broker needs them. */
 async function loginOf(context: CommandContext, path: string): Promise<Values> {
   const { tls } = await fileSettings(context, path)
   const given = await clientProperties(context, path)
@@ -204,7 +204,7 @@ export async function remove(context: CommandContext, name: string, options: Bro
   await using client = await context.openClient(options.bootstrap)
   const entries = await settingsOf(client, name, context)
   if (entries.length === 0) throw new UsageError(`There is no link "${name}": see "ottla link list"`)
-  // The last chance to notice topics that were never mirrored.
+  // Compare the clusters before the link is deleted, because this is the last chance to notice topics that were never mirrored.
   const { differences } = await compare(client, name, { timeoutMs: BRIEF_TIMEOUT_MS, signal: context.signal })
   const changes = entries.map((entry): ConfigChange => ({ name: entry.name, operation: 'delete', value: null }))
   await change(context, client, { resource: { type: 'link', name }, changes })

@@ -1,4 +1,4 @@
-/** Owns `ottla log dump`: shows the files of a data directory, one line for each entry. Needs no broker. */
+/** Implements `ottla log dump`, which prints the files of a data directory with one line per entry. It needs no broker. */
 
 import { printable } from '@ottla/base'
 import { DiskError } from '@ottla/base/disk'
@@ -16,7 +16,7 @@ export interface DumpCommandOptions {
   readonly json?: boolean
 }
 
-/** Shows everything that can be read. Fails at the end if something is damaged. */
+/** Prints everything that is readable, and fails at the end if any data is corrupt. */
 export async function dump(
   context: CommandContext,
   paths: readonly string[],
@@ -59,7 +59,7 @@ function jsonLine(file: string, line: DumpedLine): string {
   return `${JSON.stringify({ file, kind: line.kind, ...shownFields(line.fields) })}\n`
 }
 
-/** `name: value` for each field, as in the output of Kafka's tool. Keys, payloads and headers are JSON on one line. */
+/** Formats each field as `name: value`, as Kafka's tool does. Keys, payloads and headers are printed as single-line JSON. */
 function textLine(line: DumpedLine): string {
   if (line.kind === 'problem') {
     return `DAMAGED${line.position === null ? '' : ` at ${line.position}`}: ${line.problem}\n`

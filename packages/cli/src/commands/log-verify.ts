@@ -1,4 +1,7 @@
-/** Owns `ottla log verify`: lists damaged files of a data directory, and files that the next start of the broker rebuilds. */
+/**
+ * Implements `ottla log verify`, which lists the corrupt files of a data directory, and the files that the broker will rebuild at its next
+ * startup.
+ */
 import { type Finding, verifyPath } from '@ottla/storage/inspection'
 import { type CommandContext, print } from '../context.ts'
 import { CommandError } from '../exit-codes.ts'
@@ -9,10 +12,10 @@ export interface VerifyCommandOptions {
   readonly json?: boolean
 }
 
-/** Further findings for one path are only counted, because a whole disk may be damaged. */
+/** Findings beyond this limit for one path are counted but not listed, because a whole disk may be corrupt. */
 const WAITING_FINDINGS_MAX = 100_000
 
-/** Fails if something is damaged. Files that the broker rebuilds, and notes, are not failures. */
+/** Fails if any data is corrupt. Notes and files that the broker will rebuild do not cause a failure. */
 export async function verify(
   context: CommandContext,
   paths: readonly string[],

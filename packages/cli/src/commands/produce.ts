@@ -1,4 +1,4 @@
-/** Owns `ottla produce`: each line becomes a record. A partition keeps the order of the lines. */
+/** Implements `ottla produce`, which sends each input line as a record. Within a partition, the order of the lines is preserved. */
 import { aborted, deferred } from '@ottla/base'
 import type { Timers } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
@@ -47,7 +47,7 @@ export async function produce(context: CommandContext, topic: string, options: P
   await using client = await context.openClient(options.bootstrap)
   await checkTopic(context, client, { topic, partition: options.partition, quiet })
   await using producer = new Producer(client, producerOptions(options))
-  // A progress line would mix with what the user types.
+  // Show no progress line for interactive input, because it would mix with what the user types.
   const isTyped = file === '-' && streams.inputIsTerminal
   const progress = isTyped ? null : new Progress(streams, context.clock)
   if (isTyped && !quiet) streams.writeError('Each line that you type becomes a record. Press Ctrl+D to finish.\n')
@@ -60,7 +60,8 @@ export async function produce(context: CommandContext, topic: string, options: P
       if (delivery.error !== null) break
       bytes += input.bytes
       progress?.update(delivery.stored, bytes)
-      // Wait after sending, not before: an interruption would lose these records.
+      // Wait for buffer space after sending and not before, because an interruption during the wait would lose the records that were
+      // already read.
       await producer.writable({ signal })
     }
   } catch (error) {
@@ -76,7 +77,7 @@ export async function produce(context: CommandContext, topic: string, options: P
   if (!quiet && streams.errorIsTerminal) streams.writeError(`${countOf(delivery.stored, 'record')} ${verb} ${topic}\n`)
 }
 
-/** Notes that a topic is new, because its name may be a typo. Throws NotFoundError if it has no such partition. */
+/** Warns if the topic does not exist, because its name may be a typo. Throws NotFoundError if the topic lacks the requested partition. */
 async function checkTopic(
   { signal, streams }: CommandContext,
   client: Client,
@@ -159,7 +160,7 @@ class Tally {
     await Promise.all(this.#open)
   }
 
-  /** Adds to the cause how many records were stored. Returns the cause itself if nothing was sent. */
+  /** Wraps the error with the number of records that were stored. Returns the error unchanged if nothing was sent. */
   failure(cause: unknown): unknown {
     if (this.#sent === 0) return cause
     const reason = cause instanceof Error ? cause.message : String(cause)
@@ -171,7 +172,7 @@ class Tally {
 /** Counts the records that are skipped because their transaction was aborted, or was still open when they were read. */
 class LeftOutRecords {
   readonly #counts = { aborted: 0, open: 0 }
-  /** For each partition: the first offset of an open transaction. */
+  /** The first offset of an open transaction, by partition. */
   readonly #open = new Map<string, number>()
 
   readonly add = ({ transaction, place: [topic, partition, offset] }: LeftOut): void => {
@@ -181,7 +182,9 @@ class LeftOutRecords {
     this.#open.set(place, Math.min(offset, this.#open.get(place) ?? offset))
   }
 
-  /** The short form reports only what may be missing; records of aborted transactions are not needed. */
+  /**
+   * Returns the summary. The short form omits records of aborted transactions, because only those of open transactions may be needed later.
+   */
   text({ isShort }: { readonly isShort: boolean }): string {
     const { aborted, open } = this.#counts
     const told = aborted === 0 || isShort ? '' : `Skipped ${countOf(aborted, 'record')} of aborted transactions.\n`
@@ -209,7 +212,7 @@ function parserOf(options: ProduceOptions, leftOut: LeftOutRecords): LineParser 
   })
 }
 
-/** Null if neither keys nor values have a schema. */
+/** Returns the record encoder, or null if neither keys nor values have a schema. */
 async function encoderOf(
   context: CommandContext,
   topic: string,
@@ -224,7 +227,7 @@ async function encoderOf(
 
 function producerOptions(options: ProduceOptions): ProducerOptions {
   const { compression = 'none', acks = 'all' } = options
-  // The topic limits the size of a record, not this command.
+  // Use the largest limit here, so that only the topic's own limit restricts the record size.
   const recordBytesMax = LINE_BYTES_MAX
   return { compression, recordBytesMax, acks: acks === 'all' ? 'all' : acks === '1' ? 1 : 0 }
 }

@@ -1,4 +1,4 @@
-/** Owns `ottla quota list` and `set`. */
+/** Implements `ottla quota list` and `set`. */
 import { alterQuotas, type ClientQuotas, listQuotas, type QuotaChange } from '@ottla/client/admin'
 import { parseRate, UsageError } from '../arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
@@ -26,7 +26,7 @@ export interface LimitOptions extends EntityOptions {
 
 type Entity = QuotaChange['entity']
 
-/** How the default of a type is shown. No user or client id can be mistaken for it in the JSON output, where it is null. */
+/** The label of a default entity in tables. JSON output uses null instead, which cannot be confused with a user or client id. */
 const EVERY = '(every other)'
 const NONE = 'none'
 
@@ -67,7 +67,7 @@ export async function set(context: CommandContext, options: LimitOptions): Promi
   if (Object.keys(values).length === 0) {
     throw new UsageError('Specify a quota: --produce, --fetch, --cpu, --partitions or --connections')
   }
-  // A quota that an earlier command set for an invalid entity can still be removed.
+  // Validate the entity only when a quota is set, so that a quota on an invalid entity can still be removed.
   if (Object.values(values).some((value) => value !== null)) rejectInvalidEntity(options)
   const isOfAddress = (name: string): boolean => name === 'connection_creation_rate'
   if (Object.keys(values).some((name) => isOfAddress(name) !== (entity.ip !== undefined))) {
@@ -79,7 +79,7 @@ export async function set(context: CommandContext, options: LimitOptions): Promi
     await retryChange(client, async () => await alterQuotas(client, [{ entity, values }], { signal }), { signal }),
   )
   const found = await listQuotas(client, entity, { signal: context.signal })
-  // The response also contains entities with more components than these.
+  // The response also contains entities that have additional components besides the requested ones.
   await show(
     context,
     found.filter((quotas) => Object.keys(quotas.entity).length === Object.keys(entity).length),
@@ -87,7 +87,7 @@ export async function set(context: CommandContext, options: LimitOptions): Promi
   )
 }
 
-/** Words for the default entity, and the ACL form of a principal, would be treated as literal names that match no client. */
+/** Rejects `<default>`, `*` and ACL-style principals, which brokers would treat as literal names that match no client. */
 function rejectInvalidEntity({ user, clientId, address }: EntityOptions): void {
   const isDefault = (name: string | undefined): boolean => name === '<default>' || name === '*'
   if (isDefault(user))

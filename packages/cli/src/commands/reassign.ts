@@ -1,4 +1,4 @@
-/** Owns `ottla cluster reassign`, which executes a plan, and `moves`, which lists and cancels reassignments. */
+/** Implements `ottla cluster reassign`, which executes a plan, and `moves`, which lists and cancels reassignments. */
 
 import type { Client } from '@ottla/client'
 import {
@@ -24,7 +24,7 @@ import { registeredBrokers } from '../registered-brokers.ts'
 
 export interface ReassignOptions extends BrokerOptions {
   readonly execute?: boolean
-  /** Bytes per second, for each broker, in each direction. */
+  /** The replication throttle in bytes per second. It applies to each broker in each direction. */
   readonly throttle?: number
   readonly json?: boolean
 }
@@ -39,7 +39,7 @@ export async function reassign(context: CommandContext, path: string, options: R
   await carryOut(context, wanted, { ...options, client, again: `ottla cluster reassign ${path} --execute` })
 }
 
-/** Throws UsageError. */
+/** Throws UsageError if --throttle is given without --execute. */
 export function checkThrottle({ execute = false, throttle }: ReassignOptions): void {
   if (throttle !== undefined && !execute) throw new UsageError('--throttle needs --execute')
 }
@@ -50,7 +50,7 @@ export interface CarryOutOptions extends ReassignOptions {
   readonly again: string
 }
 
-/** Shows the reassignments, and starts them with `execute`. */
+/** Prints the reassignments, and starts them if `execute` is set. */
 export async function carryOut(
   context: CommandContext,
   wanted: readonly PlannedReplicas[],
@@ -67,7 +67,7 @@ export async function carryOut(
   const refused = new Set(outcomes.filter(({ error }) => error !== null).map(keyOf))
   const begun = steps.filter((step) => !refused.has(keyOf(step)))
   const there = begun.filter(({ from, to }) => from.join() === to.join()).length
-  const rest = there === 0 ? '' : `\n${countOf(there, 'partition')} had these replicas already.`
+  const rest = there === 0 ? '' : `\n${countOf(there, 'partition')} already had the requested replicas.`
   const said = `${begun.length - there} reassignments have started: ottla cluster moves shows their progress.${rest}`
   await show(context, begun, { ...options, said })
   throwFirst(outcomes.map(({ error }) => error))
@@ -126,7 +126,7 @@ async function show(
   await print(context, `${table(['TOPIC', 'PARTITION', 'FROM', 'TO'], rows)}${said}\n`)
 }
 
-/** Waits until all moves have ended, because the throttle must be removed then. */
+/** Runs the moves with a throttle, and waits until all have completed so that it can remove the throttle. */
 async function moveThrottled(
   context: CommandContext,
   steps: readonly Step[],
@@ -177,7 +177,8 @@ async function cancelAll(
 ): Promise<void> {
   const taken = running.map(({ topic, partition }) => ({ topic, partition, replicas: null }))
   const outcomes = await alter(client, taken, outage)
-  // A move that has ended meanwhile, or whose cancellation got no response, is not in progress.
+  // NO_REASSIGNMENT_IN_PROGRESS is not a failure: the move has completed in the meantime, or an earlier attempt cancelled it and the
+  // response was lost.
   const errors = outcomes.map(({ error }) => (error?.error === 'NO_REASSIGNMENT_IN_PROGRESS' ? null : error))
   const cancelled = outcomes.filter(({ error }) => error === null).length
   const ended = errors.filter((error) => error === null).length - cancelled
@@ -186,7 +187,7 @@ async function cancelAll(
   throwFirst(errors)
 }
 
-/** Also removes the throttle of an earlier run. Returns whether there was one. */
+/** Removes the throttle, including one that an earlier run left. Returns whether a throttle was set. */
 async function removeThrottle(context: CommandContext, client: Client): Promise<boolean> {
   const remove = async (): Promise<boolean> => {
     const names = (await listTopics(client, context)).map(({ name }) => name)

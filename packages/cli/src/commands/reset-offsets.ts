@@ -1,6 +1,6 @@
 /**
- * Owns `ottla group reset-offsets`: computes new committed offsets for a group, shows them as a table, and sets them with --execute. It
- * rejects a group with active members, because their next commit would overwrite the new offsets.
+ * Implements `ottla group reset-offsets`, which computes new committed offsets for a group, shows them as a table, and commits them with
+ * --execute. It rejects a group with active members, because their next commit would overwrite the new offsets.
  */
 import { decodeText } from '@ottla/base'
 import type { Client } from '@ottla/client'
@@ -37,7 +37,7 @@ export interface ResetOptions extends BrokerOptions {
 type Target =
   | { readonly kind: 'offset' | 'before-end' | 'shift'; readonly count: number }
   | { readonly kind: 'look-up'; readonly at: OffsetSpec }
-  /** By the timestamp of the next record, or of the last one if the group has consumed everything. */
+  /** Finds the offset by the timestamp of the group's next record, or of its last record if the group has consumed everything. */
   | { readonly kind: 'copy'; readonly timeMs: number; readonly hasReadIt: boolean }
 
 interface Reset extends GroupPartition {
@@ -60,10 +60,10 @@ export async function resetOffsets(context: CommandContext, groupId: string, opt
   if (places.length === 0)
     throw new NotFoundError(`Group "${groupId}" has no committed offsets: specify topics with --topic`)
   const { plan, beyond } = await planOf(client, places, { current, signal })
-  // The name may be a typo, in which case the intended group keeps its offsets.
+  // Warn the user, because the name may be a typo, in which case the intended group would keep its old offsets.
   if (isNew) context.streams.writeError(`Group "${groupId}" does not exist. Setting its offsets creates it.\n`)
   if (target?.kind === 'look-up' && typeof target.at === 'object' && target.at.timestampMs > nowMs)
-    context.streams.writeError(`${options.to} is in the future: the group skips every record that is older.\n`)
+    context.streams.writeError(`${options.to} is in the future, so the group will skip all earlier records.\n`)
   if (beyond.length > 0) context.streams.writeError(beyondText(beyond, target))
   if (options.execute !== true) {
     const said = 'Nothing was changed: add --execute to set these offsets.'
@@ -86,7 +86,7 @@ function checkSelection(options: ResetOptions): void {
     throw new UsageError('Specify either --topic or --all-topics, or neither with --from-file')
 }
 
-/** Null with --from-file: the file has the offsets. */
+/** Returns the reset target, or null with --from-file, where the file contains the offsets. */
 function targetOf(options: ResetOptions, nowMs: number): Target | null {
   if (options.shiftBy !== undefined) return { kind: 'shift', count: options.shiftBy }
   if (options.byDuration !== undefined)
@@ -108,7 +108,7 @@ async function readFile(context: CommandContext, path: string, groupId: string):
   })
 }
 
-/** Returns whether the group does not exist yet. */
+/** Throws if the group has members. Returns true if the group does not exist yet. */
 async function rejectMembers(client: Client, groupId: string, signal: AbortSignal): Promise<boolean> {
   const [group] = await describeGroups(client, [groupId], { signal })
   const error = group?.error ?? null
@@ -147,7 +147,10 @@ interface PlannedOffset extends GroupPartition {
   readonly lag: number
 }
 
-/** An offset that was meant as a timestamp, or for another topic, would silently skip all records. */
+/**
+ * Returns a warning about offsets beyond the log end. A number that was meant as a timestamp, or for another topic, would otherwise
+ * silently skip all records.
+ */
 function beyondText(beyond: readonly PlannedOffset[], target: Target | null): string {
   const ends = beyond.map(({ topic, partition, end }) => `${topic}:${partition} at ${end}`).join(', ')
   const advice = target?.kind === 'offset' ? 'For a timestamp, use an ISO time or @milliseconds.\n' : ''
@@ -176,7 +179,7 @@ async function planOf(
   return { plan, beyond: plan.filter(({ end }, index) => wanted[index]! > end && end > beginnings[index]!) }
 }
 
-/** What is known of a partition before its reset. */
+/** The state of a partition before its offset is reset. */
 interface State {
   readonly place: Reset
   /** The committed offset. */
@@ -206,7 +209,8 @@ async function wantedOffsets(client: Client, states: readonly State[], signal: A
       throw new CommandError(`The group has no committed offset for "${topic}-${partition}" to shift: use --to`)
     }
     const { offset, timestampMs } = found.shift()!
-    // Other records with the same timestamp may follow, and are replayed rather than skipped.
+    // Skip the matching record only if it is the last in the log. Otherwise later records may have the same timestamp, and replaying is
+    // safer than skipping.
     const isLast = target.kind === 'copy' && target.hasReadIt && offset === end - 1 && timestampMs === target.timeMs
     // If no record is at or after the given time, the group resumes at the end.
     return offset < 0 || isLast ? end : offset

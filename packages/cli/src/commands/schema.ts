@@ -1,4 +1,4 @@
-/** Owns `ottla schema`. It uses only the registry's REST API, so it works with any registry and needs no Kafka connection. */
+/** Implements `ottla schema`. It uses only the registry's REST API, so it works with any registry and needs no Kafka connection. */
 import { printable } from '@ottla/base'
 import { UsageError } from '../arguments.ts'
 import { type CommandContext, print } from '../context.ts'
@@ -69,7 +69,7 @@ export async function register(
   const { readSchemaFiles, requestOf } = await import('../schemas/schema-files.ts')
   await withRegistry(context, options, async (registry) => {
     const files = await readSchemaFiles(context, given, { ...options, registry })
-    // Otherwise a rejected file would leave its imports registered.
+    // Check all files before registering any. Otherwise the imports of a rejected file would stay registered.
     if (files.length > 1) {
       const rejected = (await verdictsOf(registry, files, options)).filter(isRejection)
       if (rejected.length > 0) throw new CommandError(`Nothing was registered.\n${verdictsText(rejected).trimEnd()}`)

@@ -1,4 +1,4 @@
-/** Owns `ottla serve`: runs one service of `ottla start` without a broker, until the user interrupts it. */
+/** Implements `ottla serve`, which runs one service of `ottla start` without a broker, until the user interrupts it. */
 import { aborted } from '@ottla/base'
 import { NodeLogger } from '@ottla/base/logging'
 import { serveAlone } from '@ottla/server/standalone'
@@ -26,7 +26,8 @@ export async function serve(context: CommandContext, name: string, options: Serv
   const { host, port } = addressOf(options.listen)
   const ofFile = options.configFile === undefined ? [] : await settingsIn(context, options.configFile)
   const settings = Object.fromEntries([...ofFile, ...(options.set ?? []).map(parsePair)])
-  // Callers authenticate as themselves. The command's own credentials are those of the service's own client, if it uses one.
+  // Callers authenticate with their own credentials. The command's credentials are used only by the service's internal client, if it has
+  // one.
   await (await context.openClient(options.bootstrap))[Symbol.asyncDispose]()
   const cluster = {
     bootstrap: resolveBootstrap(options.bootstrap, clustersFile),

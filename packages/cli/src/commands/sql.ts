@@ -1,4 +1,4 @@
-/** Owns `ottla sql`: where the statements come from, and where their results go. The package `sql` runs them. */
+/** Implements `ottla sql`. This file reads the statements and writes their results, and the `sql` package executes them. */
 import { extname } from 'node:path'
 import { decodeText, printable } from '@ottla/base'
 import type { Prompt } from '@ottla/base/terminal'
@@ -66,14 +66,14 @@ function formatOf({ format, output }: SqlOptions): Format {
   throw new UsageError(`Cannot derive a format from "${output}": add --format, or use .csv, .jsonl or .parquet`)
 }
 
-/** Null if they come from the prompt. */
+/** Returns the statements to run, or null if they are read from the interactive prompt. */
 async function statementsOf(
   context: CommandContext,
   query: string | undefined,
   { file, output }: SqlOptions,
 ): Promise<string[] | null> {
   const { streams, signal } = context
-  if (query !== undefined && file !== undefined) throw new UsageError('Give either a query or --file')
+  if (query !== undefined && file !== undefined) throw new UsageError('Specify either a query or --file, not both')
   if (query === undefined && file === undefined && context.openPrompt !== undefined) {
     if (output !== undefined) throw new UsageError('--output needs a query')
     return null
@@ -97,7 +97,7 @@ async function scriptOf(input: AsyncIterable<Buffer>): Promise<string> {
 }
 
 class StatementRunner {
-  /** Of the current statement. */
+  /** The progress of the current statement. */
   progress: Progress
   readonly #context: CommandContext
   readonly #style: { readonly format: Format; readonly keepsFormulas: boolean }
@@ -145,7 +145,7 @@ class StatementRunner {
   }
 }
 
-/** An error or Ctrl+C ends the statement and discards the rest of the input, and the prompt continues. */
+/** Runs the interactive prompt. An error or Ctrl+C aborts the statement and discards the rest of the input, but the prompt stays open. */
 async function runPrompt(
   context: CommandContext,
   run: (text: string, signal: AbortSignal) => Promise<void>,

@@ -1,4 +1,4 @@
-/** Owns `ottla streams reset`. */
+/** Implements `ottla streams reset`. */
 import { printable } from '@ottla/base'
 import { planReset } from '@ottla/streams/reset'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'

@@ -1,4 +1,4 @@
-/** Owns `ottla top`: live on a terminal, otherwise one page as a table or as JSON. */
+/** Implements `ottla top`, which shows a live view on a terminal, and otherwise prints one page as a table or as JSON. */
 
 import { printable } from '@ottla/base'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
@@ -14,7 +14,7 @@ interface TopOptions extends BrokerOptions {
   readonly json?: boolean
 }
 
-/** The interval between the two counts from which a rate is computed. */
+/** The interval between the two samples from which a rate is computed. */
 const RATE_MS = 1_000
 
 export async function top(context: CommandContext, page: List, options: TopOptions): Promise<void> {
@@ -39,7 +39,7 @@ export async function top(context: CommandContext, page: List, options: TopOptio
   await print(context, text)
 }
 
-/** Returns an array for a page that shows a single list. */
+/** Returns the JSON output of a page. For a page that shows a single list, this is an array. */
 function figuresOf(reading: Reading): unknown {
   if (reading.page === 'topics') return reading.topics
   if (reading.page === 'groups') return reading.groups

@@ -1,8 +1,9 @@
 /**
- * Owns `ottla topic export`: writes partitions as log segments that Apache Kafka opens, with each batch at its offset.
+ * Implements `ottla topic export`, which writes partitions as log segments that Apache Kafka can open. Each batch keeps its offset.
  *
- * The batches get leader epoch 0, which is outside their checksum. A Java consumer commits the epoch of its last batch, and ignores the
- * metadata of a partition whose epoch is lower. Kafka builds the indexes and the producer state when it starts.
+ * The leader epoch of each batch is set to 0, which does not affect its checksum. This is needed because a Java consumer commits the epoch
+ * of its last batch, and ignores the metadata of a partition whose epoch is lower. Kafka builds the indexes and the producer state when it
+ * starts.
  */
 import { join } from 'node:path'
 import type { Disk, DiskFile } from '@ottla/base/disk'
@@ -23,11 +24,11 @@ interface Place {
   readonly partition: number
 }
 
-/** In the header of a batch. */
+/** The position of the leader epoch in the batch header. */
 const LEADER_EPOCH_AT = 12
-/** Kafka's default. */
+/** Kafka's default segment size. */
 const SEGMENT_BYTES_MAX = 1024 ** 3
-/** Kafka's indexes have 32 bits for an offset within a segment. */
+/** Kafka's indexes store an offset relative to the segment in 32 bits. */
 const SEGMENT_OFFSETS_MAX = 2 ** 31 - 1
 
 export async function exportTopics(context: CommandContext, names: string[], options: ExportOptions): Promise<void> {
@@ -47,7 +48,7 @@ export async function exportTopics(context: CommandContext, names: string[], opt
   }
   const starts = await offsetsAt('beginning', 'read_uncommitted')
   const ends = await offsetsAt('end', 'read_uncommitted')
-  // No coordinator of the other cluster would ever end such a transaction.
+  // Reject open transactions, because no coordinator of the destination cluster would ever end them.
   const open = (await offsetsAt('end', 'read_committed')).findIndex((stable, i) => stable < ends[i]!)
   if (open >= 0) {
     const { topic, partition } = places[open]!
@@ -86,7 +87,9 @@ async function exportPartition(
 class SegmentFiles implements Disposable {
   readonly #disk: Disk
   readonly #directory: string
-  /** Kafka takes the log start offset from the name of the first segment. Compaction may have removed the batches there. */
+  /**
+   * The log start offset, which Kafka derives from the name of the first segment. Compaction may have removed the batches at that offset.
+   */
   readonly #startOffset: number
   #active: { readonly file: DiskFile; readonly baseOffset: number; bytes: number } | null = null
 
@@ -106,7 +109,7 @@ class SegmentFiles implements Disposable {
     this.#active!.bytes += batch.length
   }
 
-  /** The name of an empty segment gives an empty log its end offset. */
+  /** Completes the export. For an empty log it writes an empty segment, from whose name Kafka derives the end offset. */
   async finish(): Promise<void> {
     if (this.#active === null) await this.#roll(this.#startOffset)
     await this.#active!.file.sync()

@@ -1,6 +1,6 @@
 /**
- * Owns `ottla topic create --like`: creates topics with the partition counts and settings of the topics with the same names on another
- * cluster. Their records can then be copied, and have the same retention.
+ * Implements `ottla topic create --like`, which creates topics with the partition counts and settings of the same topics on another
+ * cluster. Records that are copied afterwards then have the same retention.
  */
 
 import type { Client } from '@ottla/client'
@@ -11,13 +11,13 @@ import { CommandError, throwFirst } from '../exit-codes.ts'
 
 /** These settings refer to brokers of the other cluster, or make a topic the mirror of another one. */
 const OF_THAT_CLUSTER = /^(leader|follower)\.replication\.throttled\.replicas$|^mirror\./
-/** The new cluster's default suits its replication factor, so these are copied only if the topic overrides them. */
+/** This setting is copied only if the topic overrides it, because the new cluster's default matches its own replication factor. */
 const MIN_IN_SYNC = 'min.insync.replicas'
 
 export interface LikeOptions {
-  /** The brokers of the other cluster. */
+  /** The bootstrap brokers of the other cluster. */
   readonly like: string
-  /** A file with the client settings for them. If absent, neither TLS nor SASL is used. */
+  /** A file with the client settings for the other cluster. If absent, neither TLS nor SASL is used. */
   readonly likeConfig?: string | undefined
 }
 
@@ -42,7 +42,7 @@ export async function likeThere(
     const { entries } = configs.find(({ resource }) => resource.name === topic.name)!
     const size = topic.partitions ?? partitions.length
     const here = planned.find(({ name }) => name === topic.name)?.configs
-    // The topic cannot be created; the actual attempt reports why.
+    // The topic failed validation. The real create request will report the reason.
     if (here === undefined) return { ...topic, partitions: size }
     const { wanted, unknown } = differing(entries, here)
     if (unknown.length > 0) {
@@ -55,8 +55,8 @@ export async function likeThere(
 }
 
 /**
- * Returns the settings that a new topic needs to match the other one. They include defaults, because those of the two clusters may differ:
- * with a shorter retention the copied records would be deleted.
+ * Returns the settings that a new topic needs to match the topic on the other cluster. Defaults are compared too, because they may differ
+ * between the clusters. For example, a shorter default retention would delete the copied records.
  */
 function differing(
   there: readonly ConfigEntry[],

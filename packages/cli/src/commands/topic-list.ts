@@ -1,4 +1,4 @@
-/** Owns `ottla topic list`: topics, or partitions with a problem. */
+/** Implements `ottla topic list`, which lists topics, or the partitions that have a problem. */
 
 import type { Client } from '@ottla/client'
 import { describeConfigs, listTopics, type TopicDescription } from '@ottla/client/admin'
@@ -37,7 +37,7 @@ export async function list(context: CommandContext, options: ListOptions): Promi
   await print(context, table(['TOPIC', 'PARTITIONS', 'REPLICATION'], rows))
 }
 
-/** Throws UsageError. */
+/** Compiles the name filter. Throws UsageError if the pattern is not a valid regular expression. */
 function matcherOf(pattern: string | undefined): (name: string) => boolean {
   if (pattern === undefined) return () => true
   try {

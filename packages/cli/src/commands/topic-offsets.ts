@@ -1,4 +1,4 @@
-/** Owns `ottla topic offsets`: finds the offset of a position in each partition. */
+/** Implements `ottla topic offsets`, which looks up the offset of a position in each partition. */
 
 import { forEachAtOnce } from '@ottla/base'
 import { formatIsoTime } from '@ottla/base/time'

@@ -60,5 +60,5 @@ test('skips a broker without free space, and fails if too few brokers remain', (
     [1, 3],
   ])
   assert.throws(() => planned(brokers, [[1], [1]], { count: 3 }), TooFewBrokersError)
-  assert.throws(() => planned(brokers, [[1]], { count: 4 }), /Cannot give "t-0" 4 replicas: only 3 brokers/)
+  assert.throws(() => planned(brokers, [[1]], { count: 4 }), /Cannot assign 4 replicas to "t-0": only 3 brokers/)
 })

@@ -1,4 +1,4 @@
-/** Owns `ottla topic alter --replication-factor`: each partition of the topic gets this many replicas, by a reassignment. */
+/** Implements `ottla topic alter --replication-factor`, which reassigns each partition of the topic to the given number of replicas. */
 import { describeTopics } from '@ottla/client/admin'
 import type { BalancedBroker, BalancedPartition, ClusterState } from '../balance/cluster-state.ts'
 import { TooFewBrokersError } from '../balance/plan.ts'
@@ -30,10 +30,10 @@ export async function alterReplicas(
 }
 
 /**
- * Chooses the brokers for a topic whose replication factor changes. Pure.
+ * Chooses the brokers for a topic whose replication factor changes. It has no side effects.
  *
- * Existing replicas are retained as far as possible, in their order, so that leaders do not change and little is copied. New ones go to a
- * machine and a rack that have no replica yet, and there to the broker with the fewest bytes. Throws TooFewBrokersError.
+ * Existing replicas and their order are retained as far as possible, so that leaders do not change and little data is copied. A new replica
+ * goes to a host and rack that have no replica yet, and among those to the broker with the fewest bytes. Throws TooFewBrokersError.
  */
 export function planReplicaCount(
   { brokers, partitions }: ClusterState,
@@ -89,11 +89,12 @@ function chosen({ topic, partition, replicas: existing, bytes }: BalancedPartiti
   const replicas = take(kept, others, choice)
   if (replicas.length === count) return replicas
   const reason = `only ${replicas.length} brokers host a replica, or are running and have disk space for one`
-  throw new TooFewBrokersError(`Cannot give "${topic}-${partition}" ${count} replicas: ${reason}`)
+  throw new TooFewBrokersError(`Cannot assign ${count} replicas to "${topic}-${partition}": ${reason}`)
 }
 
 /**
- * Adds candidates until there are `count`, each time the first of those that share the fewest failure domains with the ones already chosen.
+ * Adds candidates until there are `count` replicas. Each step picks the first candidate that shares the fewest failure domains with the
+ * replicas chosen so far.
  */
 function take(before: readonly number[], candidates: readonly number[], { running, count }: Choice): number[] {
   const taken = [...before]

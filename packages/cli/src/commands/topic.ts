@@ -1,4 +1,4 @@
-/** Owns `ottla topic create`, `describe`, `alter`, `delete` and `add-partitions`. */
+/** Implements `ottla topic create`, `describe`, `alter`, `delete` and `add-partitions`. */
 
 import type { Client } from '@ottla/client'
 import {
@@ -25,7 +25,7 @@ import { replicationOf } from './topic-list.ts'
 
 const TIERED_TITLES = ['ON DISK FROM', 'COPIED TO', 'ON DISK', 'IN STORE', 'TO COPY']
 
-/** The default replication factor of a new topic, if there are that many machines. */
+/** The default replication factor of a new topic, provided that the cluster has this many hosts. */
 const COPIES = 3
 
 export interface CreateOptions extends BrokerOptions {
@@ -59,7 +59,8 @@ export async function create(context: CommandContext, names: readonly string[], 
     },
     { signal },
   )
-  // After a lost response the client treats every topic of the requested size as newly created.
+  // After a lost response, the client reports any existing topic of the requested size as created. Compare topic ids to detect topics that
+  // existed before.
   const isOld = ({ name, topicId }: CreatedTopic): boolean => existed.get(name)?.topicId === topicId
   const created = answered.map((outcome) =>
     outcome.error === null && isOld(outcome) ? { ...outcome, error: new TopicExistsError(outcome.name) } : outcome,
@@ -81,7 +82,7 @@ export async function create(context: CommandContext, names: readonly string[], 
     )
   } else {
     for (const { name, partitions, replicationFactor } of done) {
-      // Kafka before 2.4 returns neither.
+      // Kafka before 2.4 returns neither the partition count nor the replication factor.
       const size =
         partitions < 0 ? '' : ` with ${countOf(partitions, 'partition')}, replication factor ${replicationFactor}`
       await print(context, `Created topic ${name}${size}\n`)
@@ -109,7 +110,7 @@ async function modelled(
   return await (await import('./topic-like.ts')).likeThere(context, client, { topics, like, likeConfig })
 }
 
-/** Brokers on one host fail together, so more replicas would help little there. */
+/** Warns about topics with a single replica, but not if all brokers share one host, because they would fail together anyway. */
 function warnAboutSingleReplicas(
   { streams }: CommandContext,
   client: Client,
@@ -126,7 +127,7 @@ function warnAboutSingleReplicas(
 }
 
 class TopicExistsError extends CommandError {
-  /** Named like a broker's error, so that the exit code is the same. */
+  /** This field has the name of the corresponding broker error, so that the exit code is the same. */
   readonly error = 'TOPIC_ALREADY_EXISTS'
 
   constructor(name: string) {
@@ -135,7 +136,7 @@ class TopicExistsError extends CommandError {
 }
 
 class NoTopicError extends CommandError {
-  /** Named like a broker's error, so that the exit code is the same. */
+  /** This field has the name of the corresponding broker error, so that the exit code is the same. */
   readonly error = 'UNKNOWN_TOPIC_OR_PARTITION'
 
   constructor(name: string) {
@@ -143,7 +144,7 @@ class NoTopicError extends CommandError {
   }
 }
 
-/** Returns null if the topic has the requested size. */
+/** Returns a note if the existing topic differs from the requested partition count or replication factor, and null otherwise. */
 function difference({ name, partitions }: TopicDescription, wanted: CreateOptions): string | null {
   const replicas = replicationOf(partitions)
   const isWanted =
@@ -162,7 +163,7 @@ async function existing(
   return new Map(topics.filter(({ error }) => error === null).map((topic) => [topic.name, topic]))
 }
 
-/** A topic that exists now and did not exist before the first attempt was created by it. */
+/** Treats a topic as created by this command if it exists now but did not exist before the first attempt. */
 async function withCreatedBefore(
   client: Client,
   outcomes: readonly CreatedTopic[],
@@ -248,7 +249,7 @@ export async function remove(
     },
     { signal },
   )
-  // After a lost response the client treats every topic that does not exist as deleted.
+  // After a lost response, the client reports any missing topic as deleted, even if it never existed.
   const outcomes = answered.map(({ name, error }) => {
     return { name, error: error === null && !existed.has(name) ? new NoTopicError(name) : error }
   })
@@ -287,7 +288,7 @@ async function detailsOf(client: Client, topic: TopicDescription, signal: AbortS
   const isTiered = settings['remote.storage.enable'] === 'true'
   const { found, errors } = await boundsOf(client, { name, partitions: led, isTiered }, signal)
   const leaders = [...new Set(led.map(({ leader }) => leader))]
-  // A user who is not authorized to describe the log directories still gets the rest.
+  // A user who is not authorized to describe the log directories still gets the rest of the description.
   const tiers = isTiered
     ? await describeRemoteLogs(client, { topic: name, nodeIds: leaders, signal }).catch(() => [])
     : []

@@ -1,4 +1,4 @@
-/** Owns `ottla transaction list` and `describe`. hanging-transactions.ts has the other commands. */
+/** Implements `ottla transaction list` and `describe`. The other transaction commands are in hanging-transactions.ts. */
 import { formatIsoTime } from '@ottla/base/time'
 import { describeTransactions, listTransactions, type TransactionDescription } from '@ottla/client/admin'
 import { parseDuration, parseKnown } from '../arguments.ts'
@@ -6,7 +6,7 @@ import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { throwFirst } from '../exit-codes.ts'
 import { fields, json, table } from '../output.ts'
 
-/** States of a transaction that has no end marker in some partition. */
+/** The states in which a transaction still lacks its end marker in at least one partition. */
 const OPEN_STATES = ['Ongoing', 'PrepareCommit', 'PrepareAbort']
 const STATES = ['Empty', ...OPEN_STATES, 'CompleteCommit', 'CompleteAbort']
 
@@ -20,7 +20,7 @@ export interface ListOptions extends BrokerOptions {
 export async function list(context: CommandContext, options: ListOptions): Promise<void> {
   const { state, match, olderThan } = options
   const isByAge = olderThan !== undefined
-  // Brokers report the time since the start even for a transaction that has ended.
+  // When filtering by age, default to the open states, because brokers also report a duration for transactions that have ended.
   const states = state?.map((text) => parseKnown(text, STATES, 'transaction state')) ?? (isByAge ? OPEN_STATES : [])
   const filter = {
     states,

@@ -1,4 +1,4 @@
-/** Owns `ottla user list`, `set` and `remove`: the SCRAM credentials of users. */
+/** Implements `ottla user list`, `set` and `remove`, which manage SCRAM credentials. */
 import { deleteUserCredential, listUserCredentials, setUserCredential, type UserCredential } from '@ottla/client/admin'
 import { UsageError } from '../arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
@@ -49,7 +49,7 @@ export async function remove(context: CommandContext, user: string, options: Mec
   await print(context, `User ${user} can no longer authenticate with ${options.mechanism}\n`)
 }
 
-/** A Windows editor or shell may have saved the file. */
+/** Reads the first input line, allowing for the encoding and line endings that a Windows editor or shell may have used. */
 async function firstLine({ streams, signal }: CommandContext): Promise<string> {
   const lines = inputLines(streams.input(), { encoding: undefined, isText: true })
   for await (const [line] of untilAborted(lines, signal)) if (line !== undefined) return line.toString('utf8')

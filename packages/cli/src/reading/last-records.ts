@@ -1,6 +1,6 @@
 /**
- * Finds where the last N records of partitions begin. Offset arithmetic is not enough: compaction removes records, and transaction markers
- * take offsets. So the records are counted, in growing windows backwards from the end.
+ * Finds the offset at which the last N records of each partition begin. Subtracting N from the end offset is not enough, because compaction
+ * removes records and transaction markers occupy offsets. So the records are counted in growing windows, backwards from the end.
  */
 
 import type { Client } from '@ottla/client'
@@ -15,7 +15,7 @@ interface Place {
 export interface LastRecords extends Place {
   /** How many records are wanted. */
   readonly count: number
-  /** The offset after the last of them. */
+  /** The offset after the last wanted record. */
   readonly end: number
 }
 
@@ -27,11 +27,11 @@ interface Window extends LastRecords {
   /** The current window is [from, to). */
   from: number
   to: number
-  /** The records in [from, end). */
+  /** The number of records found in [from, end). */
   found: number
 }
 
-/** Returns for each partition the offset from which it has `count` records, or all that remain. */
+/** Returns, for each partition, the offset of the first of its last `count` records. If it has fewer records, all of them are included. */
 export async function startsOfLast(
   client: Client,
   places: readonly LastRecords[],
@@ -60,7 +60,7 @@ export async function startsOfLast(
   return windows.map(({ from }) => from)
 }
 
-/** Advances the start of each window past the surplus records. All of them are in the last window. */
+/** Advances the start of each window past the surplus records, which all lie in the most recently read window. */
 async function skipSurplus(windows: readonly Window[], read: ReadBatches): Promise<void> {
   const tooLong = new Map(windows.filter(({ found, count }) => found > count).map((window) => [keyOf(window), window]))
   if (tooLong.size === 0) return
@@ -77,7 +77,7 @@ async function skipSurplus(windows: readonly Window[], read: ReadBatches): Promi
   }
 }
 
-/** A batch that lies entirely within the window is not decoded. */
+/** Counts the records of the batch that lie in the window. A batch that lies entirely within the window is counted without decoding it. */
 function countIn(batch: FetchedBatch, { from, to }: Window): number {
   const { baseOffset, lastOffset, recordCount } = batch.header
   return baseOffset >= from && lastOffset < to ? recordCount : batch.records().length

@@ -5,7 +5,7 @@ import type { Client } from '@ottla/client'
 import { listOffsets, type OffsetAnswer, type OffsetQuery } from '@ottla/client/admin'
 import { CommandError } from '../exit-codes.ts'
 
-/** How long a partition may be without a leader, or its leader unresponsive, in ms. An election takes less. */
+/** How long to wait for a partition that has no leader or an unresponsive leader, in ms. A leader election takes less time than this. */
 const WAIT_MS_MAX = 10_000
 
 export interface PartitionOffsets {
@@ -22,7 +22,7 @@ export async function offsetsWherePossible(
 ): Promise<PartitionOffsets> {
   const isLed = ({ topic, partition }: OffsetQuery): boolean => client.metadata.leader(topic, partition) !== undefined
   const leaderless = queries.filter((query) => !isLed(query))
-  // This waits for elections. The partitions that then have a leader are queried below.
+  // This request only waits for pending leader elections. The partitions that have a leader afterwards are queried below.
   if (leaderless.length > 0) await listOffsets(client, leaderless, { timeoutMs: WAIT_MS_MAX, signal }).catch(() => {})
   signal.throwIfAborted()
   const byLeader = Map.groupBy(queries.filter(isLed), ({ topic, partition }) => {

@@ -10,7 +10,7 @@ import { type ReadBatches, startsOfLast } from './last-records.ts'
 export interface Selection {
   readonly selected: readonly TopicPartitions[]
   readonly from: Position
-  /** Null to read indefinitely. */
+  /** The position at which to stop, or null to read indefinitely. */
   readonly until: Position | null
 }
 
@@ -18,14 +18,14 @@ export interface ReadRange {
   readonly topic: string
   readonly partition: number
   readonly from: number
-  /** Infinity to read indefinitely. */
+  /** The offset at which to stop, or Infinity to read indefinitely. */
   readonly until: number
 }
 
 export interface LookUpOptions {
-  /** `end` is the last stable offset for read_committed. */
+  /** The isolation level. With read_committed, the position `end` means the last stable offset. */
   readonly isolation: Isolation
-  /** Counts records for positions like -10. */
+  /** Reads batches in order to count records, for positions such as -10. */
   readonly read: ReadBatches
   readonly signal: AbortSignal
 }
@@ -39,7 +39,9 @@ export async function rangesOf(
   if (until?.kind === 'beginning')
     throw new UsageError('There are no records before the beginning: --until must be end, an offset or a time')
   if (from.kind === 'offset' && until?.kind === 'offset' && from.offset > until.offset)
-    throw new UsageError(`Offset ${from.offset} comes after offset ${until.offset}: --from must be the lower one`)
+    throw new UsageError(
+      `Offset ${from.offset} comes after offset ${until.offset}: --from must not be greater than --until`,
+    )
   if (from.kind === 'time' && until?.kind === 'time' && from.timeMs > until.timeMs)
     throw new UsageError('The time of --from is later than that of --until')
   const places = await resolvePartitions(client, selected, options.signal)
@@ -72,7 +74,7 @@ async function offsetsAt(
   return (await ask({ timestampMs: position.timeMs })).map((offset, index) => (offset < 0 ? ends[index]! : offset))
 }
 
-/** An offset beyond the end of every partition was probably meant as a timestamp, or for another topic. */
+/** Throws if the offset is beyond the end of every partition, because it was probably meant as a timestamp or for another topic. */
 function rejectBeyondEnd(offset: number, ends: readonly number[]): void {
   const last = Math.max(...ends)
   if (ends.length === 0 || offset <= last) return

@@ -11,11 +11,11 @@ interface CommittedOffset {
   readonly offset: number
 }
 
-/** In ms since 1970. Both are null if the partition has no records, or had none yet when the group committed. */
+/** Timestamps in epoch milliseconds. Both are null if the partition has no records, or had none yet when the group committed. */
 export interface ReadTimes {
   /** The timestamp of the first record that the group has not consumed; null if it has consumed everything. */
   readonly nextMs: number | null
-  /** If the group has consumed everything: the timestamp of the last record. */
+  /** The timestamp of the last record. It is set only if the group has consumed everything. */
   readonly lastMs: number | null
 }
 

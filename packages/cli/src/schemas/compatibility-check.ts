@@ -1,6 +1,7 @@
 /**
- * Tests whether the registry would accept a schema and its imports, and changes nothing. The registry gives the verdict, unless an import
- * is new or changed: a request cannot refer to an unregistered schema, so that verdict is computed here, with the registry's level.
+ * Checks whether the registry would accept a schema and its imports, without registering anything. Normally the registry decides. If an
+ * import is new or changed, the check runs locally with the registry's compatibility level, because a request cannot refer to an
+ * unregistered schema.
  */
 import { SchemaRegistryError } from '@ottla/client/errors'
 import { referencedSchemas, schemaOf, subjectSegment } from '@ottla/client/registry'
@@ -11,7 +12,7 @@ import { ifFound, subjectPath } from './subjects.ts'
 
 export interface Verdict {
   readonly subject: string
-  /** `new`: the subject has no versions. `registered`: it already has this schema. */
+  /** `new` means that the subject has no versions, and `registered` means that it already has this schema. */
   readonly result: 'new' | 'registered' | 'compatible' | 'incompatible' | 'invalid'
   readonly messages: readonly string[]
 }
@@ -28,7 +29,7 @@ export class CompatibilityCheck {
     this.#normalize = normalize
   }
 
-  /** The imports of the file must have been checked before. */
+  /** Checks one file. Its imports must already have been checked. */
   async verdictOf(file: SchemaFile): Promise<Verdict> {
     try {
       return { subject: file.subject, ...(await this.#check(file)) }
@@ -51,7 +52,7 @@ export class CompatibilityCheck {
         return { result: 'registered', messages: [] }
       }
     }
-    // Some registries do not validate a schema that they have nothing to compare with.
+    // Check locally if the subject has no versions, because some registries then skip validation.
     const isRemote = isResolved && versions.length > 0
     const { isCompatible, messages } = isRemote ? await this.#ask(file) : await this.#compare(file, versions)
     return { result: versions.length === 0 ? 'new' : isCompatible ? 'compatible' : 'incompatible', messages }

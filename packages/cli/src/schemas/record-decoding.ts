@@ -14,7 +14,7 @@ const WARNINGS_MAX = 10
 export class RecordDecoder {
   readonly #registry: RegistryAccess
   readonly #warn: (text: string) => void
-  /** The decoder, or the reason why there is none, by the end of the schema's path. */
+  /** Caches the decoder of each schema, or the reason why it has none. The key is the last part of the schema's path in the registry. */
   readonly #decoders = new Map<string, SchemaDecoder | string>()
   #warnings = 0
 
@@ -44,7 +44,7 @@ export class RecordDecoder {
     const { head, body } = mark
     try {
       const json = decoder.read(body.take(body.left), head === body ? undefined : head.take(head.left))
-      // Line breaks in valid JSON are whitespace.
+      // Replace line breaks to keep the record on one line. In valid JSON they can only be whitespace.
       return Buffer.from(json.replaceAll(/[\r\n]/g, ' '))
     } catch (error) {
       return this.#undecoded(record, part, `it does not match the schema ${mark.schema}: ${(error as Error).message}`)
@@ -70,10 +70,10 @@ export class RecordDecoder {
   }
 }
 
-/** Null if the key or value has no schema id. */
+/** Returns the schema reference of the key or value, or null if it has no schema id. */
 function markOf(record: PrintableRecord, part: 'key' | 'value'): ReturnType<typeof readMark> | null {
   const bytes = record[part]
-  // This test avoids an exception for each plain record.
+  // This check avoids the cost of an exception for each record that has no schema.
   if (bytes === null || (bytes[0]! > 1 && record.headers.length === 0)) return null
   try {
     return readMark(bytes, { part, headers: record.headers })

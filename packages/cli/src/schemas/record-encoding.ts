@@ -20,7 +20,7 @@ export interface EncodingOptions extends RegistryOptions {
 /** Rejects with InputError. A null key or value stays null. */
 export type RecordEncoder = (record: ProducerRecord, lineNumber: number) => Promise<ProducerRecord>
 
-/** The version of each schema is fixed here, so all records of a run have the same one. */
+/** Resolves each schema version once, so that all records of a run use the same version. */
 export async function recordEncoder(
   context: CommandContext,
   topic: string,

@@ -16,10 +16,13 @@ export interface RegistryOptions extends BrokerOptions {
 
 export interface RegistryAccess extends Pick<RegistryConnection, 'ask' | 'askAny'> {
   readonly address: RegistryAddress
-  /** Whether the user has named no registry. */
+  /** Whether the default registry is used, because the user has not specified one. */
   readonly isAssumed: boolean
   readonly advice: string
-  /** Sends DELETE to the first address that responds. It is never retried: a second deletion of `latest` would remove another version. */
+  /**
+   * Sends DELETE to the first address that responds. The request is never retried, because deleting `latest` twice would remove two
+   * versions.
+   */
   deleteOnce(path: string): Promise<unknown>
 }
 
@@ -29,11 +32,11 @@ const BACKOFF = { firstMs: 100, maxMs: 1_000 }
 export const REGISTRY_ADVICE =
   'Set the registry with --registry URL, and its credentials with basic.auth.user.info in --command-config'
 
-/** Sends no request. */
+/** Builds the registry client from the options, without sending a request. */
 export async function registryOf(context: CommandContext, options: RegistryOptions): Promise<RegistryAccess> {
   const { address, isAssumed } = await addressOf(context, options)
   const connection = new RegistryConnection(address)
-  // Apache Kafka closes a connection that speaks HTTP, and a retry would not change that.
+  // Apache Kafka closes a connection that sends HTTP to its port, so retrying that error is pointless.
   const canRetry = (error: unknown): boolean =>
     error instanceof SchemaRegistryError && (isAssumed ? error.code === 'failing' : error.isTemporary)
   const requester = { backoff: BACKOFF, ports: { clock: context.clock, timers: systemTimers, random: systemRandom } }

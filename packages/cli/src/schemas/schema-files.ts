@@ -36,7 +36,7 @@ const TYPES: ReadonlyMap<string, SchemaType> = new Map([
 /** The Avro types that are not types of JSON Schema, and can be the type of a whole schema. */
 const AVRO_TYPES: readonly unknown[] = ['record', 'enum', 'fixed', 'map']
 
-/** Returns each file once, after its imports. So the given file is the last. */
+/** Returns each file once, in dependency order, so the given file comes last. */
 export async function readSchemaFiles(
   context: CommandContext,
   { subject, file }: { readonly subject: string; readonly file: string },
@@ -71,7 +71,7 @@ export async function readSchemaFiles(
   return [...files.values(), { ...main, subject }]
 }
 
-/** Line endings are converted, so that a checkout on Windows has the same schema. */
+/** Reads the file and normalizes its line endings, so that a checkout on Windows yields the same schema. */
 async function readText({ streams }: CommandContext, path: string): Promise<string> {
   const bytes = path === '-' ? Buffer.concat(await Array.fromAsync(streams.input())) : await streams.wholeFile(path)
   const text = decodeText(bytes).text.replaceAll('\r\n', '\n')
@@ -87,7 +87,7 @@ function typeOf(file: string, text: string, { type }: FileOptions): SchemaType {
   return found === 'JSON' && isAvro(text) ? 'AVRO' : found
 }
 
-/** Avro schemas are often stored as `.json`. The registry reports a syntax error. */
+/** Detects an Avro schema, which is often stored in a `.json` file. Syntax errors are left for the registry to report. */
 function isAvro(text: string): boolean {
   try {
     const schema = JSON.parse(text)
@@ -114,7 +114,7 @@ function importsOf(name: string, text: string): string[] {
 }
 
 async function readImport(context: CommandContext, name: string, directories: readonly string[]): Promise<string> {
-  // As in protoc. Otherwise a schema could have any file of this machine sent to the registry.
+  // Reject absolute paths, "." and "..", as protoc does. Otherwise a schema could cause any local file to be sent to the registry.
   if (name.split(/[\\/]/).some((part) => /^\.{0,2}$/.test(part)))
     throw new CommandError(`The import "${name}" must be a relative path without "." and ".."`)
   for (const directory of directories) {
@@ -129,11 +129,11 @@ async function readImport(context: CommandContext, name: string, directories: re
   )
 }
 
-/** The body of a request. `versions` has the registered version of each import. */
+/** Builds the request body for a schema. `versions` contains the registered version of each import. */
 export function requestOf(file: SchemaFile, versions: ReadonlyMap<SchemaFile, number>): object {
   const imported = file.imports.map((one) => ({ name: one.subject, subject: one.subject, version: versions.get(one) }))
   const references = [...file.references, ...imported]
-  // Old registries know only Avro, and neither of these fields.
+  // Old registries support only Avro and know neither of these fields, so the fields are sent only when they are needed.
   return {
     schema: file.text,
     ...(file.type !== 'AVRO' && { schemaType: file.type }),

@@ -1,4 +1,4 @@
-/** The arguments that name versions of subjects, and the exit codes of a registry's errors. */
+/** Parses the arguments that name subject versions, and maps registry errors to exit codes. */
 import { SchemaRegistryError } from '@ottla/client/errors'
 import { subjectSegment } from '@ottla/client/registry'
 import { UsageError } from '../arguments.ts'
@@ -32,7 +32,7 @@ export function idPath(id: string): string {
   return `/schemas/ids/${id}`
 }
 
-/** Resolves with null if the registry does not have what was requested. */
+/** Resolves with null if the registry reports that the resource does not exist. */
 export async function ifFound<T>(request: Promise<T>): Promise<T | null> {
   try {
     return await request
@@ -42,7 +42,7 @@ export async function ifFound<T>(request: Promise<T>): Promise<T | null> {
   }
 }
 
-/** Throws the error, or a replacement that has the exit code of the registry's failure. */
+/** Rethrows a registry error, wrapped if necessary in an error class that has the appropriate exit code. */
 export function throwWithExitCode(cause: unknown): never {
   if (!(cause instanceof SchemaRegistryError)) throw cause
   const { code, status, message } = cause

@@ -1,4 +1,7 @@
-/** Owns the text formats of `ottla sql`. A value stays text: no terminal obeys it, and no spreadsheet evaluates it. */
+/**
+ * Implements the text output formats of `ottla sql`. Values are escaped so that a terminal does not interpret them and a spreadsheet does
+ * not evaluate them.
+ */
 import { printable } from '@ottla/base'
 import type { QueryResult, ResultColumn } from '@ottla/sql'
 import { padded, widthOf } from '../text-width.ts'
@@ -14,11 +17,14 @@ export interface ResultStyle {
 
 type Row = readonly (string | null)[]
 
-/** A longer cell is not truncated, but does not widen the other rows. */
+/** The maximum column width. A longer cell is printed in full, but does not widen the column in other rows. */
 const PADDING_MAX = 80
 const FORMULA = /^(\s*[=+\-@]|[\t\r])/
 const NUMBER = /^[-+]?\d+(\.\d+)?$/
-/** DuckDB writes these words without quotes, which is not JSON. Matches strings too, so that they are skipped. */
+/**
+ * Matches NaN and Infinity, which DuckDB writes without quotes although that is invalid JSON. It also matches strings, so that their
+ * content is skipped.
+ */
 const NON_FINITE = /"[^"\\]*(?:\\.[^"\\]*)*"|NaN|-?Infinity/g
 
 export function resultText(result: QueryResult, style: ResultStyle): AsyncGenerator<string> {
@@ -45,7 +51,7 @@ async function* tableText(result: QueryResult, { signal }: ResultStyle): AsyncGe
   if (widths === null) yield `${names.join('  ')}\n`
 }
 
-/** RFC 4180 with LF. NULL is an empty field, and an empty string is `""`. */
+/** Writes CSV (RFC 4180) with LF line endings. NULL is an empty field, and an empty string is `""`. */
 async function* csvText(result: QueryResult, style: ResultStyle): AsyncGenerator<string> {
   const { columns } = result
   const field = (cell: string | null, column?: ResultColumn): string => {
@@ -66,7 +72,7 @@ async function* jsonLines(result: QueryResult, { signal }: ResultStyle): AsyncGe
 }
 
 function strictJson(json: string): string {
-  // A value of the type JSON keeps its original whitespace, which may break the line.
+  // A value of type JSON keeps its original whitespace, which may include line breaks.
   if (!/NaN|Infinity|[\t\r\n]/.test(json)) return json
   return json.replace(NON_FINITE, (match) => (match.startsWith('"') ? match : `"${match}"`)).replace(/[\t\r\n]/g, ' ')
 }

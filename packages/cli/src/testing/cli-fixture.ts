@@ -1,4 +1,4 @@
-/** Owns what the tests of the command line share: they run a command without a process, on files in memory. */
+/** Shared helpers for the command-line tests, which run a command in the test's own process with in-memory files. */
 
 import { seededRandom } from '@ottla/base'
 import { MemoryDisk } from '@ottla/base/disk'
@@ -16,7 +16,7 @@ export const BATCH_HEX =
   '00000322000000046b310476310402680278026e013a000a02012e68656c6c6f2068656c6c6f2068656c6c6f2068656c6c6f0010001304046b33' +
   '0100'
 
-/** Streams without a process: the input is empty and the output is dropped, except for the given members. */
+/** Returns fake standard streams. The input is empty and the output is discarded, unless `given` overrides these members. */
 export function fakeStreams(given: Partial<Stdio>): Stdio {
   return {
     input: async function* () {},
@@ -33,7 +33,7 @@ export function fakeStreams(given: Partial<Stdio>): Stdio {
   }
 }
 
-/** Runs a command without a process. It can reach no broker, and its disk has only these files. */
+/** Runs a command in this process. The command cannot reach any broker, and its disk contains only the given files. */
 export async function run(args: readonly string[], files: Readonly<Record<string, Buffer>> = {}) {
   const out: Buffer[] = []
   const err: string[] = []

@@ -1,6 +1,6 @@
 /**
- * Reads what `ottla top` shows. One request to each broker returns the sizes of all topics, so they can be sorted by traffic. Record counts
- * and group lag are fetched for the visible rows, and for some others in rotation.
+ * Fetches the data that `ottla top` shows. One request to each broker returns the sizes of all topics, so that they can be sorted by
+ * traffic. Record counts and group lag are fetched for the visible rows, and for some off-screen rows in rotation.
  */
 import { type Clock, pause } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
@@ -14,10 +14,10 @@ import type { ClusterFigures, ClusterReader, Place, Reading, Shown, TopicFigures
 
 /** The number of off-screen groups that are queried anyway, because any of them may start to lag. */
 const GROUPS_AHEAD = 20
-/** The busiest topics are counted before they come into view. */
+/** The record counts of this many busiest topics are fetched even if the topics are off-screen. */
 const TOPICS_AHEAD = 20
 const GROUPS_MS_MAX = 1_000
-/** Up to this many partitions, all records of the cluster are counted for the overview. */
+/** The overview counts the records of all topics only if the cluster has at most this many partitions. */
 const COUNTED_PARTITIONS_MAX = 1_000
 const RANKS = { ahead: 5, stopped: 4, stuck: 3, behind: 2, 'catching-up': 1, fine: 0 } as const
 
@@ -55,13 +55,13 @@ export class BrokersReader implements ClusterReader {
         return { page: 'group', name: place.name, group: await describe(access, place.name) }
       }
       case 'record':
-        throw new Error('A record is read with its topic')
+        throw new Error('A record page must use the data of its topic page')
       default:
         return { page: place.page, ...(await this.#cluster(place.page === 'topics' ? shown : null)) }
     }
   }
 
-  /** `shown` is null if no topics are needed. */
+  /** Fetches the cluster statistics. `shown` is null if no topic statistics are needed. */
   async #cluster(shown: Shown | 'all' | null): Promise<ClusterFigures> {
     const state = await readCluster({ client: this.#client, memory: this.#memory })
     const { controllerId, brokers, problems } = state
@@ -104,7 +104,7 @@ export class BrokersReader implements ClusterReader {
         .map(({ partition }) => ({ topic, partition, at: 'end' as const })),
     )
     const options = { timeoutMs: ANSWER_MS_MAX, signal: this.#signal }
-    // A topic may have been deleted since. The next refresh omits it.
+    // The request fails if a topic has been deleted in the meantime. The next refresh omits that topic.
     const found = await listOffsets(this.#client, queries, options).catch(() => [])
     return sums(found.map(({ topic, offset }) => [topic, offset]))
   }
@@ -143,7 +143,7 @@ export class BrokersReader implements ClusterReader {
     waiting.abort()
   }
 
-  /** The worst first. */
+  /** Returns the groups, with the least healthy first. */
   #sortedGroups(): GroupSummary[] {
     const rank = ({ verdict }: GroupSummary): number => (verdict === null ? -1 : RANKS[verdict])
     return this.#memory.groups.all.toSorted(
@@ -162,7 +162,7 @@ function byTraffic(a: TopicFigures, b: TopicFigures): number {
   return byBytes || byRecords || (b.bytes ?? 0) - (a.bytes ?? 0) || (a.name < b.name ? -1 : 1)
 }
 
-/** The offsets of the partitions of a topic. */
+/** The sum of the offsets of a topic's partitions. */
 interface Sum {
   readonly total: number
   /** How many partitions were counted. */

@@ -1,4 +1,4 @@
-/** Lays out a page as the lines of a screen. Pure. */
+/** Lays out a page as the lines of a screen. It has no side effects. */
 
 import { printable } from '@ottla/base'
 import { widthOf } from '../text-width.ts'
@@ -31,9 +31,9 @@ interface PlacedSection extends Section {
 }
 
 export interface Choice {
-  /** Null selects whichever row is first. */
+  /** The key of the selected row, or null to select whichever row is first. */
   readonly key: string | null
-  /** The row's last index, in case it disappears. */
+  /** The most recent index of the selected row, which is used if the row disappears. */
   readonly index: number
 }
 
@@ -69,7 +69,7 @@ function sentencesIn({ sentences }: Page, { columns, rows }: Area): Span[] {
   return [...lines.slice(0, rows - 1), more]
 }
 
-/** Each table gets an equal share, plus what the others do not need. */
+/** Divides the screen height equally among the tables, and redistributes the lines that a table does not need. */
 function heightsOf(sections: readonly Section[], rows: number): number[] {
   const needed = sections.map((section) => Math.max(1, section.rows.length))
   const heights = sections.map(() => 0)
@@ -101,7 +101,7 @@ interface Shown {
   readonly cells: readonly Span[]
 }
 
-/** Renders a table for a terminal: the headers, and the rows that fit. Pure. */
+/** Renders the headers of a table and as many rows as fit. */
 function tableLines(
   { columns, rows, visible, empty }: Section & { readonly visible: readonly Row[] },
   { width, chosen }: { readonly width: number; readonly chosen: Row | null },
@@ -144,7 +144,7 @@ function widthsOf(shown: readonly Shown[], width: number): number[] {
   const rest = Math.max(NAME_WIDTH_MIN, room - wanted.reduce((sum, own) => sum + own, 0))
   let left = room
   return shown.map((one, i) => {
-    // On a wide screen the numbers stay close to the name that they belong to.
+    // On a wide screen, limit the name column so that the numbers stay close to their name.
     const near = NAME_WIDTH_STEP * Math.ceil((widest(one) + 1) / NAME_WIDTH_STEP)
     const filled = i === shown.length - 1 ? rest : Math.min(rest, Math.max(near, 2 * NAME_WIDTH_STEP))
     const own = Math.max(0, Math.min(wanted[i] === 0 ? filled : wanted[i]!, left))

@@ -20,11 +20,11 @@ export interface LiveViewOptions {
 }
 
 const READ_EVERY_MS = 2_000
-/** Rates need two readings. */
+/** The second poll follows after this short delay, because rates can only be computed from two samples. */
 const SECOND_READING_MS = 1_000
-/** The delay while the user scrolls through a long list. */
+/** The polling delay while the user scrolls through a long list. */
 const SCROLLED_MS = 200
-/** A large cluster is not polled continuously. */
+/** The pause after a poll is at least this many times its duration, so that a large cluster is not polled continuously. */
 const SHARE_OF_TIME = 4
 const DRAW_EVERY_MS = 1_000
 
@@ -84,7 +84,7 @@ class LiveView {
     if (this.#isNewsWanted()) this.#turned.notifyAll()
   }
 
-  /** Whether the screen shows a page or rows that have not been read. */
+  /** Whether the screen shows a page or rows whose data has not been fetched yet. */
   #isNewsWanted(): boolean {
     const { place, shown } = this.#screen
     if (this.#asked === null || !isSamePlace(place, this.#asked.place)) return true
@@ -104,7 +104,7 @@ class LiveView {
     await this.#pause(place, Math.max(isFirst ? SECOND_READING_MS : READ_EVERY_MS, SHARE_OF_TIME * tookMs))
   }
 
-  /** Ends early if the user navigates to another page. */
+  /** Fetches the data of the page. Returns early if the user navigates to another page. */
   async #read(place: Place): Promise<void> {
     const { reader, clock } = this.#options
     const leaving = new AbortController()
@@ -130,7 +130,7 @@ class LiveView {
     return null
   }
 
-  /** Ends early if the view changes. */
+  /** Waits until the next poll. Returns early if the view changes. */
   async #pause(place: Place, ms: number): Promise<void> {
     const { timers } = this.#options
     if (this.#ending.signal.aborted) return
@@ -162,7 +162,7 @@ class LiveView {
     if (text !== '') this.#terminal?.write(text)
   }
 
-  /** The ages of records, and the time without a response, keep advancing. */
+  /** Schedules a redraw, because the displayed record ages and the time since the last response keep changing. */
   #drawLater(): void {
     this.#tick = this.#options.timers.after(DRAW_EVERY_MS, () => {
       this.#draw()

@@ -1,5 +1,6 @@
 /**
- * Defines the content of each page: summary lines on top, and tables whose rows link to other pages. Pure: the screen decides what fits.
+ * Defines the content of each page: summary lines on top, and tables whose rows link to other pages. It has no side effects, and leaves it
+ * to the screen to decide what fits.
  */
 import { formatIsoTime } from '@ottla/base/time'
 import { isJudged } from '@ottla/insight/groups'
@@ -10,10 +11,13 @@ import { type Span, type Style, wrapped } from './styled-text.ts'
 
 export interface Column {
   readonly title: string
-  /** 0 takes the remaining width. */
+  /** The column width. A column with width 0 takes the remaining space. */
   readonly width: number
   readonly toTheRight?: boolean
-  /** Shrinks the column to its content. Only for columns that rarely change, because the others shift with it. */
+  /**
+   * Whether to shrink the column to its content. Use this only for columns whose width rarely changes, because a change shifts the other
+   * columns.
+   */
   readonly isTight?: boolean
   /** The column is shown only if the screen is at least this wide. */
   readonly from?: number
@@ -24,7 +28,7 @@ export interface Row {
   readonly key: string
   /** The text that a filter matches against. */
   readonly name: string
-  /** Called for the rows on the screen only. */
+  /** Computes the cells. It is called only for visible rows. */
   readonly cells: () => readonly (string | Span)[]
   readonly opens: Place | null
 }
@@ -107,7 +111,7 @@ function overviewPage(cluster: ClusterFigures, groups: readonly GroupSummary[] |
   }
 }
 
-/** The tables need space too. The brokers page lists all problems. */
+/** Returns only the most severe problems, to leave space for the tables. The brokers page lists all problems. */
 function worstProblems(problems: readonly Problem[], rows: number): Span[] {
   const shown = problems.slice(0, Math.max(1, Math.floor(rows / PROBLEM_ROWS)))
   const others = problems.length - shown.length
@@ -340,7 +344,7 @@ const TRANSACTIONS = {
   open: 'Its transaction was still open: consumers with read_committed do not receive it yet.',
 } as const
 
-/** An uncommitted record must not look like a committed one. */
+/** Marks a record of an open or aborted transaction, so that it does not look committed. */
 function markedSpan(span: Span, transaction: RecordRow['transaction']): Span {
   return transaction === undefined ? span : { text: `(${transaction}) ${span.text}`, style: 'dim' }
 }
@@ -354,7 +358,7 @@ function verdictSpan(verdict: Verdict | null): Span {
   return verdict === null ? { text: UNKNOWN, style: 'dim' } : { text: verdict, style: VERDICT_STYLES[verdict] }
 }
 
-/** `12 s`, `4 min`, `2.5 h`, `3 days`. */
+/** Formats a duration, for example as `12 s`, `4 min`, `2.5 h` or `3 days`. */
 export function spanText(ms: number): string {
   const seconds = ms / 1000
   if (seconds < 90) return `${Math.floor(seconds)} s`
@@ -366,7 +370,7 @@ function told(value: number | null, text: (value: number) => string): string {
   return value === null ? UNKNOWN : text(Math.round(value))
 }
 
-/** A suffix for a sentence. Empty until rates are known. */
+/** Formats the incoming rates as the suffix of a summary line. Returns an empty string until the rates are known. */
 function arrivalText(bytes: number | null, records: number | null): string {
   const known = [
     ...(bytes === null ? [] : [bytesText(Math.round(bytes))]),
@@ -375,7 +379,7 @@ function arrivalText(bytes: number | null, records: number | null): string {
   return known.length === 0 ? '' : `; ${known.join(' and ')} per second`
 }
 
-/** Null if it is unknown for one of them. */
+/** Returns the sum over all topics, or null if the value is unknown for any topic. */
 function sumOf(topics: readonly TopicFigures[], figure: 'bytesIn' | 'recordsIn'): number | null {
   return topics.reduce<number | null>((sum, topic) => {
     const value = topic[figure]

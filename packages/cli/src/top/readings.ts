@@ -1,15 +1,15 @@
-/** The pages of `ottla top`, and what is read from the cluster for each. */
+/** Defines the pages of `ottla top`, and the data that is fetched from the cluster for each page. */
 import type { TopicDescription } from '@ottla/client/admin'
 import type { BrokerSummary, Group, GroupSummary, Problem, RecordRow } from '@ottla/insight/views'
 
-/** In the same order as in the console. */
+/** The list pages, in the same order as in the console. */
 export const LISTS = ['overview', 'topics', 'groups', 'brokers'] as const
 export type List = (typeof LISTS)[number]
 
 export type Place =
   | { readonly page: List }
   | { readonly page: 'topic' | 'group'; readonly name: string }
-  /** A record needs no read of its own: it was read with its topic. */
+  /** A record page needs no request, because the record was fetched for its topic page. */
   | { readonly page: 'record'; readonly topic: string; readonly record: RecordRow }
 
 interface Spot {
@@ -26,13 +26,13 @@ export function isSamePlace(a: Place, b: Place): boolean {
   return placeKey(a) === placeKey(b)
 }
 
-/** Null means unknown, or not yet known. */
+/** The statistics of a topic. A null value is unknown or has not been fetched yet. */
 export interface TopicFigures {
   readonly name: string
   readonly partitions: number
   /** The size of the leader replicas. */
   readonly bytes: number | null
-  /** Per second. */
+  /** The incoming bytes per second. */
   readonly bytesIn: number | null
   readonly recordsIn: number | null
 }
@@ -41,7 +41,7 @@ export interface ClusterFigures {
   readonly controllerId: number | null
   readonly brokers: readonly BrokerSummary[]
   readonly problems: readonly Problem[]
-  /** The fastest-growing topics first. Not read for the brokers page. */
+  /** The topics, fastest-growing first. They are not fetched for the brokers page. */
   readonly topics: readonly TopicFigures[]
 }
 
@@ -54,7 +54,7 @@ export type Reading =
       readonly name: string
       readonly figures: TopicFigures
       readonly partitions: TopicDescription['partitions']
-      /** Null if this user is not authorized to read them. */
+      /** The newest records, or null if the user is not authorized to read the topic. */
       readonly records: readonly RecordRow[] | null
     }
   | { readonly page: 'group'; readonly name: string; readonly group: Group }

@@ -23,12 +23,12 @@ interface Visit {
   filter: string
 }
 
-/** A placeholder time for content that does not depend on it. */
+/** A placeholder time for rendering content that does not depend on the time. */
 const START: Moment = { wallMs: 0, monotonicMs: 0 }
 const FIRST: Choice = { key: null, index: 0 }
-/** The tab line and the key help line. */
+/** The number of lines that the tab bar and the key help occupy. */
 const FRAME_LINES = 2
-/** A busy cluster may take this long to respond. */
+/** The cluster is shown as unresponsive only after this time, because a busy cluster may take this long to respond. */
 const LATE_MS = 5_000
 const READINGS_MAX = 20
 
@@ -59,7 +59,7 @@ export class Screen {
   /** When the oldest request without a response was sent. */
   #askedMs: number | null = null
   #trouble: string | null = null
-  /** The last request got no response. A rejection counts as a response. */
+  /** Whether the last request got no response. An error response is still a response. */
   #isAway = false
   #isTyping = false
   #isHelp = false
@@ -71,7 +71,7 @@ export class Screen {
     this.#visits = [visitOf(place)]
   }
 
-  /** The data to read. A record needs none: it was read with its topic. */
+  /** The page whose data must be fetched. A record page uses the data of its topic page. */
   get place(): Place {
     const { place } = this.#visit
     return place.page === 'record' ? { page: 'topic', name: place.topic } : place
@@ -104,7 +104,7 @@ export class Screen {
     this.#trouble = null
   }
 
-  /** The last known values are retained. */
+  /** Records a failed request. The last known values stay on the screen. */
   fail(error: unknown): void {
     this.#trouble = error instanceof Error ? error.message : String(error)
     this.#isAway = ![EXIT_DENIED, EXIT_NOT_FOUND].includes(exitCodeOf(error))
@@ -126,7 +126,8 @@ export class Screen {
     if (key === 'enter' || key === 'escape') this.#isTyping = false
     if (key === 'escape') visit.filter = ''
     if (key === 'backspace') visit.filter = [...visit.filter].slice(0, -1).join('')
-    // Key names have several letters. An emoji may consist of two UTF-16 units.
+    // Only a single code point is typed text, because key names have several letters. Count code points, since an emoji may have two UTF-16
+    // units.
     if ([...key].length === 1) visit.filter += key
     visit.choice = FIRST
   }
@@ -213,7 +214,7 @@ export class Screen {
     return { text: `no response for ${spanText(silentMs)}`, style: 'bad' }
   }
 
-  /** Null if the cluster is responding. */
+  /** Returns how long the cluster has been unresponsive, or null if it is responding. */
   #silentMs({ monotonicMs }: Moment): number | null {
     const silentMs = monotonicMs - (this.#askedMs ?? monotonicMs)
     return this.#isAway || silentMs >= LATE_MS ? silentMs : null
@@ -230,7 +231,7 @@ export class Screen {
     return painted([{ text: fit(text, columns), style: 'dim' }])
   }
 
-  /** Null while there is no data for this page. */
+  /** Returns the layout of the current page, or null while the page has no data. */
   #layout(now: Moment): Layout | null {
     const page = this.#page(now)
     if (page === null) return null
@@ -274,7 +275,7 @@ function titled(title: string, page: Page): Page {
   return { ...page, sentences: [{ text: title, style: 'strong' }, ...page.sentences] }
 }
 
-/** The current health of the cluster is unknown. */
+/** Marks a page as stale, and removes its claims that the cluster is healthy, because the current health is unknown. */
 function outdated({ sentences, sections }: Page): Page {
   const old: Span = { text: 'The cluster is not responding. Showing the last known values.', style: 'bad' }
   return { sentences: [old, ...sentences.filter(({ style }) => style !== 'good')], sections }

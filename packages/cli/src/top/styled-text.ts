@@ -1,4 +1,4 @@
-/** Owns text on a terminal: its truncation, wrapping and colours, and the escaping of control characters in user data. */
+/** Truncates, wraps and colours text for a terminal, and escapes control characters in user data. */
 import { printable } from '@ottla/base'
 import { graphemes, padded, widthOf } from '../text-width.ts'
 
@@ -42,7 +42,7 @@ function cut(text: string, width: number): string {
   return kept
 }
 
-/** The spans have the width of the line already, from `fit`. */
+/** Joins the spans and applies their colours. The caller must already have sized them to the line width with `fit`. */
 export function painted(spans: readonly Span[]): string {
   return spans.map(({ text, style }) => (style === 'plain' ? text : `${CODES[style]}${text}\x1b[0m`)).join('')
 }
@@ -68,7 +68,7 @@ export function wrapped(text: string, width: number): string[] {
   return line === null ? lines : [...lines, line]
 }
 
-/** A word that is wider than a line. */
+/** Splits a word that is wider than a line. */
 function pieced(word: string, width: number): string[] {
   const pieces: string[] = []
   let [piece, used] = ['', 0]

@@ -1,4 +1,4 @@
-/** The Access page: ACLs, users and quotas. They are changed with commands, which the page shows. */
+/** The Access page, which lists ACLs, users and quotas. It is read-only, and shows the commands that change them. */
 import { type ComponentChildren, h, type JSX } from 'preact'
 import type { AclEntry, QuotaEntry, UserEntry } from '../api.ts'
 import { addressOf, useConsole } from './console-context.ts'

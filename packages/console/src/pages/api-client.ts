@@ -3,9 +3,9 @@ import type { ApiError, RecordLine, SearchCursor } from '../api.ts'
 import { type ApiRequest, askApi } from './browser.ts'
 import { apiPath } from './console-context.ts'
 
-/** The server rejected a request, or did not respond. The message is for display. */
+/** Thrown if the server rejects a request or does not respond. The message is meant to be shown to the user. */
 export class HttpError extends Error {
-  /** 0 if there was no response. */
+  /** The HTTP status, or 0 if there was no response. */
   readonly status: number
   readonly code: string | null
 

@@ -141,7 +141,7 @@ function usePlace(): [Place, ConsoleState['go']] {
     setPlace(currentPlace())
     if (url.pathname === from) return
     window.scrollTo(0, 0)
-    // The link that was followed is gone, so the keyboard focus moves to the new page.
+    // Move the keyboard focus to the new page, because the link that had the focus no longer exists.
     document.getElementById('content')?.focus({ preventScroll: true })
   }, [])
   useEffect(() => {

@@ -1,4 +1,4 @@
-/** The brokers, their problems, and the settings of each. */
+/** The Brokers pages, which show the brokers, their problems and their settings. */
 import { h, type JSX } from 'preact'
 import type { BrokerSummary } from '../api.ts'
 import { addressOf, apiPath, useConsole } from './console-context.ts'

@@ -4,23 +4,26 @@ export function nowMs(): number {
   return Date.now()
 }
 
-/** `2026-12-22T14:00:00Z`, a format that is readable and that commands accept. */
+/** Formats a time as `2026-12-22T14:00:00Z`, which is readable and is accepted by the commands. */
 export function isoTime(ms: number): string {
   return new Date(ms).toISOString().replace('.000Z', 'Z')
 }
 
-/** Returns the function that cancels it. */
+/** Runs the action after the delay. Returns a function that cancels the timer. */
 export function after(ms: number, action: () => void): () => void {
   const id = setTimeout(action, ms)
   return () => clearTimeout(id)
 }
 
-/** The maximum of a datetime-local input. Without it the year has six digits, and swallows the hour that the user types next. */
+/**
+ * The `max` attribute for datetime-local inputs. Without it the year field accepts six digits, and swallows the hour that the user types
+ * next.
+ */
 export const LAST_INPUT_TIME = '9999-12-31T23:59:59'
 
 /**
- * Parses the value of a datetime-local input. Returns null if it is empty, invalid or before 1970: while the user types 2026, the year is
- * 0002, 0020 and 0202.
+ * Parses the value of a datetime-local input. Returns null if it is empty, invalid or before 1970, because the year is 0002, 0020 and 0202
+ * while the user types 2026.
  */
 export function timeOfInput(text: string, isUtc: boolean): number | null {
   const ms = Date.parse(isUtc ? `${text}Z` : text)
@@ -33,7 +36,7 @@ export interface ApiRequest {
   readonly signal?: AbortSignal
 }
 
-/** `path` is as in api.ts, without the leading slash. */
+/** Sends a request to the API. `path` is one of the paths in api.ts, without the leading slash. */
 export async function askApi(path: string, { method = 'GET', body, signal }: ApiRequest = {}): Promise<Response> {
   const content =
     body === undefined ? {} : { body: JSON.stringify(body), headers: { 'content-type': 'application/json' } }
@@ -61,13 +64,16 @@ export async function copyText(text: string): Promise<void> {
   }
 }
 
-/** `tab`: stored only until this tab is closed. Other people may use the browser later, and a search may name a customer. */
+/**
+ * How long a value is stored. With `tab`, it is stored only until the tab is closed, because other people may use the browser later and a
+ * search may contain a customer's name.
+ */
 type Kept = 'browser' | 'tab'
 
 /** Reads a value stored during earlier visits. Returns null if there is none, or if storage is disabled. */
 export function remembered(name: string, kept: Kept = 'browser'): string | null {
   try {
-    // Earlier versions stored more values permanently.
+    // Remove the permanent copy that earlier versions of the console stored for this value.
     if (kept === 'tab') localStorage.removeItem(`ottla.${name}`)
     return storageOf(kept).getItem(`ottla.${name}`)
   } catch {
@@ -80,11 +86,11 @@ export function remember(name: string, value: string | null, kept: Kept = 'brows
     if (value === null) storageOf(kept).removeItem(`ottla.${name}`)
     else storageOf(kept).setItem(`ottla.${name}`, value)
   } catch {
-    // The console also works with storage disabled.
+    // Ignore the error, because the console also works with storage disabled.
   }
 }
 
-/** Empty if nothing is stored, or the value has another type. */
+/** Returns a stored list, or an empty list if nothing is stored or the value has another type. */
 export function rememberedList(name: string, kept: Kept = 'browser'): readonly string[] {
   try {
     const list: unknown = JSON.parse(remembered(name, kept) ?? '[]')

@@ -1,4 +1,4 @@
-/** Asks for confirmation before a change, shows the equivalent command, and stays open with the error if the server rejects the change. */
+/** The dialog that confirms a change. It shows the equivalent command, and stays open with the error if the server rejects the change. */
 import { type ComponentChildren, h, type JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { HttpError } from './api-client.ts'
@@ -13,7 +13,7 @@ export interface ChangeDialogProps {
   /** Sends the change. Resolves with the notification to show. */
   readonly run: () => Promise<string>
   readonly onClose: () => void
-  /** The change destroys records or offsets. */
+  /** Whether the change destroys records or offsets. */
   readonly loses?: boolean
   /** The button is disabled until this is true. */
   readonly ready?: boolean
@@ -56,7 +56,7 @@ export function ChangeDialog(props: ChangeDialogProps): JSX.Element {
   )
 }
 
-/** A button for a change. On a read-only console it explains why it is unavailable. */
+/** A button that starts a change. On a read-only console, it explains why the change is unavailable. */
 export function ChangeButton(props: {
   readonly title: string
   readonly main?: boolean

@@ -1,4 +1,4 @@
-/** "Connect a client": the bootstrap address, and sample code that consumes a topic, in the most popular languages. */
+/** The "Connect a client" panel, which shows the bootstrap address, and sample consumer code in the most popular languages. */
 import { h, type JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { useConsole } from './console-context.ts'
@@ -8,7 +8,9 @@ type Snippet = 'shell' | 'java' | 'python' | 'node'
 
 const LOOPBACK = /^(localhost|127\.|\[?::1\]?)/
 
-/** Without a topic, the shell sample also produces to a new one. It never produces to a topic that others consume. */
+/**
+ * If no topic is given, the shell sample also produces to a new topic. It never produces to an existing topic, which others may consume.
+ */
 export function Connect({ bootstrap, topic }: { bootstrap: string; topic: string | null }): JSX.Element {
   const { t } = useConsole()
   const [chosen, setChosen] = useState<Snippet>('shell')

@@ -16,7 +16,7 @@ export interface ConsoleState {
   readonly format: Format
   readonly place: Place
   readonly cluster: ClusterOverview | null
-  /** The last request for the cluster state failed, so `cluster` may be stale. */
+  /** Whether the last request for the cluster state failed, so that `cluster` may be stale. */
   readonly isOld: boolean
   /** Navigates to the page. `replace` replaces the current history entry. */
   go(address: string, options?: { replace?: boolean }): void

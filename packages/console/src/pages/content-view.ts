@@ -13,16 +13,20 @@ import { bytesOfBase64, bytesOfHex, hexDump } from './record-export.ts'
 
 type Form = 'tree' | 'text' | 'hex'
 
-/** The browser needs 20 seconds to wrap a one-megabyte line, and 0.2 for a tenth of it. So a long text is rendered in blocks. */
+/**
+ * Long text is rendered in blocks, because the browser needs 20 seconds to wrap a one-megabyte line, but only 0.2 seconds for a tenth of
+ * that.
+ */
 const BLOCK_LENGTH_MAX = 100_000
 const HEX_BYTES_SHOWN_MAX = 8_192
 
-/** The one-line form for lists. Null, an empty string and the string "null" look different. */
+/** Renders the content on one line, for lists. Null, an empty string and the string "null" each look different. */
 export function ContentLine({ content }: { content: Content }): JSX.Element {
   const { t } = useConsole()
   if (content.as === 'null') return h('em', { class: 'tag' }, 'null')
   if (content.bytes === 0) return h('em', { class: 'tag' }, t.empty)
-  // Most eight-byte keys are numbers. Other binary keys, read as a number, are longer than their hex form.
+  // Show the number if it is shorter than the hex form. That is true for most eight-byte keys, which are numbers, but not for other binary
+  // keys.
   if (content.number !== undefined && content.number.length < content.text.length)
     return h('span', null, content.number, h('span', { class: 'dim' }, ` = 0x${content.text}`))
   if (content.as === 'hex') return h('span', null, h('em', { class: 'tag' }, 'hex'), content.text)
@@ -84,7 +88,7 @@ export function ContentView({ title, content, actions = {} }: ContentViewProps):
   )
 }
 
-/** Why the content is not shown in another form. */
+/** Explains why the content could not be decoded to another form. */
 function Reason({ content: { reason, reasonCode } }: { content: Content }): JSX.Element | null {
   const { t } = useConsole()
   if (reason === undefined) return null
@@ -97,7 +101,7 @@ function kindName({ as, bytes }: Content, empty: string): string {
   return { json: 'JSON', text: '', hex: '', avro: 'Avro', protobuf: 'Protobuf', 'message-pack': 'MessagePack' }[as]
 }
 
-/** The bytes can be derived from the text only if it was not decoded from another format. */
+/** Returns the available display forms. The raw bytes can be derived from the text only if the text was not decoded from another format. */
 function formsOf({ as, bytes, masked, original }: Content, isTree: boolean): Form[] {
   if (as === 'null' || bytes === 0) return []
   if (as === 'hex') return ['hex']

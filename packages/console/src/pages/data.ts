@@ -5,24 +5,27 @@ import { after, nowMs } from './browser.ts'
 import { useConsole } from './console-context.ts'
 
 const ANSWERS_MAX = 200
-/** Each retry makes the browser prompt for a password, so only the user retries: a page may still be open when the password has changed. */
+/**
+ * This status is never retried automatically, because each retry makes the browser prompt for a password, and a page may stay open after
+ * the password has changed.
+ */
 const NO_LOGIN = 401
 const GONE: readonly number[] = [NO_LOGIN, 403, 404]
 const FIGURES_EVERY_MS = 5_000
 /** After this time the page reports that there is no response, but keeps waiting. */
 const SILENT_MS = 10_000
-/** A restarted broker no longer knows the request. */
+/** A request is abandoned after this time, because a broker that has restarted would never respond to it. */
 const REQUEST_MS_MAX = 60_000
-/** A one-time load is retried if there was no response. */
+/** The delay before a one-time load is retried if there was no response. */
 const AGAIN_MS = 5_000
-/** The server's own timeout for one request. */
+/** The maximum number of names that the server accepts in one request. */
 const NAMES_MAX = 100
 
 export interface Loaded<T> {
   /** The last response. It is retained while later requests fail, unless the resource no longer exists or access is denied. */
   readonly data: T | null
   readonly failure: HttpError | null
-  /** When the last response arrived. Null before the first. */
+  /** The time at which the last response arrived, or null before the first response. */
   readonly atMs: number | null
   reload(): void
 }
@@ -34,7 +37,7 @@ interface Answer<T> {
   readonly atMs: number | null
 }
 
-/** A null path loads nothing. With `everyMs` 0 the data is loaded once. */
+/** Loads the path and polls it every `everyMs`. A null path loads nothing, and with `everyMs` 0 the data is loaded once. */
 export function useData<T>(path: string | null, everyMs = 0): Loaded<T> {
   const { answers } = useConsole()
   const [answer, setAnswer] = useState<Answer<T>>({ path: null, data: null, failure: null, atMs: null })
@@ -87,7 +90,7 @@ interface TimeoutOptions {
   readonly onSlowResponse: () => void
 }
 
-/** A stalled broker keeps its connections open, so the browser would wait indefinitely. */
+/** Fetches with a timeout, because a stalled broker keeps its connections open and the browser would wait indefinitely. */
 async function fetchWithTimeout<T>(path: string, { signal, onSlowResponse }: TimeoutOptions): Promise<T> {
   const late = new AbortController()
   const cancels = [after(SILENT_MS, onSlowResponse), after(REQUEST_MS_MAX, () => late.abort())]
@@ -107,7 +110,9 @@ function keep(answers: Map<string, unknown>, path: string, data: unknown): void 
   if (answers.size > ANSWERS_MAX && oldest !== undefined) answers.delete(oldest)
 }
 
-/** Calls the action after this time, or later when the page is visible again: a hidden page sends no requests. */
+/**
+ * Calls the action after the delay, or when the page next becomes visible if it is hidden then, so that a hidden page sends no requests.
+ */
 export function whenVisible(ms: number, action: () => void): () => void {
   const shown = (): void => {
     if (document.hidden) return

@@ -1,4 +1,4 @@
-/** The Overview of a new cluster: three steps that are checked off automatically. */
+/** The Overview page of a new cluster, which shows three getting-started steps that are checked off automatically. */
 import { type ComponentChildren, h, type JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import type { TopicFigures, TopicSummary } from '../api.ts'
@@ -12,12 +12,12 @@ import { SendRecordDialog } from './send-record.ts'
 
 const FIGURES_EVERY_MS = 2_000
 
-/** The steps remain until a record has been seen, even once the first topic exists. */
+/** Whether to show the getting-started steps. They stay visible after the first topic is created, until a record has been seen. */
 export function isFirstVisit(topics: number): boolean {
   return topics === 0 || remembered('steps') === 'begun'
 }
 
-/** A record has been seen, so the steps are no longer needed. */
+/** Hides the getting-started steps. Called once a record has been seen. */
 export function endFirstSteps(): void {
   if (remembered('steps') !== null) remember('steps', null)
 }

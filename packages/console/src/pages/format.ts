@@ -40,7 +40,7 @@ export class Format {
     return value == null ? NOTHING : this.#numbers.format(value)
   }
 
-  /** `1536` → `1.5 KiB`, as the commands write it. */
+  /** Formats a size as the commands do, for example `1536` as `1.5 KiB`. */
   bytes(value: number | null | undefined): string {
     if (value == null) return NOTHING
     const unit = Math.min(BYTE_UNITS.length - 1, Math.floor(Math.log2(Math.max(1, value)) / 10))
@@ -53,7 +53,7 @@ export class Format {
     return value > 0 && value < 10 ? this.#short.format(value) : this.count(Math.round(value))
   }
 
-  /** `604800000` → `7 days`. The largest unit that leaves a number of at least 1. */
+  /** Formats a duration in the largest unit that gives a number of at least 1, for example `604800000` as `7 days`. */
   span(ms: number | null | undefined): string {
     if (ms == null) return NOTHING
     const [unit, length] = SPANS.find(([, size]) => ms >= size) ?? (['second', 1_000] as const)
@@ -66,7 +66,7 @@ export class Format {
     return new Intl.NumberFormat(this.#language, options).format(ms / length)
   }
 
-  /** `5 minutes ago` */
+  /** Formats a relative time, for example `5 minutes ago`. */
   ago(ms: number | null | undefined, nowMs: number): string {
     if (ms == null) return NOTHING
     const passed = Math.max(0, nowMs - ms)
@@ -74,7 +74,7 @@ export class Format {
     return new Intl.RelativeTimeFormat(this.#language, { numeric: 'auto' }).format(-Math.floor(passed / length), unit)
   }
 
-  /** `2026-12-24 18:30:00.123` in the zone of the page. A negative time is Kafka's "no time". */
+  /** Formats a time as `2026-12-24 18:30:00.123` in the page's time zone. In Kafka, a negative time means that there is no timestamp. */
   time(ms: number | null | undefined): string {
     if (ms == null || ms < 0) return NOTHING
     const parts = new Map(this.#times.formatToParts(ms).map(({ type, value }) => [type, value]))
@@ -83,12 +83,12 @@ export class Format {
     return `${year}-${month}-${day} ${clock}`
   }
 
-  /** `18:30` */
+  /** Formats the time of day, for example `18:30`. */
   clock(ms: number): string {
     return this.time(ms).slice(11, 16)
   }
 
-  /** `UTC` or `UTC+1`: shown next to every time. */
+  /** Returns the name of the time zone, such as `UTC` or `UTC+1`, which is shown next to every time. */
   zone(nowMs: number): string {
     if (this.isUtc) return 'UTC'
     const name = this.#zones.formatToParts(nowMs).find(({ type }) => type === 'timeZoneName')?.value ?? ''
@@ -96,7 +96,7 @@ export class Format {
   }
 }
 
-/** A terminal would interpret these control characters when the command is pasted. Any client can choose a group's name. */
+/** A terminal would interpret these control characters when the command is pasted, and any client can put them in a group name. */
 const CONTROL_CHARACTERS = /[\p{Cc}\u202a-\u202e\u2066-\u2069]/gu
 
 /** Quotes an argument for a shell. */
@@ -108,7 +108,10 @@ export function shellWord(text: string): string {
   return text.search(CONTROL_CHARACTERS) < 0 ? `'${text.replaceAll("'", "'\\''")}'` : `$'${escaped}'`
 }
 
-/** `action` is for example `topic delete`, and `name` is a topic or a group. A name that begins like an option is placed after `--`. */
+/**
+ * Builds an `ottla` command line. `action` is for example `topic delete`, and `name` is a topic or a group. A name that looks like an
+ * option is placed after `--`.
+ */
 export function ottlaCommand(action: string, name: string, options = ''): string {
   const word = shellWord(name)
   const parts = name.startsWith('-') ? [action, options, '--', word] : [action, word, options]

@@ -1,4 +1,4 @@
-/** A consumer group: its lag over time, its offset in each partition, and its members. */
+/** The page of a consumer group, which shows its lag over time, its offset in each partition, and its members. */
 import { h, type JSX } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import type { Group, GroupOffset, LagHistory } from '../api.ts'
@@ -17,7 +17,7 @@ import { usePageTitle } from './title.ts'
 
 const GROUP_EVERY_MS = 3_000
 const HISTORY_EVERY_MS = 10_000
-/** More lines than this are indistinguishable. */
+/** The maximum number of lines in the lag chart. More lines would be indistinguishable. */
 const LINES_MAX = 6
 const TABLE_ROWS_MAX = 30
 
@@ -101,7 +101,7 @@ function LagChart({ name }: { name: string }): JSX.Element {
   )
 }
 
-/** A new group, or a new broker, has less than an hour of history. */
+/** Returns the part of the history that has data. A new group or a new broker has less than an hour of history. */
 function knownPart(history: LagHistory): LagHistory {
   const first = totalLag(history).findIndex((lag) => lag !== null)
   if (first < 0) return { timesMs: [], partitions: [] }
@@ -238,7 +238,7 @@ function Offsets({ group }: { group: Group }): JSX.Element {
   })
 }
 
-/** For a share group, whose members share partitions. */
+/** Returns the columns for in-flight records, which apply only to share groups. */
 function inFlightColumns({ t, format }: Pick<ReturnType<typeof useConsole>, 't' | 'format'>): Column<GroupOffset>[] {
   return (['locked', 'waiting', 'delayed', 'archived'] as const).map((id) => ({
     id,

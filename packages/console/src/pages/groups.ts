@@ -1,4 +1,4 @@
-/** All consumer groups, with their lag and verdict. */
+/** The page that lists all consumer groups with their lag and health. */
 import { h, type JSX } from 'preact'
 import { useCallback, useMemo } from 'preact/hooks'
 import type { GroupSummary, LagHistory, Verdict } from '../api.ts'
@@ -32,7 +32,7 @@ export function GroupsPage(): JSX.Element {
     return found.toSorted((a, b) => rankOf(b.verdict) - rankOf(a.verdict) || a.name.localeCompare(b.name))
   }, [groups, filter])
   const columns = useMemo(() => columnsOf({ t, format, figures }), [t, format, figures])
-  // With few groups, the list already contains the statistics.
+  // If there are only a few groups, the list response already contains their statistics.
   const ask = useCallback(
     (shown: readonly GroupSummary[]) => setVisible(shown.filter(({ lag }) => lag === null)),
     [setVisible],
@@ -111,7 +111,7 @@ function columnsOf({ t, format, figures }: ColumnContext): Column<GroupSummary>[
   ]
 }
 
-/** Kafka's name of the state, in the language of the page. */
+/** Translates Kafka's name of a group state into the language of the page. */
 export function stateName(state: string, t: ReturnType<typeof useConsole>['t']): string {
   const name = state.replaceAll(/[ _-]/g, '').toLowerCase()
   return t.groupStates[name as keyof typeof t.groupStates] ?? state
@@ -129,7 +129,7 @@ function LastHour({ name }: { name: string }): JSX.Element {
   return h(Spark, { values: totals })
 }
 
-/** The sum over all partitions. Null where no value is known. */
+/** Returns the total lag over all partitions at each point in time, or null where no value is known. */
 export function totalLag({ timesMs, partitions }: LagHistory): (number | null)[] {
   return timesMs.map((_, index) => {
     const known = partitions.map(({ lag }) => lag[index] ?? null).filter((lag) => lag !== null)

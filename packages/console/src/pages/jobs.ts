@@ -1,4 +1,4 @@
-/** The jobs of a share group by state, and the retry of its dead jobs. */
+/** Shows the job counts of a share group by state, and lets the user retry its dead jobs. */
 import { h, type JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { JobCounts, RetriedJobs } from '../api.ts'
@@ -11,7 +11,7 @@ import { ottlaCommand } from './format.ts'
 const JOBS_EVERY_MS = 3_000
 const STATES = ['waiting', 'active', 'delayed', 'dead'] as const
 
-/** Empty for a group without topics, and for a user who is not authorized to describe its settings. */
+/** Renders nothing if the group has no topics, or if the user is not authorized to describe its settings. */
 export function Jobs({ name }: { name: string }): JSX.Element | null {
   const { t, format } = useConsole()
   const { data: counts, reload } = useData<JobCounts>(apiPath('groups', name, 'jobs'), JOBS_EVERY_MS)

@@ -7,7 +7,7 @@ import { useConsole } from './console-context.ts'
 import { Icon } from './parts.ts'
 
 const CHILDREN_SHOWN_MAX = 100
-/** Deeper and longer subtrees are initially collapsed. */
+/** Subtrees that exceed these limits on depth and length are initially collapsed. */
 const OPEN_DEPTH_MAX = 3
 const OPEN_CHILDREN_MAX = 30
 const OPEN_SIBLINGS_MAX = 10
@@ -26,7 +26,7 @@ export function JsonTree({ node, actions }: { node: JsonNode; actions: FieldActi
 interface NodeProps {
   readonly node: JsonNode
   readonly path: readonly string[]
-  /** How many nodes the parent has. */
+  /** The number of children that the parent node has. */
   readonly siblings: number
   readonly actions: FieldActions
 }
@@ -48,7 +48,7 @@ function Node({ node, path, siblings, actions }: NodeProps): JSX.Element {
     'details',
     { open: isOpen, onToggle: toggled },
     h('summary', null, label, h('span', { class: 'dim' }, sizeText(node))),
-    // A name may occur twice.
+    // Use the index in the key, because a JSON object may contain the same name twice.
     shown.map(([key, child], index) =>
       h(Node, { key: index, node: child, path: [...path, key], siblings: children.length, actions }),
     ),
@@ -72,7 +72,7 @@ interface ActionsProps {
 
 function Actions({ text, path, actions: { findSame, addColumn } }: ActionsProps): JSX.Element | null {
   const { t } = useConsole()
-  // The first = ends the path.
+  // A field name that contains = cannot be used in a filter, because the first = ends the path.
   const isNameable = path.length > 0 && path.every((name) => /^[^=]+$/.test(name))
   if (!isNameable) return null
   const name = path.join('.')

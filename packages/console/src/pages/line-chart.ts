@@ -103,7 +103,7 @@ export function LineChart({ label, timesMs, lines }: LineChartProps): JSX.Elemen
             format.clock(timesMs[index]!),
           ),
         ),
-        // The first line is the worst, so it is drawn on top.
+        // The first line has the worst values, so it is drawn on top.
         lines
           .map(({ name, values }, index) =>
             h('path', { key: name, class: `line line-${index}`, d: pathOf(values, x, y) }),
@@ -150,7 +150,7 @@ function pathOf(
   return path
 }
 
-/** The middle grid line gets a round number too. */
+/** Rounds the axis maximum up so that the middle grid line is a round number too. */
 export function niceCeiling(value: number): number {
   const power = 10 ** Math.floor(Math.log10(value))
   const step = [1, 1.2, 1.6, 2, 3, 4, 6, 8, 10].find((factor) => factor * power >= value) ?? 10

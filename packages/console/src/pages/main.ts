@@ -2,6 +2,6 @@
 import { h, render } from 'preact'
 import { App } from './app.ts'
 
-// From here on the page's URL changes without reloads, and relative URLs must not change with it.
+// Make the base URL absolute, because the page's URL will change without reloads, and relative URLs must not change with it.
 document.querySelector('base')!.href = document.baseURI
 render(h(App, {}), document.getElementById('app')!)

@@ -12,7 +12,7 @@ import { Choice, Failure, Field, Icon, inputOf } from './parts.ts'
 type Target = 'start' | 'end' | 'time' | 'offset'
 
 interface Draft {
-  /** Empty means all. */
+  /** The selected topic, or an empty string for all topics. */
   readonly topic: string
   readonly partition: string
   readonly target: Target
@@ -33,7 +33,7 @@ export function MoveOffsetsDialog({
 }): JSX.Element {
   const { t, format } = useConsole()
   const [draft, setDraft] = useState<Draft>(() => {
-    // Prefilled, because users know the hour, and typing all seven parts of a time is tedious.
+    // Prefill the current hour, because users usually know the hour, and typing all seven parts of a time is tedious.
     const time = `${format.time(nowMs()).slice(0, 13).replace(' ', 'T')}:00`
     return { topic: '', partition: '', target: 'start', time, offset: '' }
   })
@@ -131,7 +131,7 @@ export function MoveOffsetsDialog({
   )
 }
 
-/** Null while the time or the offset is missing. */
+/** Converts the form to a request. Returns null while the time or the offset is missing. */
 function moveOf({ topic, partition, target, time, offset }: Draft, isUtc: boolean): OffsetMove | null {
   const where = { ...(topic === '' ? {} : { topic }), ...(partition === '' ? {} : { partition: Number(partition) }) }
   if (target === 'start' || target === 'end') return { ...where, to: { at: target } }

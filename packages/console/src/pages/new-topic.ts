@@ -17,7 +17,7 @@ interface Draft {
   readonly kept: string
 }
 
-/** `stays`: remain on the current page afterwards. */
+/** If `stays` is set, the console remains on the current page after the topic is created. */
 export function NewTopicDialog({ onClose, stays = false }: { onClose: () => void; stays?: boolean }): JSX.Element {
   const { t, go, format } = useConsole()
   const [draft, setDraft] = useState<Draft>({ name: '', partitions: '', kept: '' })

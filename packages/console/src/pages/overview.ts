@@ -1,4 +1,7 @@
-/** The first page: the health of the cluster with remedies for its problems, the traffic, and the groups with the highest lag. */
+/**
+ * The Overview page, which shows the health of the cluster with remedies for its problems, the traffic, and the groups with the highest
+ * lag.
+ */
 import { type ComponentChildren, h, type JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import type { ClusterOverview, GroupSummary, GroupsBehind, MirrorSummary, Problem, TopicSummary } from '../api.ts'
@@ -18,9 +21,9 @@ import { usePageTitle } from './title.ts'
 const GROUPS_EVERY_MS = 5_000
 const MIRRORS_EVERY_MS = 30_000
 const TOPICS_ASKED_MAX = 100
-/** Polls faster, so that a completed step is checked off promptly. */
+/** A shorter polling interval, so that a completed getting-started step is checked off promptly. */
 const TOPICS_EVERY_MS = 2_000
-/** Five minutes of samples. */
+/** The number of rate samples to retain, which covers five minutes. */
 const RATES_MAX = 60
 const TREND_VALUES_MIN = 6
 const DISK_SHARE_LOW = 0.15
@@ -30,7 +33,7 @@ export function OverviewPage(): JSX.Element | null {
   const { data: groups, failure } = useData<GroupsBehind>('groups-behind', GROUPS_EVERY_MS)
   const count = cluster?.topics ?? null
   const isFirst = count !== null && isFirstVisit(count)
-  // Fetching thousands of topic names just for an example would cost a megabyte.
+  // Fetch the topic names only for small clusters. They are needed only for an example, and thousands of names would cost a megabyte.
   const isAsked = isFirst || (count !== null && count <= TOPICS_ASKED_MAX)
   const topics = useData<readonly TopicSummary[]>(isAsked ? 'topics' : null, isFirst ? TOPICS_EVERY_MS : 0).data
   // A user without permissions on the cluster gets no result, and sees no mirrors.
@@ -41,7 +44,7 @@ export function OverviewPage(): JSX.Element | null {
   return h(
     'div',
     { class: 'page overview' },
-    // The frame shows since when the broker has not responded.
+    // Hide the health while the data is stale. The page frame already shows how long the broker has been unresponsive.
     isOld ? null : h(Health, { problems: cluster.problems, groups: failure === null ? groups : failure }),
     isFirst ? h(FirstSteps, { topics: topics ?? [] }) : h(Tiles, { cluster, groups, rates }),
     h(
@@ -56,11 +59,11 @@ export function OverviewPage(): JSX.Element | null {
 
 interface HealthProps {
   readonly problems: readonly Problem[]
-  /** Null until the first response. */
+  /** The lagging groups or the error from fetching them. Null until the first response. */
   readonly groups: GroupsBehind | HttpError | null
 }
 
-/** The cluster is reported healthy only if everything was queried and has responded. */
+/** The cluster is reported as healthy only if every check was made and got a response. */
 function Health({ problems, groups }: HealthProps): JSX.Element {
   const { t } = useConsole()
   if (problems.length === 0) {
@@ -98,7 +101,7 @@ function Health({ problems, groups }: HealthProps): JSX.Element {
   )
 }
 
-/** Null if no group is lagging. */
+/** Returns a note if groups are lagging or not all checked yet, and null if all are confirmed to be keeping up. */
 function doubtOf(groups: HealthProps['groups'], t: Texts): string | null {
   if (groups === null) return t.groupsAsked
   if (groups instanceof HttpError) return t.groupsSilent
@@ -179,7 +182,7 @@ function Tiles({ cluster, groups, rates }: TilesProps): JSX.Element {
   )
 }
 
-/** Two values make a line, but show no trend. */
+/** Renders a sparkline once there are enough samples. Two samples would draw a line, but show no trend. */
 function Trend({ values }: { values: readonly number[] }): JSX.Element | null {
   return values.length < TREND_VALUES_MIN ? null : h(Spark, { values })
 }

@@ -52,7 +52,7 @@ export interface CopyProps {
   readonly icon?: IconName
 }
 
-/** Copies a text, and confirms it on the button. */
+/** A button that copies a text, and then shows a confirmation. */
 export function Copy({ text, title, icon = 'copy' }: CopyProps): JSX.Element {
   const { t, say } = useConsole()
   const [done, setDone] = useState(false)
@@ -87,7 +87,7 @@ export function Failure({ failure, retry }: { failure: HttpError; retry?: () => 
     { class: 'failure', role: 'alert' },
     h(Icon, { name: 'bad' }),
     h('span', null, failureText(failure, t)),
-    // An invalid request would fail again.
+    // Offer no retry for an invalid request, because it would fail again.
     retry === undefined || failure.status === 400 ? null : h('button', { type: 'button', onClick: retry }, t.tryAgain),
   )
 }
@@ -99,7 +99,7 @@ export function failureText({ message, status, code }: HttpError, t: Pick<Texts,
   return text.includes(code) ? text : `${text} (${code})`
 }
 
-/** What a page shows instead of a list: `null` until the first response. */
+/** The placeholder that a page shows instead of a list that has not loaded. `failure` is null until the first response. */
 export function Waiting({ failure, retry }: { failure: HttpError | null; retry: () => void }): JSX.Element {
   const { t } = useConsole()
   if (failure !== null) return h(Failure, { failure, retry })
@@ -136,7 +136,7 @@ export function Tabs({
   )
 }
 
-/** A choice among a few values, all visible. */
+/** A control for choosing one of a few values, all of which are visible. */
 export function Choice<Value extends string>(props: {
   readonly label: string
   readonly value: Value
@@ -165,7 +165,7 @@ export function Choice<Value extends string>(props: {
   )
 }
 
-/** A status is an icon and a word, never a colour alone. */
+/** Shows a status as an icon and a word, so that it never depends on colour alone. */
 export function Status({
   level,
   children,

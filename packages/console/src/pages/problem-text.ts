@@ -1,4 +1,4 @@
-/** The problems of the cluster, in the language of the page. */
+/** Describes the problems of the cluster in the language of the page. */
 import type { ClusterOverview, Problem, ProblemCode } from '../api.ts'
 import type { Texts } from './texts-en.ts'
 

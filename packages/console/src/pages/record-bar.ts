@@ -1,4 +1,7 @@
-/** The toolbar above the records: start position, partition, search, live view and download. On a phone it is a sheet. */
+/**
+ * The toolbar above the records, with controls for start position, partition, search, live view and download. On a phone it opens as a
+ * sheet.
+ */
 import { h, type JSX } from 'preact'
 import { useLayoutEffect, useState } from 'preact/hooks'
 import type { RecordRow } from '../api.ts'
@@ -10,7 +13,7 @@ import { PARTS, type Part, type RecordQuery } from './record-query.ts'
 import { wholeRecords } from './whole-records.ts'
 
 const SAVING_MS_MAX = 60_000
-/** The most recent searches in a topic are offered as suggestions. */
+/** The number of recent searches in a topic that are offered as suggestions. */
 const SEARCHES_MAX = 8
 
 export interface RecordBarProps {
@@ -192,6 +195,6 @@ function saveFile(name: string, text: string): void {
   const url = URL.createObjectURL(new Blob([text]))
   const link = Object.assign(document.createElement('a'), { href: url, download: name })
   link.click()
-  // The browser reads the blob after this click.
+  // Revoke the URL only after a delay, because the browser reads the blob after the click.
   after(SAVING_MS_MAX, () => URL.revokeObjectURL(url))
 }

@@ -1,4 +1,4 @@
-/** The open record: its full key, value and headers, a link to it, and the resend action. */
+/** The detail panel of a record, with its full key, value and headers, a link to the record, and the resend action. */
 import { h, type JSX } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { RecordRow } from '../api.ts'
@@ -12,7 +12,7 @@ import { placeName, type RecordPlace } from './record-query.ts'
 import { canSendAgain, SendRecordDialog } from './send-record.ts'
 import { isOutdated } from './whole-records.ts'
 
-/** Larger values are loaded on request. */
+/** Values larger than this are loaded only when the user requests them. */
 const BYTES_AT_ONCE_MAX = 256 * 1024
 
 export interface RecordDetailProps {
@@ -41,7 +41,7 @@ export function RecordDetail({ topic, place, row, onClose, onSent, addColumn }: 
     if (name !== '') heading.current?.focus({ preventScroll: true })
   }, [name])
   const sendAgain = (): void => {
-    // The dialog needs the full value, even if it is otherwise loaded on request.
+    // Load the full value now, because the dialog needs it even if it is large.
     setWanted(true)
     setSending(true)
   }
@@ -95,7 +95,7 @@ export function RecordDetail({ topic, place, row, onClose, onSent, addColumn }: 
   )
 }
 
-/** Only the end of its content is missing here. */
+/** Whether the row can be completed from the server, because it is committed, not masked, and at most truncated. */
 function isWholeElsewhere({ key, value, transaction }: RecordRow): boolean {
   return transaction === undefined && key.masked !== true && value.masked !== true
 }

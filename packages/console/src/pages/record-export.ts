@@ -1,7 +1,7 @@
 /** Exports search results as files: JSON Lines, which `ottla produce --json` reads, and CSV. */
 import type { Content, RecordRow } from '../api.ts'
 
-/** In the format of `ottla consume --json`. A value remains a string, so every digit is preserved. */
+/** Formats a record as `ottla consume --json` does. The value remains a string, so that every digit is preserved. */
 export function jsonLine(topic: string, row: RecordRow): string {
   const { partition, offset, timestampMs: timestamp } = row
   const headers = row.headers.map(({ name, value }) => ({ key: name, value: jsonContent(value) }))
@@ -11,7 +11,7 @@ export function jsonLine(topic: string, row: RecordRow): string {
 
 export function jsonContent(content: Content): string | null | { readonly base64: string } {
   if (content.as === 'null') return null
-  // For Avro, the displayed text differs from the bytes to send.
+  // Use the original bytes, because the displayed text of a format such as Avro differs from the bytes to send.
   if (content.original !== undefined) return { base64: content.original }
   return content.as === 'hex' ? { base64: base64OfHex(content.text) } : content.text
 }
@@ -39,12 +39,14 @@ function cellOf(content: Content): string {
 }
 
 /**
- * A spreadsheet would evaluate a text that begins like a formula, even in the full-width characters of Chinese keyboards. So such a text
- * gets a leading quote. So does a formula within the text after the cell separator used in much of Europe, and after the spaces and
- * quotation marks that those spreadsheets strip. An empty string is `""`; null is an empty cell.
+ * Formats a CSV cell. An empty string becomes `""`, and null is an empty cell.
+ *
+ * A spreadsheet would evaluate text that begins like a formula, even with the full-width characters of Chinese keyboards, so such text gets
+ * a leading apostrophe. The same applies to a formula inside the text that follows a semicolon, which is the cell separator in much of
+ * Europe, even after spaces and quotation marks, which those spreadsheets strip.
  */
 export function csvCell(text: string): string {
-  // Searches for the formula character first, because fixed-length records can end with thousands of spaces.
+  // The pattern looks for the formula character before it looks behind, because fixed-length records can end with thousands of spaces.
   const safe = text.replaceAll(/^(?=[\t\r\n])|(?=[=+\-@＝＋－＠])(?<=(?:^|[;\t\r\n])[\s"']*)/g, "'")
   return safe === '' || /[",\r\n]/.test(safe) ? `"${safe.replaceAll('"', '""')}"` : safe
 }
@@ -54,7 +56,7 @@ export function base64OfHex(hex: string): string {
   return btoa(bytes.map((byte) => String.fromCharCode(Number.parseInt(byte, 16))).join(''))
 }
 
-/** Rows of 16 bytes: offset, bytes, text. */
+/** Formats bytes as a hex dump. Each row shows the offset, 16 bytes in hex, and their text. */
 export function hexDump(bytes: Uint8Array, bytesMax: number): string {
   const lines: string[] = []
   for (let at = 0; at < Math.min(bytes.length, bytesMax); at += 16) {

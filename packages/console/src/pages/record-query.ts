@@ -4,9 +4,9 @@ export const PARTS = ['search', 'key', 'value', 'header', 'field', 'exactKey'] a
 export type Part = (typeof PARTS)[number]
 
 export interface RecordQuery {
-  /** As in the API: `newest`, `oldest`, `time:MS`, `offset:N`. */
+  /** The start position, in the API's syntax: `newest`, `oldest`, `time:MS` or `offset:N`. */
   readonly from: string
-  /** Empty means all. */
+  /** The selected partition, or an empty string for all partitions. */
   readonly partition: string
   /** The part of the record to search. */
   readonly part: Part
@@ -23,7 +23,7 @@ export function recordQueryOf(query: URLSearchParams): RecordQuery {
   }
 }
 
-/** For the page's URL and for the API. Default values are omitted. */
+/** Returns the query parameters for the page's URL and for the API. Default values are omitted. */
 export function queryEntries({ from, partition, part, text }: RecordQuery): Record<string, string> {
   return {
     ...(from === 'newest' ? {} : { from }),
@@ -37,7 +37,7 @@ export interface RecordPlace {
   readonly offset: number
 }
 
-/** `2-4411`, which identifies the open record in the URL. */
+/** Returns the partition and offset in the form `2-4411`, which identifies the open record in the URL. */
 export function placeName({ partition, offset }: RecordPlace): string {
   return `${partition}-${offset}`
 }

@@ -1,4 +1,4 @@
-/** Runs the search of a page: consumes its lines as they arrive, stops it, and resumes it. */
+/** Runs the record search of a page. It consumes the response lines as they arrive, and can stop and resume the search. */
 import { useCallback, useEffect, useRef, useState } from 'preact/hooks'
 import type { RecordLine, RecordRow, SearchEnd, SearchProgress } from '../api.ts'
 import { askLines, askRecords, HttpError, noAnswer } from './api-client.ts'
@@ -9,12 +9,12 @@ import { placeName } from './record-query.ts'
 
 export interface SearchState {
   readonly rows: readonly RecordRow[]
-  /** The rows are from the previous search, because this one has no results yet. */
+  /** Whether the rows are still those of the previous search, because the current search has no results yet. */
   readonly isOld: boolean
   readonly isRunning: boolean
-  /** The total over all requests of the search. */
+  /** The number of records read, summed over all requests of the search. */
   readonly read: number
-  /** From 0 to 1. */
+  /** The progress of the search, from 0 to 1. */
   readonly share: number
   /** Where the search resumes if it is stopped now. */
   readonly cursor: string | null
@@ -60,7 +60,7 @@ export function useRecordSearch(topic: string, { query, columnQuery }: Asked): R
       }
       const cursor = before.end?.cursor ?? null
       const begin = { ...(cursor === null ? NOTHING : before), isRunning: true, end: null, failure: null }
-      // The records of the previous search remain until this one has results.
+      // The records of the previous search stay visible until the new search has results.
       change((last) => ({ ...begin, rows: last.rows, isOld: cursor === null && last.rows.length > 0 }))
       let soFar: SearchState = begin
       try {
@@ -74,7 +74,7 @@ export function useRecordSearch(topic: string, { query, columnQuery }: Asked): R
         if (soFar.end === null) throw noAnswer()
       } catch (error) {
         if (own.signal.aborted) return
-        // The search resumes as if the user had stopped it.
+        // Treat an interrupted search as if the user had stopped it, so that it can be resumed.
         const end = soFar.end ?? { reason: 'stopped' as const, cursor: soFar.cursor }
         const failed = { ...soFar, isRunning: false, end, failure: asFailure(error) }
         change(() => failed)
@@ -119,7 +119,7 @@ function withLines(last: SearchState, lines: readonly RecordLine[], before: Sear
   }
 }
 
-/** A stopped search resumes from its last progress line, so the records after that line arrive twice. */
+/** Appends rows without duplicates. A stopped search resumes from its last progress line, so the records after that line arrive twice. */
 function joined(shown: readonly RecordRow[], rows: readonly RecordRow[], before: SearchState): readonly RecordRow[] {
   if (before.end?.reason !== 'stopped') return [...shown, ...rows]
   const known = new Set(shown.map(placeName))
@@ -127,25 +127,25 @@ function joined(shown: readonly RecordRow[], rows: readonly RecordRow[], before:
 }
 
 export interface LiveView {
-  /** The server has started to stream new records. */
+  /** Whether the server has started to stream new records. */
   readonly isOpen: boolean
-  /** The newest first. */
+  /** The received records, newest first. */
   readonly rows: readonly RecordRow[]
-  /** Records that arrived during the pause. */
+  /** The number of records that arrived while the view was paused. */
   readonly waiting: number
   readonly isPaused: boolean
-  /** Records that the server skipped, or that overflowed the buffer during the pause. */
+  /** The number of records that the server skipped, or that overflowed the buffer while the view was paused. */
   readonly skipped: number
   readonly failure: HttpError | null
   pause(isPaused: boolean): void
 }
 
 export const LIVE_ROWS_MAX = 1_000
-/** Rows that move more often are unreadable. */
+/** The minimum interval between renders. Rows that move more often are unreadable. */
 const DRAW_EVERY_MS = 250
 /** The reconnect delay after the broker has stopped or the connection has closed. */
 const OPEN_AGAIN_MS = 2_000
-/** A brief switch to another tab does not close the view. */
+/** The view is closed only after it has been hidden this long, so that a brief switch to another tab does not close it. */
 const HIDDEN_MS_MAX = 3_000
 
 /**
@@ -252,11 +252,11 @@ async function follow(path: string, { came, signal, opened }: Followed): Promise
       now.skipped += tooMany
     }
   }
-  // A live view never ends normally.
+  // A live stream never ends normally, so its end means that the connection was lost.
   throw noAnswer()
 }
 
-/** Deduplicates records: the first page and the live view may both contain one. */
+/** Merges the live view with the first page of results, and removes the records that both contain. */
 export function newestRows(live: readonly RecordRow[], found: readonly RecordRow[]): readonly RecordRow[] {
   if (live.length === 0) return found
   const known = new Set(live.map(placeName))
@@ -265,6 +265,6 @@ export function newestRows(live: readonly RecordRow[], found: readonly RecordRow
 
 function asFailure(error: unknown): HttpError {
   if (error instanceof HttpError) return error
-  // The browser's error for a connection that closed in the middle of a response.
+  // The browser throws a TypeError if the connection closes in the middle of a response.
   return new HttpError(error instanceof TypeError ? '' : String(error), { status: 0, code: null })
 }

@@ -26,7 +26,7 @@ const LATE_MS = 2_000
 interface RecordsTabProps {
   readonly name: string
   readonly partitions: number
-  /** Changes when this page has sent a record. */
+  /** A counter that changes whenever this page has produced a record. */
   readonly sent: number
 }
 
@@ -60,7 +60,7 @@ export function RecordsTab({ name, partitions, sent }: RecordsTabProps): JSX.Ele
   )
   const { again } = search
   useEffect(() => {
-    // Only the server has all of a long value.
+    // Repeat the search if a field is missing from a truncated value, because only the server has the full value.
     if (rows.some((row) => fields.some((path) => cellText(row, path) === UNKNOWN_FIELD))) again()
   }, [fields])
   useEffect(() => {
@@ -144,7 +144,7 @@ function useCloseByEscape(close: (() => void) | null): void {
 }
 
 interface ColumnContext extends Pick<ReturnType<typeof useConsole>, 't' | 'format'> {
-  /** A record is open beside the list, so the list is narrower. */
+  /** Whether a record is open beside the list, which makes the list narrower. */
   readonly isSplit: boolean
   /** Paths of the JSON fields that are shown as columns. */
   readonly fields: readonly string[]
@@ -213,7 +213,7 @@ function columnsOf({ t, format, isSplit, fields, setFields }: ColumnContext): Co
   ]
 }
 
-/** Null if the value does not have the field. */
+/** Returns the text of a field column, or null if the value does not have the field. */
 function cellText({ value, columns }: RecordRow, path: string): string | null {
   const known = columns?.[path]
   return known === undefined ? fieldText(treeOf(value), path) : known
@@ -223,7 +223,7 @@ function treeOf({ as, text, cut }: Content): JsonNode | null {
   return as === 'null' || as === 'text' || as === 'hex' ? null : readJson(text, { isCut: cut })
 }
 
-/** The columns that this browser shows for the topic. */
+/** Returns the field columns that are saved in this browser for the topic, and a function that changes them. */
 function useFieldColumns(topic: string): [readonly string[], (fields: readonly string[]) => void] {
   const [fields, setFields] = useState(() => rememberedList(`columns.${topic}`))
   const change = useCallback(
@@ -268,7 +268,7 @@ function SearchStatus({ topic, partitions, search, asked, isFiltered }: SearchSt
     { class: 'progress' },
     h('span', { role: 'status' }, end === null ? '' : `${counts} ${endText(search, t)}`),
     h('button', { type: 'button', class: 'quiet', onClick: search.again }, t.refresh),
-    // Users resend search results, or records that have failed.
+    // Offer to resend only search results or the failed records of a dead-letter topic.
     rows.length < 2 || !(isFiltered || originOf(topic) !== null)
       ? null
       : h(ChangeButton, { title: t.sendTheseAgain, quiet: true, onClick: () => setSending(true) }),

@@ -6,9 +6,9 @@ export interface DiffLine {
   readonly text: string
 }
 
-/** Bounds the time and memory of a comparison. A larger changed region is shown as removed and added entirely. */
+/** This limit bounds the time and memory of a comparison. A larger changed region is shown as entirely removed and added. */
 const CELLS_MAX = 4_000_000
-/** Bounds the size of the layout, which would be quadratic in the depth. */
+/** The indentation is capped, because the size of the layout would otherwise grow quadratically with the nesting depth. */
 const INDENT_MAX = 40
 const TOKENS = /"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s"{}[\],:]+/g
 
@@ -27,7 +27,7 @@ export function schemaLines({ type, schema }: Pick<SchemaVersion, 'type' | 'sche
   return text.split('\n')
 }
 
-/** A trailing comma is ignored, because a new last member adds one to the line before it. */
+/** Compares two lists of lines. A trailing comma is ignored, because appending a member adds a comma to the preceding line. */
 export function diffLines(before: readonly string[], after: readonly string[]): DiffLine[] {
   const [a, b] = [before, after].map((lines) => lines.map((line) => line.replace(/,$/, ''))) as [string[], string[]]
   let [start, endA, endB] = [0, a.length, b.length]

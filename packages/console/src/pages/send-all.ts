@@ -1,4 +1,4 @@
-/** Resends the records of a search to a topic, oldest first: for example from a dead-letter topic back to its source. */
+/** Resends the results of a search to a topic, oldest first, for example from a dead-letter topic back to its source. */
 import { h, type JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { NewRecord, RecordRow, SearchEnd, Topic } from '../api.ts'
@@ -13,13 +13,13 @@ import { bytesOfContent, canSendAgain } from './send-record.ts'
 import type { Texts } from './texts-en.ts'
 import { wholeRecords } from './whole-records.ts'
 
-/** More records would take too long in a page; the command handles those. */
+/** The maximum number of records that the page resends. More would take too long in a browser, and need the command-line tool. */
 const RECORDS_MAX = 10_000
 const PAGE_RECORDS = 1_000
 /** Long values are loaded for this many records at a time. */
 const LOADED_MAX = 8
 
-/** `orders.dead-letter` contains the failed records of `orders`. Returns null for other topics. */
+/** Returns the source of a dead-letter topic, for example `orders` for `orders.dead-letter`. Returns null for other topics. */
 export function originOf(topic: string): string | null {
   return /^(.+)[._-](?:dead[._-]?letters?|dlq|dlt|errors?|retry)$/i.exec(topic)?.[1] ?? null
 }
@@ -37,14 +37,15 @@ export function SendAllDialog({ topic, partitions, search, asked, onClose }: Sen
   const { t, format } = useConsole()
   const { rows, end } = search
   const [target, setTarget] = useState(originOf(topic) ?? topic)
-  // The list may contain only the newest records, and sending these first would change the order. So the user must choose.
+  // If the search is incomplete, the user must choose the scope. The list may contain only the newest records, and sending those first
+  // would change the order.
   const [scope, setScope] = useState<'shown' | 'all' | null>(end?.cursor == null ? 'shown' : null)
   const [skipsSent, setSkipsSent] = useState(true)
   const [progress, setProgress] = useState({ sent: 0, all: 0 })
   const before = sentBefore(topic, target)
   const run = async (): Promise<string> => {
     const found = scope === 'all' ? await allFound({ topic, asked, t }) : inOrder(rows, asked)
-    // An earlier attempt may have stopped partway.
+    // Start from the records that were already resent, because an earlier attempt may have stopped partway.
     const names = new Set(sentBefore(topic, target).names)
     const wanted = found.filter((row) => !skipsSent || !names.has(nameOf(row)))
     const keepsPartition = target === topic || (await partitionsOf(target)) === partitions
@@ -102,7 +103,7 @@ export function SendAllDialog({ topic, partitions, search, asked, onClose }: Sen
   )
 }
 
-/** The server returns records in arrival order, or in reverse. */
+/** Returns the rows oldest first. The server returns them either in arrival order or in reverse. */
 function inOrder(rows: readonly RecordRow[], asked: string): readonly RecordRow[] {
   return new URLSearchParams(asked).has('from') ? rows : rows.toReversed()
 }
@@ -139,12 +140,15 @@ function newRecordOf({ partition, key, value, headers }: RecordRow, keepsPartiti
   }
 }
 
-/** Includes the timestamp, because the topic may be recreated. */
+/** Returns an identifier of the record. It includes the timestamp, because a recreated topic reuses the offsets. */
 function nameOf({ partition, offset, timestampMs }: RecordRow): string {
   return `${partition}-${offset}-${timestampMs}`
 }
 
-/** The records that this browser has resent from this topic to that one, so that the user does not resend them twice by mistake. */
+/**
+ * Returns the records that this browser has already resent from `topic` to `target`, so that the user does not resend them twice by
+ * mistake.
+ */
 function sentBefore(topic: string, target: string): { readonly atMs: number; readonly names: ReadonlySet<string> } {
   const [to, atMs, ...names] = rememberedList(`sent.${topic}`)
   return to === target ? { atMs: Number(atMs), names: new Set(names) } : { atMs: 0, names: new Set() }

@@ -1,4 +1,4 @@
-/** Sends a record to any topic: a new one, or a copy of an existing one, edited or not. */
+/** The dialog that produces a record to any topic. The record is either new or a copy of an existing record, which the user may edit. */
 import { h, type JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { Bytes, Content, NewRecord, RecordPlace, RecordRow } from '../api.ts'
@@ -9,7 +9,7 @@ import { ottlaCommand, shellWord } from './format.ts'
 import { Choice, Field, inputOf } from './parts.ts'
 import { base64OfHex, bytesOfBase64, hexOf, type jsonContent } from './record-export.ts'
 
-/** A longer command would fill the dialog. */
+/** The maximum length of the displayed command. A longer command would fill the dialog. */
 const COMMAND_LENGTH_MAX = 600
 
 type Form = 'text' | 'null' | 'hex'
@@ -21,7 +21,7 @@ interface Draft {
 
 const NULL: Draft = { form: 'null', text: '' }
 
-/** Only if the page has the exact bytes, and not for a record of an aborted transaction. */
+/** Whether the record can be resent. This requires that the page has its exact bytes, and that its transaction was not aborted. */
 export function canSendAgain({ key, value, headers, moreHeaders, transaction }: RecordRow): boolean {
   if (transaction !== undefined || moreHeaders !== undefined) return false
   const isExact = ({ as, cut, masked, original }: Content): boolean =>
@@ -39,7 +39,7 @@ interface SendRecordDialogProps {
 export function SendRecordDialog({ topic, record, onClose, onSent }: SendRecordDialogProps): JSX.Element {
   const { t, format } = useConsole()
   const [target, setTarget] = useState(topic)
-  // Null until the user chooses one.
+  // The partition that the user has chosen, or null until the user chooses one.
   const [chosen, setChosen] = useState<string | null>(null)
   const [key, setKey] = useState<Draft>(record === undefined ? NULL : draftOf(record.key))
   const [value, setValue] = useState<Draft>(record === undefined ? { form: 'text', text: '' } : draftOf(record.value))
@@ -98,8 +98,9 @@ export function SendRecordDialog({ topic, record, onClose, onSent }: SendRecordD
 }
 
 /**
- * The record's original partition, if the topic and key are unchanged. Many clients use a different partitioner than the console, so
- * partitioning by key could send it elsewhere: ahead of older records of its key, or as a tombstone that deletes nothing.
+ * Returns the record's original partition, if the topic and key are unchanged. Many clients use a different partitioner than the console,
+ * so partitioning by key could send the record to another partition. There it could overtake older records of its key, or be a tombstone
+ * that deletes nothing.
  */
 export function ownPartition(
   { partition, key }: RecordRow,
@@ -150,12 +151,12 @@ function DraftField({ title, draft, change, rows, hint }: DraftFieldProps): JSX.
 }
 
 function draftOf({ as, text, original }: Content): Draft {
-  // For Avro, the displayed text differs from the bytes to send.
+  // Use the original bytes, because the displayed text of a format such as Avro differs from the bytes to send.
   if (original !== undefined) return { form: 'hex', text: hexOf(bytesOfBase64(original)) }
   return { form: as === 'null' || as === 'hex' ? as : 'text', text }
 }
 
-/** The exact bytes, if `canSendAgain` is true. */
+/** Returns the bytes of the content. They are exact only if `canSendAgain` is true. */
 export function bytesOfContent(content: Content): Bytes {
   return bytesOf(draftOf(content))
 }
@@ -165,7 +166,7 @@ function bytesOf({ form, text }: Draft): Bytes {
   return form === 'hex' ? { base64: base64OfHex(text) } : { text }
 }
 
-/** The command accepts the lines that `ottla consume --json` writes. */
+/** Returns the equivalent `ottla produce` command, which takes the record in the format of `ottla consume --json`. */
 function commandOf(topic: string, { partition, key, value, headers = [] }: NewRecord): string {
   const plain = (bytes: Bytes): ReturnType<typeof jsonContent> =>
     bytes !== null && 'text' in bytes ? bytes.text : bytes
@@ -179,7 +180,7 @@ function commandOf(topic: string, { partition, key, value, headers = [] }: NewRe
   })
   const produce = (options: string): string => ottlaCommand('produce', topic || 'TOPIC', options)
   if (line.length > COMMAND_LENGTH_MAX) return produce('--json --file record.json')
-  // Some shells change backslashes in the arguments of echo.
+  // Use printf if the line contains a backslash, because `echo` interprets backslashes in some shells.
   const print = line.includes('\\') ? "printf '%s\\n'" : 'echo'
   return `${print} ${shellWord(line)} | ${produce('--json')}`
 }

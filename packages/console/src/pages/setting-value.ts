@@ -1,6 +1,6 @@
 /**
- * Converts between settings in milliseconds or bytes and readable forms: users type `2h` and `10 GiB`, and want to see what 604800000
- * means.
+ * Converts settings in milliseconds or bytes to and from human-readable forms, so that users can type `2h` or `10 GiB`, and can see that
+ * 604800000 means 7 days.
  */
 import type { Format } from './format.ts'
 
@@ -11,7 +11,7 @@ const TIMES: Readonly<Record<string, number>> = {
   ...{ h: 3_600 * SECOND_MS, d: DAY_MS, w: 7 * DAY_MS },
   ...{ second: SECOND_MS, minute: 60 * SECOND_MS, hour: 3_600 * SECOND_MS, day: DAY_MS, week: 7 * DAY_MS },
 }
-/** Powers of 1024, as the pages format sizes. */
+/** The size units are powers of 1024, consistent with how the pages display sizes. */
 const SIZES: Readonly<Record<string, number>> = { b: 1, k: 2 ** 10, m: 2 ** 20, g: 2 ** 30, t: 2 ** 40 }
 
 /** Returns the value in the setting's unit. Input that is not a duration or size is unchanged, and the server validates it. */
@@ -27,7 +27,7 @@ export function plainValue(name: string, text: string): string {
   return size === undefined ? text : String(Math.round(Number(number) * size))
 }
 
-/** `7 days` for 604800000. Null if the number is clear enough. */
+/** Returns a human-readable form of the value, such as `7 days` for 604800000, or null if the number is already easy to read. */
 export function valueInWords(
   name: string,
   value: string | null,

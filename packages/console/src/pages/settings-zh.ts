@@ -1,6 +1,6 @@
 /**
- * What the settings of topics do, in Chinese, by the English text of the broker. So a text that has changed shows in English, and never
- * with an old translation.
+ * Chinese translations of the topic settings' documentation, keyed by the broker's English text. If the English text changes, it is shown
+ * untranslated instead of with an outdated translation.
  */
 export const CHINESE_SETTINGS: Readonly<Partial<Record<string, string>>> = {
   'The retention policy: "delete" removes old segments by age and size, "compact" retains the latest record of each key. Both can be set. An empty list retains everything.':

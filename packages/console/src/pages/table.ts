@@ -10,14 +10,14 @@ import { Icon } from './parts.ts'
 export interface Column<Row> {
   readonly id: string
   readonly title: string
-  /** Explains the term where it first appears. */
+  /** A hint that explains the column's term where it first appears. */
   readonly hint?: string
   readonly width?: string
   readonly kind?: 'number' | 'code'
   /** The cell's position on a phone: the first line, its end, or below it with the title. If absent, the cell is hidden. */
   readonly phone?: 'name' | 'end' | 'fact'
   readonly cell: (row: Row) => ComponentChildren
-  /** Removes the column; adds a button to its header. */
+  /** If set, the column header gets a button that removes the column. */
   readonly remove?: { readonly title: string; readonly run: () => void }
   /** The sort key, if the column is sortable. */
   readonly order?: (row: Row) => string | number
@@ -30,7 +30,7 @@ export interface TableProps<Row> {
   readonly rowKey: (row: Row) => string
   /** The row's link target. The cell `name` becomes the link. */
   readonly href?: (row: Row) => string
-  /** The link's label, if the cell `name` has the same text in several rows. */
+  /** The label of the link, for tables in which several rows have the same text in the `name` cell. */
   readonly linkLabel?: (row: Row) => string
   readonly selected?: string | null
   /** Called with the visible rows when scrolling pauses. */

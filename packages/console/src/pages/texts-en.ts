@@ -1,12 +1,12 @@
 import type { ProblemCode, ProblemValues, ReasonCode } from '../api.ts'
 
-/** The English texts of the pages. `Texts` is what every language has (texts-zh.ts). Counts come formatted where they are texts. */
+/** The English texts of the pages. Every translation implements `Texts` (texts-zh.ts). Counts of type string are already formatted. */
 
 function many(count: number, one: string, more: string): string {
   return `${count} ${count === 1 ? one : more}`
 }
 
-/** What the server says in English, in the language of the page. */
+/** Translations of the problem descriptions that the server sends in English. */
 type ProblemTexts = Partial<Record<ProblemCode, (values: ProblemValues) => { message: string; advice: string }>>
 
 export const english = {
@@ -33,7 +33,7 @@ export const english = {
   noAnswer: 'The broker is not responding. Retrying…',
   shownIsOld: (time: string) => `Last updated at ${time}.`,
   otherBrokers: 'The other brokers also serve this page.',
-  // By Kafka's names of the errors. The server says them in English.
+  // Translations by Kafka error name. English needs none, because the server sends English.
   errors: {} as Readonly<Partial<Record<string, string>>>,
   readOnly: 'read-only',
   readOnlyExplained: 'This console is in read-only mode',
@@ -67,7 +67,7 @@ export const english = {
   groupsCounted: (counted: number, total: number) => `and ${counted} of ${total} groups are confirmed to be keeping up`,
   needsYou: (count: number) => (count === 1 ? 'One issue needs attention' : `${count} issues need attention`),
   look: 'Show',
-  // The server says them in English.
+  // English needs no translations here, because the server sends English.
   problems: {} as Readonly<ProblemTexts>,
   bytesIn: 'Bytes in',
   bytesOut: (rate: string) => `${rate} out`,
@@ -239,7 +239,7 @@ export const english = {
   asText: 'Text',
   asHex: 'Hex',
   schema: (id: number) => `schema ${id}`,
-  // The server says them in English.
+  // English needs no translations here, because the server sends English.
   reasons: {} as Readonly<Partial<Record<ReasonCode, string>>>,
   findSame: (field: string) => `Find records with ${field}`,
   addColumn: (field: string) => `Show ${field} as a column`,
@@ -271,7 +271,7 @@ export const english = {
   recordSent: (partition: number, offset: string) => `Sent to partition ${partition}, offset ${offset}`,
 
   // Settings
-  // By the English text. The broker says them in English.
+  // Translations by English text. English needs none, because the broker sends English.
   explanations: {} as Readonly<Partial<Record<string, string>>>,
   filterSettings: 'Filter settings',
   changedSettings: 'Changed',

@@ -85,7 +85,7 @@ interface Found {
   readonly href: string
 }
 
-/** Navigates to a topic or a group by a part of its name. The `/` key focuses it from anywhere. */
+/** The search box that navigates to a topic or a group by part of its name. The `/` key focuses it from anywhere. */
 function Finder(): JSX.Element {
   const { t, go } = useConsole()
   const [text, setText] = useState('')
@@ -154,7 +154,7 @@ function Finder(): JSX.Element {
             id: `found-${index}`,
             role: 'option',
             'aria-selected': index === chosen,
-            // Runs before the input loses focus, which would close this list.
+            // Use mousedown because it fires before the input loses focus, which would close this list.
             onMouseDown: () => open(one),
           },
           h('span', null, one.title),

@@ -1,4 +1,4 @@
-/** A topic: its records first, then partitions, groups and settings. */
+/** The page of a topic, which shows its records, partitions, groups and settings. */
 import { h, type JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import type { OldestRecord, Partition, Topic, TopicFigures, TopicGroup } from '../api.ts'
@@ -58,7 +58,7 @@ export function TopicPage({ name }: { name: string }): JSX.Element {
 interface TabProps {
   readonly tab: string
   readonly name: string
-  /** Null while loading. Records and settings need not wait for it. */
+  /** The topic's description, or null while it is loading. Records and settings are loaded without waiting for it. */
   readonly topic: Topic | null
   readonly sent: number
   readonly reload: () => void
@@ -101,7 +101,7 @@ function Facts({ name, topic }: { name: string; topic: Topic | null }): JSX.Elem
         'dd',
         null,
         format.bytes(figures?.bytes),
-        // Every replica takes disk space.
+        // Show the replication factor, because every replica takes this much disk space.
         figures?.bytes != null && copies > 1 ? h('span', { class: 'dim' }, ` × ${t.copies(copies)}`) : null,
       ),
     ),
@@ -287,7 +287,7 @@ function GroupsTab({ name }: { name: string }): JSX.Element {
   })
 }
 
-/** Asks the user to type the name, and lists the groups that consume the topic. */
+/** The dialog that deletes a topic. It requires the user to type the topic's name, and lists the groups that consume the topic. */
 function DeleteTopicDialog({ name, onClose }: { name: string; onClose: () => void }): JSX.Element {
   const { t, go } = useConsole()
   const [typed, setTyped] = useState('')

@@ -1,4 +1,4 @@
-/** All topics. The server computes sizes and record counts only for the visible rows. */
+/** The page that lists all topics. The server computes sizes and record counts only for the visible rows. */
 import { h, type JSX } from 'preact'
 import { useCallback, useMemo, useState } from 'preact/hooks'
 import type { TopicFigures, TopicSummary } from '../api.ts'
@@ -12,7 +12,7 @@ import { type Column, table } from './table.ts'
 import { usePageTitle } from './title.ts'
 
 const TOPICS_EVERY_MS = 10_000
-/** The list of a large cluster takes a megabyte. */
+/** Above this number of topics the list is polled less often, because it can take a megabyte. */
 const MANY_TOPICS = 1_000
 const MANY_TOPICS_EVERY_MS = 60_000
 
@@ -91,7 +91,7 @@ export function TopicsPage(): JSX.Element {
   )
 }
 
-/** Sorting needs the statistics of all rows. In large clusters only those of the visible rows are loaded. */
+/** Sorting by a statistic needs its value for all rows, but in large clusters the statistics are loaded only for the visible rows. */
 function byFigure(
   { figures, topics }: Pick<ColumnContext, 'figures' | 'topics'>,
   of: (figures: TopicFigures | undefined) => number | null | undefined,
@@ -176,7 +176,7 @@ export function RecordCount({
   return h('span', { title: t.atMostExplained }, isShort ? `≤ ${text}` : t.atMost(text))
 }
 
-/** The retention of a topic. */
+/** Shows the retention of a topic. */
 export function Kept({ figures }: { figures: TopicFigures | undefined }): JSX.Element {
   const { t, format } = useConsole()
   if (figures === undefined || figures.retentionMs === null) return h('span', null, '–')

@@ -13,7 +13,7 @@ import { HttpError, orThrow } from '@ottla/service'
 import type { OffsetMove, OffsetPlan } from '../api.ts'
 import { objectOf, textIn, wholeIn } from './api/route.ts'
 
-/** Throws HttpError if the body is malformed. */
+/** Parses the body of a reset request. Throws HttpError if it is malformed. */
 export function moveOf(body: unknown): OffsetMove {
   const wanted = objectOf(body)
   const to = objectOf(wanted['to'])
@@ -28,7 +28,9 @@ export function moveOf(body: unknown): OffsetMove {
   throw new HttpError(400, '"to" must be { "at": "start" }, { "at": "end" }, { "timeMs": N } or { "offset": N }')
 }
 
-/** Changes nothing. With a topic, its partitions without a committed offset get one too. */
+/**
+ * Computes the new offsets without committing them. If a topic is given, the plan also covers its partitions that have no committed offset.
+ */
 export async function planMove(
   client: Client,
   group: string,
@@ -84,7 +86,7 @@ function rowOf(value: unknown): OffsetPlan[number] {
   return { topic: textIn(row, 'topic'), partition, old, new: next }
 }
 
-/** Rejects with UNKNOWN_MEMBER_ID while the group has members. */
+/** Commits the offsets of the plan. Rejects with UNKNOWN_MEMBER_ID while the group has members. */
 export async function carryOut(client: Client, group: string, plan: OffsetPlan): Promise<void> {
   const offsets = plan.map(({ topic, partition, new: offset }) => ({ topic, partition, offset }))
   for (const outcome of await alterGroupOffsets(client, group, { offsets })) orThrow(outcome)

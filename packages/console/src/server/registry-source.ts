@@ -1,4 +1,7 @@
-/** Chooses the schema registry of each caller: the one in the settings, or else the built-in one, with the caller's own permissions. */
+/**
+ * Chooses the schema registry for each caller. This is the configured registry if there is one, and otherwise the built-in registry, which
+ * is accessed with the caller's own permissions.
+ */
 import { systemClock, systemTimers } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
 import { describeTopics } from '@ottla/client/admin'
@@ -7,7 +10,10 @@ import { type Masks, NoRegistryError, RecordReader, Schemas, type SchemasTime } 
 import type { Caller, ServiceSettings } from '@ottla/service'
 
 export interface CallerRegistry {
-  /** Null if there is no registry. Its requests reject with NoRegistryError while the cluster does not use the built-in one. */
+  /**
+   * The registry client, or null if there is no registry. Requests to the built-in registry reject with NoRegistryError while the cluster
+   * does not use it.
+   */
   readonly registry: Pick<RegistryConnection, 'ask' | 'askAny'> | null
   /** Whether requests carry the console's credentials instead of the caller's. */
   readonly isShared: boolean
@@ -16,9 +22,12 @@ export interface CallerRegistry {
 
 export type RegistrySource = (client: Client, caller: Caller) => CallerRegistry
 
-/** `callService` ignores the host. */
+/** The host name is a placeholder, because `callService` ignores it. */
 const BUILT_IN = { urls: ['http://listener/registry'], login: null }
-/** The first request starts the registry's thread, which then reads all schemas. */
+/**
+ * The timeout for the built-in registry. It allows for the first request, which starts the registry's thread and waits until all schemas
+ * are loaded.
+ */
 const BUILT_IN_WAIT_MS_MAX = 5_000
 
 export function registrySource(
@@ -58,7 +67,7 @@ function ifUsed(connection: RegistryConnection, client: Client): NonNullable<Cal
   let isUsed = false
   const requireUse = async (): Promise<void> => {
     if (!isUsed) {
-      // If the brokers do not respond, or the caller may not describe the topic, the registry decides.
+      // If the brokers do not respond, or the caller may not describe the topic, send the request to the registry anyway.
       const [topic] = await describeTopics(client, ['_schemas']).catch(() => [])
       isUsed = topic?.error?.error !== 'UNKNOWN_TOPIC_OR_PARTITION'
     }

@@ -1,4 +1,4 @@
-/** For tests: the console without its thread, and requests as a page sends them. */
+/** A test fixture that runs the console without its worker thread, and sends requests as a page would. */
 
 import type { HttpAnswer } from '@ottla/base/http'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'

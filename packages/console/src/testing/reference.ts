@@ -1,2 +1,2 @@
-/** The tables from which `npm run reference` writes its pages. Product code cannot import this file. */
+/** Exports the tables from which `npm run reference` generates the reference pages. Product code cannot import this file. */
 export { API, ROUTES } from '../server/api/router.ts'

@@ -1,4 +1,6 @@
-/** For tests/compat/console.test.ts, which runs it in a page: finds the texts with too little contrast against their background. */
+/**
+ * Finds the texts that have too little contrast against their background. tests/compat/console.test.ts runs this function inside a page.
+ */
 export function paleTexts(): string[] {
   const canvas = Object.assign(document.createElement('canvas'), { width: 1, height: 1 })
   const context = canvas.getContext('2d', { willReadFrequently: true })!

@@ -48,7 +48,7 @@ export const ACCESS_ROUTES: readonly Route[] = [
 
 const WORDS = { user: 'user', 'client-id': 'client id', ip: 'address' } as const
 
-/** For example `user alice, client id report`. */
+/** Formats a quota entity, for example as `user alice, client id report`. */
 function textOf(entity: QuotaEntity): string {
   const types = Object.keys(WORDS) as (keyof typeof WORDS)[]
   return types

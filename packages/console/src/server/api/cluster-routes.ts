@@ -1,4 +1,4 @@
-/** The cluster and its brokers. */
+/** The routes for the cluster and its brokers. */
 import { VERSION } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import { describeMirrors, listGroups, worstState } from '@ottla/client/admin'

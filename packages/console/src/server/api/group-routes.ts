@@ -19,7 +19,8 @@ export const GROUP_ROUTES: readonly Route[] = [
   {
     method: 'GET',
     path: '/groups-behind',
-    summary: 'Count the lagging groups, and list those that lag most. With many groups, each call examines some more',
+    summary:
+      'Count the lagging groups, and list those with the highest lag. With many groups, each call checks a further batch',
     gives: 'GroupsBehind',
     answer: async (_, { client, memory }) =>
       await memory.shared('groups-behind', () => memory.groups.look({ client, memory })),
@@ -74,7 +75,7 @@ export const GROUP_ROUTES: readonly Route[] = [
   {
     method: 'POST',
     path: '/groups/{name}/jobs/retry',
-    summary: 'Retry the dead jobs of a queue, each once',
+    summary: 'Retry the dead jobs of a queue. Each job is retried only once',
     gives: 'RetriedJobs',
     answer: async ({ part }, { client, signal }) => await retryDeadJobs(client, part('name'), { signal }),
   },

@@ -14,7 +14,7 @@ export function openApi(routes: readonly Route[]): Json {
       version: VERSION,
       description: 'Scripts can do everything that the console does, with the permissions of the authenticated user.',
     },
-    // Relative to this description, so that it is also correct behind a proxy.
+    // The URL is relative to this document, so that it is also correct behind a proxy.
     servers: [{ url: './' }],
     paths: Object.fromEntries([...paths].map(([path, some]) => [path, Object.fromEntries(some.map(operation))])),
     components: {

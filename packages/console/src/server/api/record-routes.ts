@@ -31,7 +31,7 @@ import { type ApiCall, type ApiContext, objectOf, type Route, textIn, wholeIn, w
 const LIMIT_DEFAULT = 50
 const LIMIT_MAX = 1_000
 const FIELDS_MAX = 50
-/** A new topic takes a moment to reach all brokers. */
+/** How long to wait for a topic's metadata, because a new topic takes a moment to reach all brokers. */
 const TOPIC_MS_MAX = 1_000
 
 /** The query parameters of both search routes. */
@@ -135,14 +135,14 @@ async function* searchLines(
   )
 }
 
-/** Every record is scanned once for each of them. */
+/** Returns the values of a repeated parameter. Their number is limited, because every record is scanned once per value. */
 function fewOf(query: URLSearchParams, name: string): string[] {
   const all = query.getAll(name)
   if (all.length > FIELDS_MAX) throw new HttpError(400, `"${name}" may be specified at most ${FIELDS_MAX} times`)
   return all
 }
 
-/** Partitions without a leader cannot be read, and must not block the others. */
+/** Returns the partitions that have a leader, and the total count. Leaderless partitions cannot be read, and must not block the search. */
 async function ledPartitions(client: Client, name: string): Promise<{ led: number[]; count: number }> {
   const [topic] = await describeTopics(client, [name])
   orThrow(topic)
@@ -153,7 +153,10 @@ async function ledPartitions(client: Client, name: string): Promise<{ led: numbe
   }
 }
 
-/** An error after the first line is reported in the last line, with a cursor, because the broker may recover. */
+/**
+ * Streams the search results. An error after the first line is reported in the last line, with a cursor from which the search can resume
+ * when the broker recovers.
+ */
 async function* found(client: Client, options: SearchOptions): AsyncGenerator<RecordLine, void, void> {
   const search = new Search(client, options)
   try {
@@ -165,8 +168,8 @@ async function* found(client: Client, options: SearchOptions): AsyncGenerator<Re
 }
 
 /**
- * Java's partitioner puts all records of a key into this partition. Other clients use other partitioners, and the bytes of a key with a
- * schema differ from its text. So if nothing is found there, the other partitions are read immediately.
+ * Searches first in the partition that Java's partitioner chooses for the key. If nothing is found there, it continues immediately with the
+ * other partitions, because other clients use different partitioners, and the bytes of a key with a schema differ from its text.
  */
 async function* searchByKey(
   client: Client,
@@ -204,7 +207,8 @@ async function readOne(
   { client, signal, reader }: ApiContext,
   { topic, partition, offset }: { topic: string; partition: number; offset: number },
 ): Promise<RecordRow> {
-  // A client waits for a topic or a partition that may be new, but a link refers to existing ones.
+  // Check first that the partition exists. The client would wait for an unknown topic or partition to appear, but a record link refers to
+  // an existing one.
   const { count } = await ledPartitions(client, topic)
   const partitions = partition < count ? [partition] : []
   const [end] = (await planOf(client, topic, { partitions, from: 'oldest', signal })).ranges
@@ -224,7 +228,7 @@ async function readOne(
 
 async function send(client: Client, topic: string, body: Readonly<Record<string, unknown>>): Promise<RecordPlace> {
   const partition = wholeIn(body, 'partition')
-  // Treated as null, a missing value would be a tombstone for the key.
+  // Reject a missing value, because treating it as null would write a tombstone for the key.
   if (body['value'] === undefined) throw new HttpError(400, '"value" is missing; use null for a tombstone')
   const headers = body['headers'] ?? []
   if (!Array.isArray(headers)) throw new HttpError(400, '"headers" must be an array')
@@ -237,7 +241,7 @@ async function send(client: Client, topic: string, body: Readonly<Record<string,
       return { key: textIn(one, 'name'), value: bytesOf(one['value'] ?? null, 'header') }
     }),
   }
-  // A producer would auto-create the topic, and the record would be lost under a mistyped name.
+  // Check that the topic exists. Otherwise the producer would auto-create it, and the record would be lost under a mistyped name.
   await client.metadata.find(topic, { timeoutMs: TOPIC_MS_MAX, autoCreate: false })
   await using producer = new Producer(client)
   const place = await producer.send(topic, record)
@@ -252,7 +256,7 @@ function bytesOf(value: unknown, what: string): Buffer | null {
   throw new HttpError(400, `The ${what} must be null, { "text": … } or { "base64": … }`)
 }
 
-/** Node skips invalid base64 characters, so different bytes would be stored. */
+/** Validates before decoding, because Node skips invalid base64 characters and the wrong bytes would be stored. */
 function decoded(base64: string, what: string): Buffer {
   const text = base64.replaceAll(/\s/g, '')
   const isWhole = /^[\w+/-]*={0,2}$/.test(text) && text.replace(/=+$/, '').length % 4 !== 1

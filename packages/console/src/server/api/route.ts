@@ -6,12 +6,12 @@ import { HttpError, type ServiceContext } from '@ottla/service'
 import type { CallerRegistry } from '../registry-source.ts'
 
 export interface ApiContext extends CallerRegistry {
-  /** Authenticated as the caller, so the brokers authorize each operation. */
+  /** A client that is authenticated as the caller, so that the brokers authorize each operation. */
   readonly client: Client
   readonly memory: ClusterMemory
   readonly user: string | null
   readonly readOnly: boolean
-  /** For records that are opened individually. */
+  /** Limits how many individual records are fetched concurrently. */
   readonly opening: Semaphore
   readonly traffic: ServiceContext['traffic']
   /** Aborts when the browser has disconnected. */
@@ -41,7 +41,7 @@ export interface Route {
   readonly answer: (call: ApiCall, context: ApiContext) => Promise<unknown> | AsyncIterable<string>
 }
 
-/** Throws HttpError if the body is not an object. */
+/** Returns the body as an object. Throws HttpError if it is not an object. */
 export function objectOf(body: unknown): Readonly<Record<string, unknown>> {
   if (typeof body !== 'object' || body === null || Array.isArray(body))
     throw new HttpError(400, 'The body must be a JSON object')
@@ -54,7 +54,7 @@ export function textIn(body: Readonly<Record<string, unknown>>, name: string): s
   return value
 }
 
-/** Undefined if the field is missing. */
+/** Returns an integer field of the body, or undefined if the field is missing. */
 export function wholeIn(body: Readonly<Record<string, unknown>>, name: string): number | undefined {
   const value = body[name]
   if (value === undefined) return undefined

@@ -1,4 +1,6 @@
-/** Lists all routes of the API, and adds them to the service: each is called with its context, and returns JSON. */
+/**
+ * Lists all routes of the API and registers them with the service. Each handler is called with its context, and its result is sent as JSON.
+ */
 import { Semaphore } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import { ClusterMemory } from '@ottla/insight/cluster'
@@ -14,7 +16,10 @@ import { SCHEMA_ROUTES } from './schema-routes.ts'
 import { TOPIC_ROUTES } from './topic-routes.ts'
 
 export const API = '/api/v1'
-/** The concurrency limit across all users. Each request takes several times the memory of its record; further requests wait. */
+/**
+ * The maximum number of concurrent single-record requests across all users. Further requests wait, because each request needs several times
+ * the size of its record in memory.
+ */
 const OPENED_RECORDS_MAX = 8
 
 export const ROUTES: readonly Route[] = [
@@ -38,10 +43,10 @@ export function addApi(
   { registryOf, ...shared }: Pick<ApiContext, 'readOnly' | 'traffic'> & { readonly registryOf: RegistrySource },
 ): void {
   const opening = new Semaphore({ permitsMax: OPENED_RECORDS_MAX })
-  // Each user has a separate client, so no user gets what was cached for another.
+  // The cache is keyed by client. Each user has a separate client, so no user sees data that was cached for another.
   const memories = new WeakMap<Client, ClusterMemory>()
   for (const [path, same] of Map.groupBy(ROUTES, (route) => route.path)) {
-    // An empty name matches too: the brokers decide which names are valid.
+    // The pattern also matches an empty name, because the brokers decide which names are valid.
     routes.all(API + path.replaceAll(/\{(\w+)\}/g, ':$1{[^/]*}'), async ({ req, env }) => {
       checkEncoding(req.path)
       const route = routeFor(same, { method: req.method, path: req.path, readOnly: shared.readOnly })
@@ -67,7 +72,7 @@ export function addApi(
   })
 }
 
-/** Selects among the routes of one path. */
+/** Selects the route for the request's method among the routes of one path. */
 function routeFor(
   same: readonly Route[],
   { method, path, readOnly }: { method: string; path: string; readOnly: boolean },
@@ -86,7 +91,7 @@ function routeFor(
 async function respond(route: Route, call: ApiCall, context: ApiContext): Promise<Response> {
   const answer = route.answer(call, context)
   if (Symbol.asyncIterator in answer) return await streamResponse(answer, 'application/x-ndjson')
-  // A failed change may have been applied partially, or may be applied later.
+  // Invalidate the cache even if the change fails, because it may have been applied partially or may be applied later.
   const value = await answer.finally(() => {
     if (route.method !== 'GET') context.memory.forget()
   })
@@ -95,7 +100,9 @@ async function respond(route: Route, call: ApiCall, context: ApiContext): Promis
   return new Response(JSON.stringify(value), { headers })
 }
 
-/** The router would take a malformed parameter literally, and so name another topic or group. */
+/**
+ * Rejects malformed percent-encoding. The router would take such a parameter literally, and it could then name a different topic or group.
+ */
 function checkEncoding(path: string): void {
   for (const segment of path.split('/')) {
     try {

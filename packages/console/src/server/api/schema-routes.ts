@@ -1,4 +1,4 @@
-/** The routes for the subjects of the schema registry. They change nothing. */
+/** The read-only routes for the subjects of the schema registry. */
 import { describeTopics, listTopics } from '@ottla/client/admin'
 import { SchemaRegistryError } from '@ottla/client/errors'
 import { subjectSegment } from '@ottla/client/registry'
@@ -33,7 +33,7 @@ export const SCHEMA_ROUTES: readonly Route[] = [
     answer: ({ part }, context) =>
       withSubject(part('name'), context, async (registry, segment): Promise<SubjectDetail> => {
         const versions = (await registry.askAny({ path: `/subjects/${segment}/versions` })) as number[]
-        // The page is useful without the level, which other registries may not reveal.
+        // Ignore errors here: third-party registries may not reveal the compatibility level, and the page is useful without it.
         const config = await registry.ask({ path: `/config/${segment}?defaultToGlobal=true` }).catch(() => null)
         const compatibility = (config?.['compatibilityLevel'] ?? null) as string | null
         return { name: part('name'), topic: topicOf(part('name')), versions, compatibility }
@@ -74,7 +74,10 @@ async function withSubject<T>(
   }
 }
 
-/** A configured registry cannot authorize the console's users, so they see only the subjects of their topics. */
+/**
+ * Whether the subjects must be filtered. An external registry cannot authorize the console's users, so they see only the subjects of topics
+ * that they may describe.
+ */
 function isFiltered({ isShared, user }: ApiContext): boolean {
   return isShared && user !== null
 }
@@ -83,7 +86,7 @@ function topicOf(subject: string): string | null {
   return /^([\w.-]+)-(?:key|value)$/.exec(subject)?.[1] ?? null
 }
 
-/** A 401 is not passed on: the browser would prompt for the console's password. */
+/** Converts a registry error. Status 401 is not passed on, because the browser would prompt for the console's password. */
 function httpErrorOf(error: unknown): unknown {
   if (error instanceof NoRegistryError) return new HttpError(404, error.message)
   if (!(error instanceof SchemaRegistryError)) return error
