@@ -1,4 +1,4 @@
-/** How the bucket commands reach an object store, and the reads that they share. */
+/** Defines how the bucket commands access an object store, and the read helpers that they share. */
 
 import type { Random } from '@ottla/base'
 import type { ObjectEntry, ObjectStore } from '@ottla/base/objects'
@@ -13,7 +13,7 @@ export interface BucketAccess {
   readonly signal: AbortSignal
 }
 
-/** The requested operation is not possible with the objects in the store. */
+/** Thrown if the requested operation is not possible with the objects in the store. */
 export class BucketError extends Error {
   override readonly name = 'BucketError'
 }
@@ -51,7 +51,10 @@ export async function objectPart(
   return into.subarray(0, await objectFile(access, key).read(into, position))
 }
 
-/** Creates no new manifest pages, so that every release can read the manifest. The leader adds pages with its next writes. */
+/**
+ * Returns the manifest accessor for a partition. It creates no new manifest pages, so that every release can read the manifest. The leader
+ * adds pages with its next writes.
+ */
 export function manifestsIn(access: BucketAccess, prefix: string): ManifestObjects {
   const chapterSegments = (): number => Number.POSITIVE_INFINITY
   return new ManifestObjects({ ...access, keyOf: (name) => prefix + name, chapterSegments })

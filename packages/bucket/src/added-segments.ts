@@ -38,8 +38,8 @@ export function isPlaceholder({ startOffset, endOffset, sizes }: RemoteSegment):
 }
 
 /**
- * Creates the markers of transactions that are still open at the end of the last segment. A segment is uploaded only after all its
- * transactions have completed, and it lists the aborted ones, so the others were committed. Returns null if there are no such transactions.
+ * Creates the markers for transactions that are still open at the end of the last segment. A segment is uploaded only after all its
+ * transactions have completed, and it lists the aborted transactions, so all others were committed. Returns null if no transaction is open.
  */
 export async function closingMarkers(
   access: BucketAccess,
@@ -76,7 +76,7 @@ export async function closingMarkers(
   return segmentOf(Buffer.concat(markers), { ...range, epochs, retentionTimeMs, ...naming })
 }
 
-/** The batches have no timestamps, and are too few for an index. */
+/** Builds a segment from batches. It has no indexes, because the batches have no timestamps and are too few to need an offset index. */
 function segmentOf(
   content: Buffer,
   options: OffsetRange & Pick<RemoteSegment, 'epochs' | 'retentionTimeMs'> & { leaderEpoch: number; random: string },

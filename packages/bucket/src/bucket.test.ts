@@ -137,7 +137,7 @@ test('verify reports the offsets of missing, truncated and corrupt objects, and 
   assert.deepEqual(await bucket.verify(true), ['gap 4-5', 'missing 0-1', 'corrupt 2-3', 'corrupt 3-4'])
 })
 
-test('unreadable objects are neither reported as lost nor rebuilt', async (t) => {
+test('does not report unreadable objects as lost, and does not rebuild the manifest without them', async (t) => {
   await using bucket = await filled()
   const get = bucket.store.get.bind(bucket.store)
   let denied = bucket.keyOf(1)
@@ -172,7 +172,7 @@ for (const [damage, listedCount, startOffset, lost] of [
   ['deleted', 3, 1, []],
   ['truncated', 3, 0, [{ startOffset: 0, endOffset: 1 }]],
 ] as const) {
-  test(`a ${damage} oldest object has ${lost.length > 0 ? 'not ' : ''}expired if the manifest lists ${listedCount} of 6`, async () => {
+  test(`a ${damage} oldest object is ${lost.length > 0 ? 'not ' : ''}treated as expired if the manifest lists ${listedCount} of 6`, async () => {
     await using bucket = await filled()
     await bucket.writeManifest(bucket.listed.slice(0, listedCount))
     if (damage === 'deleted') await bucket.store.delete([bucket.keyOf(0)])
@@ -188,7 +188,7 @@ for (const [bytes, segmentBytes] of [
   [1500, 12_000],
   [5000, 30_000],
 ] as const) {
-  test(`segments of ${segmentBytes} bytes whose names lack their entries are recovered from their content`, async () => {
+  test(`recovers segments of ${segmentBytes} bytes from their content if their names do not encode their manifest entries`, async () => {
     await using bucket = await filled({ configs: { 'internal.segment.bytes': `${segmentBytes}` }, count: 16, bytes })
     const { store, listed, folder, keyOf } = bucket
     const older = listed.map((one) => ({ ...one, name: one.name.replace(/(_\d+){10}\.segment$/, '.segment') }))
@@ -199,14 +199,14 @@ for (const [bytes, segmentBytes] of [
   })
 }
 
-test('segments that a restored leader has quarantined are listed again', async () => {
+test('a rebuild adds segments back to the manifest that a leader restored from a backup has quarantined', async () => {
   await using bucket = await filled()
   await bucket.writeManifest(bucket.listed.slice(0, 4), 1)
   assert.deepEqual(await bucket.verify(), ['quarantined 4-5', 'quarantined 5-6'])
   assert.deepEqual((await bucket.recover()).segments, bucket.listed)
 })
 
-test('of two divergent histories, the later leader’s is recovered', () => {
+test('recovers the history of the later leader epoch if the objects contain two divergent histories', () => {
   const sizes = { log: 1, offsetIndex: 0, timeIndex: 0, aborted: 0, producers: 0 }
   const segment = (startOffset: number, endOffset: number, leaderEpoch: number) => {
     const entry = {
@@ -249,7 +249,7 @@ test('the leader reports the offsets of a lost object, and consumers skip them a
   assert.deepEqual(await bucket.verify(true), [])
 })
 
-test('records that a leader has rejected stay out of a rebuilt manifest, and can be restored into another topic', async () => {
+test('a rebuilt manifest excludes records that the leader has quarantined, which can be restored into another topic', async () => {
   await using bucket = await filled()
   const { access, folder, listed, place } = bucket
   const name = await manifestsIn(access, folder.prefix).quarantine(segmentsFrom(listed, 3), 1)
@@ -289,7 +289,7 @@ test('an interrupted copy resumes, does not modify its source, and starts withou
   await assert.rejects(attach(bucket, await bucket.recover()), /a broker already uses it/)
 })
 
-test('a partition that a listing omits is found by its manifest', async (t) => {
+test('finds a partition by its manifest if the object listing omits it', async (t) => {
   await using bucket = await filled()
   t.mock.method(bucket.store, 'list', async () => [])
   assert.deepEqual(await readPartitions(bucket.access, bucket.place), [0])
@@ -304,7 +304,7 @@ test('an object with a corrupt batch is not copied, even on a retry', async () =
   await assert.rejects(attach(bucket, await bucket.recover()), /the batch at byte 0 is corrupt/)
 })
 
-test('an id is claimed once, and not after the sweep of unknown topics has deleted any object of its copy', async () => {
+test('a topic id can be claimed only once, and not after the unknown-topic sweep has deleted any of its objects', async () => {
   await using bucket = await filled()
   const { access, store } = bucket
   const { clusterId } = bucket.place
@@ -335,7 +335,7 @@ test('an id is claimed once, and not after the sweep of unknown topics has delet
   await assert.rejects(assertNotSwept(access, topic), /deleted the copy/)
 })
 
-test('the sweep of unknown topics spares a topic that is created while it deletes the claim', async () => {
+test('the unknown-topic sweep retains the objects of a topic that is created while the sweep deletes its claim', async () => {
   await using bucket = await filled()
   const { access, store } = bucket
   const { clusterId } = bucket.place

@@ -30,7 +30,10 @@ type Topic = Pick<StoredTopic, 'clusterId' | 'topicId'>
 
 const ATTEMPTS_MAX = 5
 
-/** Reads the partitions that have objects, in order. A listing alone does not prove that a partition in the descriptor has no objects. */
+/**
+ * Reads the partitions that have objects, in index order. A partition in the topic descriptor is read even if the listing omits it, because
+ * the listing alone does not prove that it has no objects.
+ */
 export async function readPartitions(
   access: BucketAccess,
   { clusterId, topicId, descriptor }: Topic & Partial<Pick<StoredTopic, 'descriptor'>>,
@@ -51,7 +54,8 @@ export async function readPartition(
 ): Promise<PartitionFolder> {
   const prefix = `${clusterId}/${topicId}/${partition}/`
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-    // Read the manifest first: its objects are stored before it is written, and are deleted only after it has changed.
+    // Read the manifest before listing the objects: the objects that it lists are stored before it is written, and are deleted only after
+    // it has changed.
     const folder = { prefix, ...(await readManifest(access, prefix)), objects: await objectsIn(access, prefix) }
     const hasChanged = (await manifestVersion(access, prefix)) !== folder.version
     const isWhole =
@@ -85,7 +89,10 @@ async function manifestVersion({ store, signal }: BucketAccess, prefix: string):
   }
 }
 
-/** Whether the object exists with the size of its entry. The entry of a truncated segment omits the producers. */
+/**
+ * Whether the object exists and has the size in its manifest entry. The entry of a truncated segment does not include the size of the
+ * producer snapshot.
+ */
 export function isPresent({ objects }: PartitionFolder, { name, sizes }: RemoteSegment): boolean {
   const size = objects.get(name)?.size ?? -1
   return sizes.producers === 0 ? size >= objectBytes(sizes) : size === objectBytes(sizes)

@@ -8,7 +8,9 @@ import { chainOf, describeObject, gapsIn, type RecoveredPartition, withEpochs } 
 
 export interface QuarantinedObject {
   readonly key: string
-  /** `conflict`: lists segments that a leader has removed from the manifest, because its log has other records at their offsets. */
+  /**
+   * A `conflict` object lists segments that a leader has removed from the manifest, because its log has different records at their offsets.
+   */
   readonly kind: 'conflict' | 'segment'
   readonly startOffset: number
   /** Null for a segment written by an earlier release. */
@@ -42,7 +44,7 @@ export async function conflictsIn(
   return conflicts
 }
 
-/** Segments that belong to a conflict are not listed separately. */
+/** Returns the partition's quarantined objects. Segments that belong to a conflict are not listed separately. */
 export async function quarantinedIn(access: BucketAccess, folder: PartitionFolder): Promise<QuarantinedObject[]> {
   const conflicts = await conflictsIn(access, folder)
   const inConflict = new Set([...conflicts.values()].flat().map(({ name }) => name))

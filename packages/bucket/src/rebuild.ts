@@ -1,4 +1,7 @@
-/** Writes the manifest of a partition from its objects. It deletes nothing, and replaces only the version that it has read. */
+/**
+ * Rebuilds the manifest of a partition from its objects. The rebuild deletes nothing, and replaces only the version of the manifest that it
+ * has read.
+ */
 
 import { randomUuid } from '@ottla/base'
 import { bytesSource } from '@ottla/base/objects'
@@ -15,8 +18,8 @@ export function needsRebuild({ folder, segments, lost }: RecoveredPartition): bo
 }
 
 /**
- * Afterwards, consumers skip the lost offsets. Rejects with ObjectStoreError: `precondition-failed` if a leader has written the manifest
- * concurrently.
+ * Writes the rebuilt manifest, after which consumers skip the lost offsets. Rejects with ObjectStoreError, whose code is
+ * `precondition-failed` if a leader has written the manifest concurrently.
  */
 export async function rebuildManifest(access: BucketAccess, partition: RecoveredPartition): Promise<void> {
   const { prefix, version, corruption, objects } = partition.folder

@@ -18,7 +18,8 @@ export async function recoverPartition(access: BucketAccess, folder: PartitionFo
   const floor = isTrusted(folder) ? (listed[0]?.startOffset ?? manifest!.startOffset) : (manifest?.startOffset ?? 0)
   const segments = await withEpochs(access, { folder, segments: segmentsFrom(joined, floor), known: listed })
   // A leader adds each upload to the manifest before it starts the next. So only multiple unlisted uploads prove that the manifest is
-  // stale, and that its oldest segments may have expired since. Otherwise missing segments are lost, as is a segment with the wrong size.
+  // stale, in which case its oldest segments may have expired since. Otherwise a segment that is missing or has the wrong size is
+  // considered lost.
   const mayHaveExpired = !isTrusted(folder) || added.length > 1 || listed.length === 0
   const oldest = mayHaveExpired ? listed.find(({ name }) => folder.objects.has(name)) : listed[0]
   const starts = [oldest, segments[0]].flatMap((one) => (one === undefined ? [] : [one.startOffset]))
@@ -26,7 +27,7 @@ export async function recoverPartition(access: BucketAccess, folder: PartitionFo
   const isCurrent = isTrusted(folder) && added.length === 0
   const endOffset = (isCurrent ? listed : segments).at(-1)?.endOffset ?? startOffset
   const range = { startOffset, endOffset }
-  // A corrupt object between intact ones shows as a gap.
+  // Only corrupt objects at either end need to be listed, because a corrupt object between intact ones is already reported as a gap.
   const atTheEnds = corrupt.filter((name) => {
     const { firstOffset } = parseObjectName(name)!
     return firstOffset < startOffset || (segmentInName(name)?.endOffset ?? firstOffset + 1) > endOffset

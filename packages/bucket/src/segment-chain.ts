@@ -1,4 +1,4 @@
-/** Orders segment objects without a manifest or a log to compare them with. */
+/** Arranges segment objects into a consistent sequence when there is no manifest or log to compare them with. */
 import { epochsBetween, parseObjectName, type RemoteSegment, segmentInName, segmentsBelow } from '@ottla/storage/remote'
 import type { BucketAccess } from './access.ts'
 import { isPresent, type PartitionFolder } from './partition-folder.ts'
@@ -6,7 +6,7 @@ import { inferSegment, scanSegment } from './segment-scan.ts'
 
 export interface OffsetRange {
   readonly startOffset: number
-  /** Exclusive. */
+  /** The end offset, exclusive. */
   readonly endOffset: number
 }
 
@@ -37,8 +37,9 @@ export async function describeObject(
 }
 
 /**
- * A leader uploads in offset order, starting at the end of the segments that it has accepted. So the partition ends with the latest
- * leader's last upload, and a later leader's segment takes precedence over earlier leaders' segments at or after its start offset.
+ * Selects the segments that form the partition's history. A leader uploads in offset order, starting at the end of the segments that it has
+ * accepted. So the partition ends with the latest leader's last upload, and a later leader's segment takes precedence over earlier leaders'
+ * segments at or after its start offset.
  */
 export function chainOf(candidates: readonly RemoteSegment[]): RemoteSegment[] {
   const latestFirst = candidates
@@ -57,8 +58,8 @@ export function chainOf(candidates: readonly RemoteSegment[]): RemoteSegment[] {
 }
 
 /**
- * An object name contains only the epoch of the last record. If the previous segment ends with a different epoch, the object is read to
- * find the other epochs. `known` holds manifest entries, which are already complete.
+ * Completes the leader epochs of the segments. An object name contains only the epoch of the last record. If the previous segment ends with
+ * a different epoch, the object is read to find the other epochs. `known` holds manifest entries, which are already complete.
  */
 export async function withEpochs(
   access: BucketAccess,

@@ -105,8 +105,9 @@ export async function inferSegment(
 }
 
 /**
- * The snapshot is found by its checksum. The time index ends with the largest timestamp, and the aborted transactions fill the rest. The
- * offset index ends where the first entry of the time index, read as an offset and a position, does not continue it.
+ * Determines the sizes of the parts that follow the batches. The producer snapshot is recognized by its checksum. The time index ends with
+ * the largest timestamp, and the aborted transactions fill the remaining space. The offset index ends at the first entry of the time index,
+ * which does not continue the offset index when it is read as an offset and a position.
  */
 function partsOf(
   tail: Buffer,

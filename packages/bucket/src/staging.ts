@@ -1,9 +1,10 @@
 /**
  * Copies partitions into the folder of a topic that does not exist yet. The topic is created afterwards, with the id of that folder
- * (packages/config/src/tiered-topics.ts), so no client sees it incomplete. The source is only read.
+ * (packages/config/src/tiered-topics.ts), so no client sees an incomplete topic. The source is never modified.
  *
- * `attach.json` in the folder names the source. It is written first, so an interrupted copy is found and continued. The controller deletes it
- * first when it sweeps the folder as that of an unknown topic, so the copy is intact as long as it exists.
+ * `attach.json` in the folder identifies the source. This file is written first, so that an interrupted copy can be found and resumed. When
+ * the controller sweeps the folder as belonging to an unknown topic, it deletes this file first, so the copy is intact as long as the file
+ * exists.
  */
 
 import { randomUuid } from '@ottla/base'
@@ -71,7 +72,10 @@ export async function stageTopic(
   return { clusterId, topicId, origin, isClaimed: false }
 }
 
-/** The last step before the topic is created. It succeeds once for each id. Rejects with ObjectStoreError and BucketError. */
+/**
+ * Claims the topic id as the last step before the topic is created. The claim succeeds only once for each id. Rejects with ObjectStoreError
+ * and BucketError.
+ */
 export async function claimTopic(target: BucketAccess, topic: StagedTopic): Promise<void> {
   const found = await readOrigin(target, topic)
   if (found === null) throw new BucketError('the controller has deleted the copy, which was three days old. Retry')
@@ -79,7 +83,10 @@ export async function claimTopic(target: BucketAccess, topic: StagedTopic): Prom
   await target.store.put(originKey(topic), bytesSource(Buffer.from(found.origin + CLAIM)), { ifMatch: found.version })
 }
 
-/** Call after creating the topic, because a sweep may have started since the claim. Rejects with ObjectStoreError and BucketError. */
+/**
+ * Checks that the copy still exists. Call this after creating the topic, because a sweep may have started since the claim. Rejects with
+ * ObjectStoreError and BucketError.
+ */
 export async function assertNotSwept(target: BucketAccess, topic: StagedTopic): Promise<void> {
   if ((await readOrigin(target, topic)) !== null) return
   throw new BucketError('the controller has deleted the copy, which was three days old. Delete the topic, and retry')
@@ -120,7 +127,7 @@ export async function stagePartition(target: BucketAccess, options: StageOptions
   const leaderEpoch = latestEpochOf(recovered)
   const manifest = { write: WRITER + randomUuid(target.random), leaderEpoch, startOffset, chapters: [], segments }
   await manifestsIn(target, prefix).write(manifest, version === null ? { onlyIfAbsent: true } : { ifMatch: version })
-  // No leader had written when these objects were listed, so they are from an earlier attempt.
+  // No leader had written to the folder when these objects were listed, so they must be from an earlier copy attempt.
   const listed = new Set(segments.map(({ name }) => name))
   const stale = [...folder.objects].filter(([name]) => parseObjectName(name) !== null && !listed.has(name))
   if (stale.length > 0) await target.store.delete(stale.map(([, { key }]) => key))
@@ -140,7 +147,7 @@ async function copySegments(
     const segment = { ...original, sizes, name }
     if (isPresent(folder, segment)) return segment
     const { prefix } = recovered.folder
-    // Verify before copying, because a retry trusts existing copies.
+    // Verify the source before copying it, because a retry assumes that existing copies are valid.
     const corruption = await findCorruption(source, { prefix, segment: { ...original, sizes } })
     if (corruption !== null) {
       throw new BucketError(

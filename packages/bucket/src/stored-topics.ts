@@ -6,8 +6,10 @@ export interface StoredTopic {
   readonly clusterId: string
   readonly topicId: string
   /**
-   * As in the descriptor, or `replaced`: a later topic has its name. `unnamed`: it has no descriptor, as with earlier releases. `corrupt`: the
-   * descriptor cannot be parsed.
+   * The state in the topic descriptor, or one of:
+   * - `replaced`: a later topic has the same name;
+   * - `unnamed`: the topic has no descriptor, as with earlier releases;
+   * - `corrupt`: the descriptor cannot be parsed.
    */
   readonly state: TopicDescriptor['state'] | 'replaced' | 'unnamed' | 'corrupt'
   readonly descriptor: TopicDescriptor | null
@@ -26,7 +28,10 @@ export async function listClusters(access: BucketAccess): Promise<string[]> {
   return clusterIds
 }
 
-/** Whether the cluster's brokers use this store as their `object.store`. They write a lease within seconds of startup. */
+/**
+ * Whether the cluster's brokers use this store as their `object.store`. This is detected by the lease that they write within seconds of
+ * startup.
+ */
 export async function isUsedBy({ store, signal }: BucketAccess, clusterId: string): Promise<boolean> {
   const key = LEASE_PREFIX + clusterId
   return (await store.list(key, { signal })).some((one) => one.key === key)
@@ -39,7 +44,7 @@ export async function* topicIdsOf({ store, signal }: BucketAccess, clusterId: st
   }
 }
 
-/** Sorted by name; those without a name come last. */
+/** Returns the cluster's topics, sorted by name. Topics without a name come last. */
 export async function listTopics(access: BucketAccess, clusterId: string): Promise<StoredTopic[]> {
   const topics: StoredTopic[] = []
   for await (const topicId of topicIdsOf(access, clusterId)) {

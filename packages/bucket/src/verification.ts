@@ -32,7 +32,7 @@ export interface VerifyOptions {
   readonly deep: boolean
 }
 
-/** A running leader adds its upload to the manifest within this time, even after a few failures. */
+/** The maximum time that a running leader takes to add an upload to the manifest, even after a few failures. */
 const UNLISTED_MS_MAX = 600_000
 const NO_RANGE = { startOffset: null, endOffset: null }
 
@@ -69,11 +69,11 @@ export async function verifyPartition(access: BucketAccess, options: VerifyOptio
 function manifestFinding(folder: PartitionFolder, nowMs: number): BucketFinding | null {
   const { prefix: key, manifest, corruption, objects } = folder
   if (corruption !== null) return { kind: 'manifest', key, ...rangeOf(unlistedSegments(folder)), problem: corruption }
-  // An earlier leader's upload may have been interrupted, and its successor may not retry it soon.
+  // Ignore the objects of earlier leaders: their uploads may have been interrupted, and the current leader may not retry them soon.
   const names = continuingNames(folder).filter((name) => writerEpochOf({ name }) >= (manifest?.leaderEpoch ?? 0))
   const isOverdue = names.some((name) => nowMs - objects.get(name)!.modifiedMs > UNLISTED_MS_MAX)
   const starts = new Set(names.map((name) => parseObjectName(name)!.firstOffset))
-  // A leader adds each upload to the manifest before it starts the next.
+  // A single recent unlisted object is normal, because a leader adds each upload to the manifest before it starts the next.
   if (folder.hasChanged || (!isOverdue && starts.size < 2)) return null
   const problem = manifest === null ? 'the manifest is missing' : 'the manifest is older than the objects'
   return { kind: 'manifest', key, ...rangeOf(names), problem }
@@ -112,7 +112,7 @@ async function contentFinding(
   } catch (error) {
     if (!(error instanceof ObjectStoreError)) throw error
     if (!hasFailed(error, 'absent')) return { kind: 'unreadable', key, startOffset, endOffset, problem: error.message }
-    // Retention may have deleted it since the listing.
+    // Read the partition again, because retention may have deleted the object since the listing.
     const now = await readPartition(access, place)
     return now.manifest?.segments.some((one) => one.name === name) ? sizeFinding(now, segment) : null
   }

@@ -1,4 +1,4 @@
-/** The assignors that `group.consumer.assignors` may name: Kafka's two, by their names or by their Java classes. */
+/** The assignors that `group.consumer.assignors` may name: Kafka's two built-in assignors, by name or by Java class. */
 const PACKAGE = 'org.apache.kafka.coordinator.group.assignor.'
 const CLASSES: ReadonlyMap<string, string> = new Map([
   [`${PACKAGE}UniformAssignor`, 'uniform'],

@@ -32,9 +32,9 @@ export interface ConfigSetting {
 
 /** The dynamic settings that apply to this broker. */
 export interface DynamicOverrides {
-  /** Set for this broker alone. */
+  /** The settings for this broker only. */
   readonly broker: ReadonlyMap<string, string>
-  /** Set for all brokers (the resource with the empty name). */
+  /** The settings for all brokers (the resource with the empty name). */
   readonly cluster: ReadonlyMap<string, string>
 }
 
@@ -45,7 +45,7 @@ export interface BrokerConfigParts {
   readonly listeners: readonly Listener[]
   /** The settings from files and the command line, by name, validated and in canonical form. */
   readonly written: ReadonlyMap<string, string>
-  /** Defaults that depend on the cluster. They replace those of the tables. */
+  /** Defaults that depend on the cluster. They replace the defaults in the configuration tables. */
   readonly defaults?: ReadonlyMap<string, string>
 }
 
@@ -66,7 +66,7 @@ export class BrokerConfig {
     this.#dynamic = dynamic
   }
 
-  /** Whether an operator has set `nodeId`. If not, it holds a placeholder default. */
+  /** Whether an operator has set `nodeId`. If not, `nodeId` holds a placeholder default. */
   get isNodeIdGiven(): boolean {
     return this.isSet('node.id') || this.isSet('broker.id')
   }
@@ -88,8 +88,8 @@ export class BrokerConfig {
   }
 
   /**
-   * All values of the setting and its synonyms, in order of precedence: per-broker dynamic, cluster-wide dynamic, static, default. Starts
-   * with the setting itself, as in Kafka's DescribeConfigs.
+   * Returns all values of the setting and its synonyms, in order of precedence: per-broker dynamic, cluster-wide dynamic, static, default.
+   * The list starts with the setting itself, as in Kafka's DescribeConfigs.
    */
   settings(name: string): ConfigSetting[] {
     const names = brokerSynonyms(name)
@@ -163,11 +163,12 @@ export class BrokerConfig {
   }
 
   /**
-   * 64-bit values are rounded to a double. The only value of that size in use is 9223372036854775807, which means never or
-   * unlimited.
+   * 64-bit values are rounded to a double. This is harmless, because the only value of that magnitude in use is 9223372036854775807, which
+   * means never or unlimited.
    */
   intOrNull(name: string): number | null {
-    // Parsed once, as some settings are read for every request. A BrokerConfig never changes.
+    // Each value is parsed only once, because some settings are read for every request. Caching is safe because a BrokerConfig never
+    // changes.
     const known = this.#numbers.get(name)
     if (known !== undefined) return known
     const text = this.text(name)
@@ -176,7 +177,7 @@ export class BrokerConfig {
     return value
   }
 
-  /** Case-insensitive, because values set by clients are stored verbatim. */
+  /** The comparison is case-insensitive, because values set by clients are stored verbatim. */
   boolean(name: string): boolean {
     return this.text(name)?.trim().toLowerCase() === 'true'
   }
@@ -189,7 +190,7 @@ export class BrokerConfig {
     return this.text('broker.rack')
   }
 
-  /** Never empty. */
+  /** The log directories. Never empty. */
   get logDirs(): string[] {
     return this.list(this.text('log.dirs') === null ? 'log.dir' : 'log.dirs')
   }
@@ -209,7 +210,7 @@ export class BrokerConfig {
     return (this.text('inter.broker.listener.name') ?? this.text('security.inter.broker.protocol')!).toUpperCase()
   }
 
-  /** Whether this is the inter-broker listener and clients have a separate one, so that they cannot exhaust its connections. */
+  /** Whether this is the inter-broker listener and clients have a separate listener, so that clients cannot exhaust its connections. */
   isOnlyForBrokers(listener: string): boolean {
     return this.listeners.length > 1 && listener === this.interBrokerListenerName
   }

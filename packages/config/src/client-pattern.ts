@@ -9,14 +9,17 @@ export type ClientPattern = ReturnType<Re2js['RE2JS']['compile']>
 
 const re2js = new LazyModule<Re2js>('re2js')
 
-/** An expression of this size compiles within 100 ms and uses 10 MB. It is enough for 1,000 topic names. */
+/**
+ * The maximum size of an expression. An expression of this size compiles within 100 ms and uses 10 MB, and is large enough to list 1,000
+ * topic names.
+ */
 export const PATTERN_SIZE_MAX = 20_000
-/** With this many choices, a match takes about 20 ms. */
+/** The maximum number of choices in an expression (see pattern-size.ts). With this many, a match takes about 20 ms. */
 export const PATTERN_CHOICES_MAX = 200
 
 /** Throws INVALID_REGULAR_EXPRESSION; `what` names the expression in its message. */
 export function clientPattern(regex: string, what: string): ClientPattern {
-  // A few kilobytes with repetitions would keep the broker busy for minutes.
+  // Without this limit, a few kilobytes of counted repetitions would keep the broker busy for minutes.
   if (regex.length > PATTERN_SIZE_MAX || isTooLarge(patternSize(regex))) {
     const message = `${what} is too large: use fewer repetitions, or split it`
     throw new ProtocolError('INVALID_REGULAR_EXPRESSION', message)

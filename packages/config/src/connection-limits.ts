@@ -30,7 +30,10 @@ function hasAddress(config: BrokerConfig): boolean {
   return config.connectionsPerIpMaxOverrides.entries().some(([host, max]) => max > 0 && isAddress(host))
 }
 
-/** A cluster-wide change is validated on one broker. The other brokers' files may lack this broker's address overrides. */
+/**
+ * Whether the address overrides may be missing on other brokers. A cluster-wide change is validated on only one broker, and the other
+ * brokers' files may lack this broker's address overrides.
+ */
 function isListElsewhere(config: BrokerConfig): boolean {
   const [limit] = config.settings(PER_ADDRESS)
   const [overrides] = config.settings(OVERRIDES)

@@ -1,4 +1,4 @@
-/** Constraints between broker settings, which are Kafka's, and the limits of what Ottla supports. Checked at startup. */
+/** Kafka's constraints between broker settings, and the limits of what Ottla supports. Both are checked at startup. */
 import { assignorName } from './assignor-names.ts'
 import type { BrokerConfig } from './broker-config.ts'
 import { lockedOutBecause } from './connection-limits.ts'
@@ -105,7 +105,7 @@ function* connections(config: BrokerConfig): Generator<string> {
   if (queued > 0 && queued < config.int('socket.request.max.bytes')) {
     yield 'Cannot use "queued.max.request.bytes" below "socket.request.max.bytes": a request could never be read'
   }
-  // A limit for an address range, such as 10.0.0.0/8, would have no effect.
+  // Address ranges, such as 10.0.0.0/8, are rejected because a limit for them would have no effect.
   const limits = config
     .list('max.connections.per.ip.overrides')
     .map((item) => /^(?:[\w.:%-]+|\[[\w.:%]+\])\s*:\s*(\d+)$/.exec(item)?.[1])

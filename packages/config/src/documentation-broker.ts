@@ -1,4 +1,7 @@
-/** The descriptions of broker settings. documentation.ts derives those of defaults and limits for topic and group settings. */
+/**
+ * The descriptions of broker settings. documentation.ts derives the descriptions of those broker settings that only provide defaults and
+ * limits for topic and group settings.
+ */
 export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'add.partitions.to.txn.retry.backoff.max.ms':
     'The maximum time for which a leader retries adding a partition to a transaction while the previous transaction completes.',

@@ -5,7 +5,10 @@ import { TOPIC_DESCRIPTIONS } from './documentation-topic.ts'
 import { GROUP_RESOURCE_KEYS, TOPIC_KEYS } from './tables.ts'
 import { groupSettingIgnoredBecause, ignoredBecause, topicSettingIgnoredBecause } from './unsupported.ts'
 
-/** Null for unknown settings. A setting that has no effect with its value says so, and `ottla broker alter` prints that. */
+/**
+ * Returns a setting's documentation, or null for an unknown setting. If the setting has no effect with this value, the text states that,
+ * and `ottla broker alter` prints it.
+ */
 export function documentationOf(kind: string, { name, value }: { name: string; value: string | null }): string | null {
   const reason = ignoredReason(kind, { name, value: value ?? '' })
   return reason === null ? descriptionOf(kind, name) : `Has no effect: ${reason}`

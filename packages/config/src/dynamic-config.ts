@@ -24,7 +24,7 @@ export function isDynamic(key: ConfigKey): boolean {
   return key.updateMode === 'cluster-wide' || key.name === 'cordoned.log.dirs' || isHarmless(key.name)
 }
 
-/** Kafka allows these to be halved or doubled at most in one change. */
+/** The thread count settings. Kafka allows one change to at most halve or double them. */
 const THREAD_COUNTS: ReadonlySet<string> = new Set([
   'num.io.threads',
   'num.network.threads',
@@ -49,8 +49,8 @@ export function dynamicBrokerProblem(
   const key = dynamicBrokerKey(name)
   if (key === undefined) return unknownProblem(name)
   if (key.updateMode === 'read-only') return `Cannot update these configs dynamically: ${name}`
-  // Kafka accepts dynamic settings of TLS and SASL. If they were accepted here, an operator might believe that clients are
-  // authenticated.
+  // Kafka accepts dynamic TLS and SASL settings. If they were accepted here without effect, an operator might wrongly believe that clients
+  // are authenticated.
   const ignored = isDynamic(key) ? null : ignoredBecause(name, value ?? '')
   if (ignored !== null) return `Cannot update ${name}: ${ignored}`
   if (key.updateMode === 'per-broker' && cluster) return `Cannot update per-broker configs for the cluster: ${name}`

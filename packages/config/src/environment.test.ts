@@ -25,7 +25,7 @@ test('variables that match no setting are ignored and reported', () => {
   assert.deepEqual(others, ['KAFKA_SERVICE_HOST', 'KAFKA_PORT', 'KAFKA_HEAP_OPTS'])
 })
 
-test('a variable that is a misspelt setting is rejected with the correct name', () => {
+test('rejects a variable that misspells a setting, and suggests the correct name', () => {
   const environment = {
     KAFKA_AUTHORIZER_CLASSNAME: 'x',
     KAFKA_SUPERUSERS: 'User:a',

@@ -16,7 +16,7 @@ export interface EnvironmentSettings {
   readonly misspelt: ReadonlyMap<string, string>
 }
 
-/** Shorter names may resemble a setting by chance. */
+/** The minimum length of a name that is checked for misspellings. Shorter names may resemble a setting by chance. */
 const LONG = 10
 
 /** `foreignSettings` lists additional valid setting names. */

@@ -17,8 +17,8 @@ const MECHANISM = 'sasl.mechanism.inter.broker.protocol'
 
 /**
  * Returns the credentials for another broker's listener of this name. If `sasl.mechanism.inter.broker.protocol` is not set, the first
- * mechanism that has a user is chosen: a broker may have to reach another broker on a listener that is not yet its own inter-broker
- * listener.
+ * mechanism that has a user is chosen. This fallback is needed because a broker may have to reach another broker on a listener that is not
+ * yet its own inter-broker listener.
  */
 export function brokerLogin(config: BrokerConfig, listener: string): BrokerLogin | { readonly problem: string } {
   const enabled = items(config.listenerText(listener, 'sasl.enabled.mechanisms')!)
@@ -41,7 +41,7 @@ export function problemBetweenBrokers(config: BrokerConfig): string | null {
   return 'problem' in login ? `Cannot use listener ${listener} between brokers: ${login.problem}` : null
 }
 
-/** Error messages never include any part of the setting. */
+/** Error messages never include any part of the setting, because it contains passwords. */
 function credentialsFor(
   mechanism: string,
   { config, listener }: { config: BrokerConfig; listener: string },

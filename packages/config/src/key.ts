@@ -2,15 +2,18 @@
 
 export type ConfigType = 'boolean' | 'string' | 'int' | 'short' | 'long' | 'double' | 'list' | 'class' | 'password'
 export type Importance = 'high' | 'medium' | 'low'
-/** Whether the value can be changed while the broker runs: not at all; for one broker; or for one and for all brokers. */
+/**
+ * Whether the value can be changed while the broker runs: not at all, for individual brokers, or both for individual brokers and
+ * cluster-wide.
+ */
 export type UpdateMode = 'read-only' | 'per-broker' | 'cluster-wide'
 
 export interface ConfigKey {
   readonly name: string
   readonly type: ConfigType
   /**
-   * The default as DescribeConfigs reports it, or null if there is none. A string, because Kafka's 9223372036854775807 does not fit a
-   * double.
+   * The default as DescribeConfigs reports it, or null if there is none. It is a string because Kafka's 9223372036854775807 does not fit
+   * into a double.
    */
   readonly defaultValue: string | null
   readonly importance: Importance
@@ -32,12 +35,12 @@ export interface ConfigKey {
 
 export interface BrokerSynonym {
   readonly name: string
-  /** The unit of the broker's setting, if it is not milliseconds like the topic's. */
+  /** The unit of the broker setting, if it differs from the milliseconds of the topic setting. */
   readonly unit?: 'minutes' | 'hours'
 }
 
 export interface ValidValues {
-  /** Inclusive, like `max`. */
+  /** The minimum value. Like `max`, it is inclusive. */
   readonly min?: number
   readonly max?: number
   /** Values that are allowed outside of the range. */
@@ -82,7 +85,7 @@ export interface RowOptions {
   readonly maxFrom?: string
 }
 
-/** A list without empty items, which is how Kafka validates most lists. Duplicates are ignored. */
+/** Accepts any list without empty items, which is how Kafka validates most lists. Duplicates are ignored. */
 export const anyItems = { list: { emptyAllowed: true, nullAllowed: false } } as const satisfies ValidValues
 export const someItems = { list: { emptyAllowed: false, nullAllowed: false } } as const satisfies ValidValues
 export const someItemsOrNull = { list: { emptyAllowed: false, nullAllowed: true } } as const satisfies ValidValues

@@ -5,24 +5,27 @@ import { items } from './values.ts'
 export const PREFIX = 'listener.name.'
 /** The HTTP endpoint has TLS settings as if it were a listener. */
 export const HTTP = 'http'
-/** In lower case, as in setting names. */
+/** Returns the listener names in lower case, as they appear in setting names. */
 export const MECHANISMS = ['plain', 'scram-sha-256', 'scram-sha-512', 'oauthbearer', 'gssapi']
 /** Captures the mechanism and the setting that follows it. */
 export const OF_MECHANISM = /^([^.]+)\.(sasl\..+|connections\.max\.reauth\.ms)$/
 
-/** In lower case. Empty if the listener does not use SASL. */
+/** Returns the listener's SASL mechanisms in lower case; empty if the listener does not use SASL. */
 export function mechanismsOf(config: BrokerConfig, listener: string): string[] {
   const { securityProtocol } = config.listeners.find(({ name }) => name === listener)!
   if (!securityProtocol.startsWith('SASL')) return []
   return items(config.listenerText(listener, 'sasl.enabled.mechanisms')!).map((item) => item.toLowerCase())
 }
 
-/** In lower case, as in setting names. */
+/** Returns the listener names in lower case, as they appear in setting names. */
 export function listenerNames({ listeners }: BrokerConfig): string[] {
   return [...listeners.map(({ name }) => name.toLowerCase()), HTTP]
 }
 
-/** A listener name may contain dots. */
+/**
+ * Splits a listener-prefixed key into the listener and the setting. The known listener names are needed because a listener name may contain
+ * dots.
+ */
 export function parted(key: string, names: readonly string[]): { readonly listener: string; readonly setting: string } {
   const rest = key.slice(PREFIX.length)
   const [known] = names.filter((name) => rest.startsWith(`${name}.`)).sort((a, b) => b.length - a.length)

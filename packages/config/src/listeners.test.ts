@@ -8,13 +8,13 @@ function told(settings: { readonly [key: string]: string }): string {
   return misleadingAddresses(config.listeners, config.isSet('advertised.listeners')).join('\n')
 }
 
-test('an operator is warned if clients on other machines would connect to themselves', () => {
+test('warns if the advertised address would make clients on other machines connect to themselves', () => {
   assert.match(told({ listeners: 'PLAINTEXT://:9092' }), /to localhost, .*set advertised\.listeners=PLAINTEXT:.*:9092$/)
   const asked = { listeners: 'PLAINTEXT://:9092', 'advertised.listeners': 'PLAINTEXT://localhost:9092' }
   assert.equal(told(asked), '')
 })
 
-test('an operator is warned if no client can reach the advertised address', () => {
+test('warns if no client can reach the advertised address', () => {
   const elsewhere = { 'advertised.listeners': 'PLAINTEXT://kafka.example:9092' }
   assert.match(told({ listeners: 'PLAINTEXT://127.0.0.1:9092', ...elsewhere }), /set listeners=PLAINTEXT:\/\/:9092$/)
   assert.equal(told({ listeners: 'PLAINTEXT://10.0.0.1:9092', ...elsewhere }), '')

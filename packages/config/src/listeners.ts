@@ -23,7 +23,7 @@ export interface ListenerTexts {
   readonly listeners: string
   readonly advertisedListeners: string | null
   readonly protocolMap: string
-  /** Whether the map was set. Only the default map is extended by the names of controller listeners. */
+  /** Whether `listener.security.protocol.map` was set. The names of controller listeners are added only to the default map. */
   readonly protocolMapIsSet: boolean
   readonly controllerListenerNames: string
   readonly interBrokerListenerName: string
@@ -60,8 +60,8 @@ export function isLoopback(host: string): boolean {
 }
 
 /**
- * Warnings about advertised addresses, one sentence each. Both cases are correct if all clients run on this machine, or if
- * connections are forwarded to it.
+ * Returns warnings about advertised addresses, one sentence each. These are not errors, because both cases are valid if all clients run on
+ * this machine, or if connections are forwarded to it.
  */
 export function misleadingAddresses(listeners: readonly Listener[], isAdvertisedGiven: boolean): string[] {
   return listeners.flatMap(({ name, bindHost, bindPort, advertisedHost, advertisedPort }) => {
@@ -94,8 +94,8 @@ export function resolveListeners(texts: ListenerTexts, problems: string[]): List
 }
 
 /**
- * The host for an inter-broker listener that is not advertised. Other machines need an address for it, so it uses the host that is
- * advertised to clients. Kafka fails to start in this case.
+ * Returns the host for an inter-broker listener that is not advertised. Other machines need an address for that listener, so the host that
+ * is advertised to clients is used. Kafka fails to start in this case.
  */
 function hostOfOthers(advertised: ReadonlyMap<string, EndPoint> | null, { hostName }: ListenerTexts): string {
   const told = advertised?.values().find(({ host }) => !isEveryAddress(host))
@@ -211,7 +211,8 @@ function protocolMap(
     }
     protocols.set(name, protocol as SecurityProtocol)
   }
-  // Kafka requires the map to list these too. Ottla does not, because `--listen` replaces the listeners for which a file defined its map.
+  // Each protocol name maps to itself by default. Kafka requires the map to list these entries too, but Ottla does not, because `--listen`
+  // replaces the listeners for which a file defined its map.
   for (const name of PROTOCOLS) protocols.set(name, protocols.get(name) ?? (name as SecurityProtocol))
   // As in Kafka, the default map assigns PLAINTEXT to the controller listeners.
   if (!texts.protocolMapIsSet)

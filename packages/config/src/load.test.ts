@@ -82,7 +82,7 @@ test('the controller settings of a Kafka compose file are accepted when the brok
   )
 })
 
-test('a file for ZooKeeper loads once metadata.store is set', () => {
+test('loads a ZooKeeper-mode configuration file if metadata.store is set', () => {
   const old = `
 broker.id=0
 log.dirs=/tmp/kafka-logs
@@ -123,7 +123,7 @@ test('an empty configuration is valid', () => {
   assert.deepEqual(ignored, [])
 })
 
-test('later values take precedence: defaults, files, overrides', () => {
+test('overrides take precedence over files, and files over defaults', () => {
   const sources = {
     defaults: { 'num.partitions': '2', 'default.replication.factor': '2', 'log.dirs': '/d' },
     files: [
@@ -158,7 +158,7 @@ test('errors do not reveal the lines of a private key that lacks its line contin
   )
 })
 
-test('every error is reported with its file and line, including those of a listener or of two settings', () => {
+test('reports the file and line of every error, including errors that involve a listener or two settings', () => {
   const text = `max.connections=0
 listener.name.plaintext.ssl.clientauth=required
 super.users=bob
@@ -254,7 +254,7 @@ for (const [settings, told] of REFUSED) {
   })
 }
 
-test('an empty console token is rejected, because it would admit everyone', () => {
+test('rejects an empty console token, because it would grant access to everyone', () => {
   assert.match(problems(file('console.token=')), /console\.token.*a non-empty string/)
   assert.match(problems(set({ 'console.token': '' })), /console\.token.*a non-empty string/)
   assert.equal(problems(set({ 'console.token': 'x' })), '')
@@ -293,7 +293,7 @@ const heardAt = (sources: ConfigSources) =>
     ({ bindHost, advertisedHost }) => [bindHost, advertisedHost],
   )
 
-test('with only an advertised address the broker listens on all interfaces, as in Kafka', () => {
+test('listens on all interfaces if only an advertised address is set, as Kafka does', () => {
   const elsewhere = 'advertised.listeners=PLAINTEXT://kafka.example:9092'
   assert.deepEqual(heardAt(file(elsewhere)), [['', 'kafka.example']])
   assert.deepEqual(heardAt(file(`${elsewhere}\nlisteners=PLAINTEXT://10.0.0.1:9092`)), [['10.0.0.1', 'kafka.example']])
@@ -319,7 +319,7 @@ inter.broker.listener.name=replication
   assert.deepEqual(heardAt(alone)[1], ['', 'localhost'])
 })
 
-test('settings without effect are reported unless they have Kafka’s default', () => {
+test('reports settings that have no effect, unless they are set to Kafka’s default', () => {
   const reported = (settings: { [key: string]: string }) => loadConfig(set(settings)).ignored.map(({ key }) => key)
   const waitedFor = {
     'num.replica.fetchers': '8',
@@ -455,7 +455,7 @@ test('a misspelt per-listener limit fails startup', () => {
   assert.equal(outcome({ 'listener.name.login.oauth.valid.issuer.uri': 'x' }), 'silent', 'It belongs to a Java class')
 })
 
-test('a listener setting that lacks its ssl or sasl prefix, or has a mechanism prefix, fails startup', () => {
+test('fails startup if a listener setting lacks its ssl or sasl prefix, or has an invalid mechanism prefix', () => {
   for (const { name } of OF_LISTENERS) {
     const half = name.replace(/^(ssl|sasl)\./, '')
     assert.equal(outcome({ [`listener.name.secure.${half}`]: 'x' }), 'refused', half)
@@ -477,7 +477,7 @@ test('a broker-wide security setting causes a warning if it is set for one liste
   }
 })
 
-test('a Java class that authenticates clients fails startup if it would take effect', () => {
+test('fails startup if a Java class is configured to authenticate clients and would be used', () => {
   const handler = 'sasl.server.callback.handler.class'
   const rows: [setting: string, className: string, result: ReturnType<typeof outcome>][] = [
     [`listener.name.login.plain.${handler}`, 'com.acme.Directory', 'refused'],
@@ -505,7 +505,7 @@ test('a Java trust manager that validates client certificates fails startup', ()
   }
 })
 
-test('size limits for unauthenticated requests apply per listener, and must allow authentication', () => {
+test('applies size limits for unauthenticated requests per listener, and rejects limits too small for authentication', () => {
   const bytesMax = (settings: Settings): number =>
     loadConfig({ overrides: { ...TWO_LISTENERS, ...settings } }).config.loginBytesMax('LOGIN')
   const own = 'listener.name.login.sasl.server.max.receive.size'
@@ -517,7 +517,11 @@ test('size limits for unauthenticated requests apply per listener, and must allo
 test('a setting for a listener that does not exist causes a warning', () => {
   for (const key of OF_LISTENERS) assert.equal(outcome({ [`listener.name.gone.${key.name}`]: sampleOf(key) }), 'warned')
   const ofController = { 'controller.listener.names': 'CONTROLLER', 'listener.name.controller.ssl.client.auth': 'none' }
-  assert.equal(outcome(ofController), 'silent', 'Kafka’s files have settings for it')
+  assert.equal(
+    outcome(ofController),
+    'silent',
+    'Kafka’s configuration files contain settings for the controller listener',
+  )
 })
 
 test('an empty value is rejected if the setting selects how clients authenticate', () => {
@@ -538,7 +542,7 @@ test('a misspelt mechanism is reported with the correct name', () => {
   assert.throws(() => loadConfig({ overrides: { ...TWO_LISTENERS, [setting]: JAAS } }), /did you mean "plain"/)
 })
 
-/** A prerequisite is missing. */
+/** In these cases, a setting lacks one of its prerequisites. */
 const INCOMPLETE: readonly (readonly [Settings, warned: readonly string[]])[] = [
   [{ 'super.users': 'User:admin' }, ['super.users']],
   [{ 'super.users': 'User:admin', 'authorizer.class.name': AUTHORIZER }, []],
@@ -597,7 +601,7 @@ test('a broker-wide setting that no listener uses causes a warning', () => {
   )
 })
 
-test('unverified token claims are reported with the settings that control them', () => {
+test('warns about token claims that are not verified, and names the settings that enable the checks', () => {
   const reasons = loadConfig({ overrides: OAUTH }).ignored.map(({ key, reason }) => `${key}: ${reason}`)
   assert.match(
     reasons[0]!,
@@ -668,7 +672,7 @@ test('a listener that is less secure than its name suggests causes a warning', (
   )
 })
 
-test('a setting for a disabled mechanism, or one that cannot be set per mechanism, causes a warning', () => {
+test('warns about a setting for a disabled mechanism, and about a setting that cannot be set per mechanism', () => {
   const rows: [setting: string, value: string, result: ReturnType<typeof outcome>][] = [
     ['scram-sha-512.connections.max.reauth.ms', '3600000', 'warned'],
     ['plain.connections.max.reauth.ms', '3600000', 'silent'],
@@ -684,7 +688,7 @@ test('a setting for a disabled mechanism, or one that cannot be set per mechanis
   }
 })
 
-test('a password that refers to a provider requires that provider, whatever its name', () => {
+test('rejects a password that references a config provider of any name that is not configured', () => {
   const jaas = 'listener.name.login.plain.sasl.jaas.config'
   const named = 'PlainLoginModule required user_a="${' + 'file:/etc/users:a}";'
   for (const provider of [
@@ -708,7 +712,7 @@ test('a password that refers to a provider requires that provider, whatever its 
   assert.equal(outcome({ [jaas]: price }), 'silent')
 })
 
-test('a provider restriction that is misspelt, or is for another provider, causes a warning', () => {
+test('warns about a config provider restriction that is misspelt or belongs to another provider', () => {
   const files = { 'config.providers': 'file', 'config.providers.file.class': 'FileConfigProvider' }
   assert.equal(outcome({ ...files, 'config.providers.file.param.allowed.paths': '/etc' }), 'silent')
   for (const name of ['file.param.allowed.path', 'file.allowed.paths', 'flie.param.allowed.paths']) {
@@ -724,7 +728,7 @@ test('a super user that no principal can match causes a warning', () => {
   }
 })
 
-test('a setting for the HTTP endpoint causes a warning if the endpoint has no TLS', () => {
+test('warns about a TLS setting for the HTTP endpoint if the endpoint has no TLS', () => {
   const overrides = { ...TWO_LISTENERS, 'listener.name.http.ssl.client.auth': 'required' }
   const told = (hasHttps: boolean): string[] => loadConfig({ overrides, hasHttps }).ignored.map(({ key }) => key)
   assert.deepEqual([told(false), told(true)], [['listener.name.http.ssl.client.auth'], []])
@@ -738,7 +742,7 @@ test('a setting that lacks a prerequisite causes a warning', () => {
   }
 })
 
-test('a key store that only the HTTP endpoint uses takes effect', () => {
+test('does not warn about a key store that only the HTTP endpoint uses', () => {
   const { ignored } = loadConfig({ overrides: { 'ssl.keystore.location': 'a.p12' }, hasHttps: true })
   assert.deepEqual(ignored, [])
 })

@@ -15,7 +15,7 @@ import { canonical, items, violation } from './values.ts'
 
 /** Java classes for which Ottla has a built-in equivalent. */
 const BUILT_IN = /^org\.apache\.kafka\.common\.security\.(plain|scram|oauthbearer|ssl)\./
-/** Java's own trust managers. OpenSSL checks certificates as they do. */
+/** Java's built-in trust manager algorithms. They are accepted because OpenSSL validates certificates in the same way. */
 const BUILT_IN_TRUST = /^(Sun|Ibm)?(PKIX|X\.?509)$/i
 
 export interface ConfigFile {
@@ -44,7 +44,7 @@ export interface ConfigSources {
 
 export interface LoadedConfig {
   readonly config: BrokerConfig
-  /** Settings without effect in Ottla, each with the reason, to be logged once. */
+  /** The settings that have no effect in Ottla, each with the reason. The caller logs them once. */
   readonly ignored: readonly IgnoredKey[]
 }
 
@@ -165,7 +165,10 @@ function checkValues(texts: Texts, foreign: readonly string[], problems: string[
   return written
 }
 
-/** `ottla start` resolves these variables beforehand. Used literally, they would be passwords that anyone can guess. */
+/**
+ * Reports config provider variables that are still unresolved. `ottla start` resolves them before it loads the configuration. If used
+ * literally, they would be passwords that anyone can guess.
+ */
 function notLookedUp(texts: Texts): string[] {
   const providers = items(texts.get('config.providers')?.text ?? '')
   return Array.from(texts, ([name, { text, where }]) => {
@@ -214,7 +217,10 @@ function nodeIdOf(written: ReadonlyMap<string, string>, problems: string[]): num
   return id
 }
 
-/** Only a warning: Kafka configurations use this setting with a Java plugin, and earlier releases started with it. */
+/**
+ * A missing object store causes only a warning, because Kafka configurations use this setting with a Java plugin, and earlier releases
+ * started with such configurations.
+ */
 function missingObjectStore(config: BrokerConfig): IgnoredKey[] {
   const key = 'remote.log.storage.system.enable'
   if (!config.boolean(key) || config.hasTieredStorage) return []
@@ -231,8 +237,9 @@ function ignoredOf(written: ReadonlyMap<string, string>): IgnoredKey[] {
 }
 
 /**
- * Returns errors in listener-prefixed settings, in the order in which they were written. These are security-relevant mistakes that fail
- * startup: a misspelt setting, or a Java class that would authenticate clients. See `unprotected.ts` for those that only cause a warning.
+ * Returns the errors in listener-prefixed settings, in the order in which the settings were written. These are security-relevant mistakes
+ * that fail startup: a misspelt setting, or a Java class that would authenticate clients. See `unprotected.ts` for the mistakes that only
+ * cause a warning.
  */
 function listenerSettingProblems(config: BrokerConfig, written: ReadonlyMap<string, string>): string[] {
   const names = listenerNames(config)
@@ -248,7 +255,10 @@ function listenerSettingProblems(config: BrokerConfig, written: ReadonlyMap<stri
   }).filter((problem) => problem !== null)
 }
 
-/** Rejects Java classes that authenticate clients, for example against a user directory. Ignoring one would admit the users in the file. */
+/**
+ * Rejects Java classes that authenticate clients, for example against a user directory. If such a class were ignored, the broker would
+ * admit the users in the configuration file instead.
+ */
 function forbiddenClass(config: BrokerConfig, key: string, className: string): string | null {
   if (className === '' || BUILT_IN.test(className)) return null
   const isInForce = config.listeners.some(({ name, securityProtocol }) => {
@@ -285,7 +295,8 @@ function settingProblem(prefix: string, setting: string, value: string): string 
   const name = mechanism === undefined || mechanism === 'sasl' ? setting : ofMechanism!
   const key = BROKER_KEYS.get(name)
   if (key === undefined) {
-    // Java classes may define their own settings, with other names.
+    // An unknown name without an `ssl.` or `sasl.` prefix is an error only if it resembles a known setting, because Java classes may define
+    // their own settings.
     const isKafkas = /^(ssl|sasl)\./i.test(name)
     const known = [...BROKER_KEYS.keys()]
     const meant = isKafkas
@@ -299,8 +310,9 @@ function settingProblem(prefix: string, setting: string, value: string): string 
 }
 
 /**
- * A listener named SSL needs `listener.name.ssl.ssl.client.auth`, and one `ssl` is easily omitted. A mechanism has only SASL settings, so
- * `plain.ssl.client.auth` was meant for the listener.
+ * Returns the setting that was probably meant if a prefix is missing or superfluous. A listener named SSL needs
+ * `listener.name.ssl.ssl.client.auth`, and one `ssl` is easily omitted. A mechanism has only SASL settings, so `plain.ssl.client.auth` must
+ * have been meant for the listener.
  */
 function halfWritten(name: string): string | undefined {
   const mechanism = MECHANISMS.find((one) => name.startsWith(`${one}.`))

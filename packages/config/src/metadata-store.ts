@@ -27,7 +27,7 @@ export interface EtcdPlace {
   readonly account: { readonly user: string; readonly password: { text: string } | { file: string } } | null
 }
 
-/** The reason why the value is invalid, as the end of a sentence. Never contains a password. */
+/** Thrown for an invalid value. The message is the reason, worded as the end of a sentence, and never contains a password. */
 export class MetadataStoreProblem extends Error {
   override readonly name = 'MetadataStoreProblem'
 }
@@ -61,7 +61,10 @@ export function metadataStorePlace(text: string): MetadataStorePlace {
   }
 }
 
-/** A "/" in a password makes the rest of the password parse as hosts, prefix and options. Error messages must not include these. */
+/**
+ * Detects an unescaped "/" in a password, which makes the rest of the password parse as hosts, prefix and options. Error messages must not
+ * include those parts.
+ */
 function isSplitPassword(path: string, query: string): boolean {
   const [option = ''] = query.split('=', 1)
   return path.includes('@') || (query.includes('@') && !OPTIONS.includes(option))

@@ -26,7 +26,7 @@ export interface BucketPlace extends Omit<S3Place, 'authorities'> {
   readonly ca: string | null
 }
 
-/** The reason why the value is invalid, as the end of a sentence. Never contains a password. */
+/** Thrown for an invalid value. The message is the reason, worded as the end of a sentence, and never contains a password. */
 export class ObjectStoreProblem extends Error {
   override readonly name = 'ObjectStoreProblem'
 }
@@ -69,7 +69,7 @@ function pathOf(text: string): string {
   const isPath = url !== null && text.startsWith('file:///') && url.pathname !== '/' && url.search + url.hash === ''
   if (!isPath || /%(?![\da-f]{2})/i.test(url.pathname)) throw new ObjectStoreProblem(`expected ${FORMS}`)
   const path = decodeURIComponent(url.pathname)
-  // A Windows drive: file:///C:/objects.
+  // Remove the leading slash before a Windows drive letter, as in file:///C:/objects.
   return /^\/[a-z]:/i.test(path) ? path.slice(1) : path
 }
 
@@ -83,7 +83,7 @@ function prefixOf(path: string): string {
 function optionsOf(query: string): ReadonlyMap<string, string> {
   const options = new Map<string, string>()
   for (const [name, value] of new URLSearchParams(query)) {
-    // Omit the name: it may be the end of a secret.
+    // Omit the option name from the message, because it may be the end of a secret.
     if (!OPTIONS.includes(name)) throw new ObjectStoreProblem(`unknown option; valid options are ${OPTIONS.join(', ')}`)
     if (options.has(name)) throw new ObjectStoreProblem(`the option "${name}" is specified twice`)
     if (value === '') throw new ObjectStoreProblem(`the option "${name}" is empty`)

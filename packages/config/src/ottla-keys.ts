@@ -3,20 +3,20 @@ import { anyItems, boolean, type ConfigKey, int, list, long, password, string } 
 
 export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
   boolean('allow.everyone.if.no.acl.found', 'false'),
-  // These are for the console of `ottla start`.
+  // These settings configure the console of `ottla start`.
   list('console.masked.fields', '', { valid: anyItems }),
   boolean('console.read.only', 'false'),
   password('console.schema.registry.token', null, { sensitive: true }),
   string('console.schema.registry.url', null),
   password('console.schema.registry.user.info', null, { sensitive: true }),
   list('console.shown.fields', '', { valid: anyItems }),
-  // An empty token is the result of a missing variable or command, and would admit everyone.
+  // An empty token is rejected: it usually results from an unset variable or a failed command, and would grant access to everyone.
   password('console.token', null, { sensitive: true, valid: { nonEmpty: true } }),
   long('diskless.cache.bytes', '1073741824', { update: 'cluster-wide', min: 0 }),
   long('diskless.merge.interval.ms', '600000', { update: 'cluster-wide', min: 1 }),
   long('diskless.upload.bytes', '4194304', { update: 'cluster-wide', min: 1 }),
   long('diskless.upload.interval.ms', '250', { update: 'cluster-wide', min: 1 }),
-  // These are for the HTTP gateway of `ottla start`.
+  // These settings configure the HTTP gateway of `ottla start`.
   boolean('gateway.allow.anonymous', 'false'),
   list('gateway.allowed.origins', '', { valid: { ...anyItems, form: 'origin list' } }),
   boolean('gateway.read.only', 'false'),
@@ -24,17 +24,18 @@ export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
   string('gateway.schema.registry.url', null),
   password('gateway.schema.registry.user.info', null, { sensitive: true }),
   password('gateway.token', null, { sensitive: true, valid: { nonEmpty: true } }),
-  // For tests. A manifest page of 500 segments takes a millisecond to process (packages/storage/src/remote/manifest.ts).
+  // Only tests change this setting. A manifest page of 500 segments takes a millisecond to process
+  // (packages/storage/src/remote/manifest.ts).
   int('internal.remote.log.chapter.segments', '500', { importance: 'low', internal: true, min: 1 }),
   // Defaults to true once every version that can join the cluster supports the journal (lifecycle/join-cluster.ts).
   boolean('log.journal', 'false'),
   boolean('log.write.caching', 'false', { update: 'cluster-wide' }),
   boolean('metrics.partitions', 'true', { update: 'cluster-wide' }),
-  // May hold a password.
+  // The value is sensitive because it may contain a password.
   string('metadata.store', 'embedded', { importance: 'high', sensitive: true, valid: { nonNull: true } }),
   string('object.store', null, { importance: 'high' }),
   password('registry.token', null, { sensitive: true, valid: { nonEmpty: true } }),
-  // Principals, separated by semicolons, because a distinguished name contains commas.
+  // The principals are separated by semicolons, because a distinguished name contains commas.
   string('super.users', '', { valid: { nonNull: true } }),
   // The name and the default are those of KIP-966.
   int('unclean.recovery.timeout.ms', '300000', { update: 'cluster-wide', min: 0 }),

@@ -17,21 +17,21 @@ const PATTERNS: readonly string[] = [
   '[]{9}]{9}',
 ]
 
-test('the estimated size of an expression is close to its compiled size, and not below it', () => {
+test('the estimated size of a regular expression is close to its compiled size, and never below it', () => {
   for (const pattern of PATTERNS) {
     const [size, compiled] = [patternSize(pattern).steps, RE2JS.compile(pattern).programSize()]
     assert.ok(size >= compiled - 4 && size <= 20 * compiled, `${pattern}: ${size} for ${compiled}`)
   }
 })
 
-test('a short expression that would take seconds to compile is rejected', () => {
+test('rejects a short regular expression that would take seconds to compile', () => {
   for (const pattern of ['a{1000}'.repeat(1_000), '((a{100}b){10}c)'.repeat(100), 'x'.repeat(PATTERN_SIZE_MAX + 1)]) {
     assert.throws(() => clientPattern(pattern, 'The pattern'), /The pattern is too large/)
   }
   for (const pattern of PATTERNS) assert.ok(clientPattern(pattern, 'The pattern'))
 })
 
-test('choices are counted along the longest path through an expression', () => {
+test('counts the branching points along the longest path through a regular expression', () => {
   const rows: [pattern: string, choices: number][] = [
     ['orders-.*', 1],
     ['(.?){1000}', 1000],

@@ -1,9 +1,9 @@
-/** Estimates the cost of an RE2 regular expression without compiling it. The estimate is never much too low. */
+/** Estimates the cost of an RE2 regular expression without compiling it. The estimate is never far below the actual cost. */
 
 export interface PatternSize {
   /**
-   * The number of steps after counted repetitions are expanded, as the library does: `(ab){1000}` has 2,000. Compiling each step takes
-   * microseconds and half a kilobyte.
+   * The number of steps after counted repetitions are expanded, as the RE2 library expands them: `(ab){1000}` has 2,000 steps. Compiling
+   * each step takes microseconds and half a kilobyte.
    */
   readonly steps: number
   /**

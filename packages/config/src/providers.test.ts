@@ -38,13 +38,17 @@ test('provider variables are resolved from files, directories and the environmen
   ]
   for (const [text, value] of rows) {
     assert.equal(textOf('console.token', `console.token=${text}`), named(value))
-    assert.equal(textOf('console.token', '', { 'console.token': text }), named(value), 'Also outside of a file')
+    assert.equal(
+      textOf('console.token', '', { 'console.token': text }),
+      named(value),
+      'Variables are also resolved in overrides',
+    )
   }
   const other = '@{other:/secrets:token} $1'
   assert.equal(textOf('broker.rack', `broker.rack=${other}`), named(other), 'There is no such provider')
 })
 
-test('an override takes precedence, and the variable in the file need not resolve', () => {
+test('an override takes precedence over a file entry, whose provider variable then need not resolve', () => {
   assert.equal(textOf('console.token', 'console.token=@{env:GONE}', { 'console.token': 'given' }), 'given')
   assert.equal(textOf('console.token', 'console.token=@{env:GONE}\nconsole.token=last'), 'last')
 })

@@ -9,7 +9,10 @@ import type { ConfigKey } from './key.ts'
 import { CLIENT_METRICS_RESOURCE_KEYS, GROUP_RESOURCE_KEYS, LINK_RESOURCE_KEYS } from './tables.ts'
 import { items, violation } from './values.ts'
 
-/** The value of a group's setting: its own, otherwise the broker's setting for all groups, otherwise the default. */
+/**
+ * Returns the effective value of a group setting: the group's override, otherwise the broker's setting for all groups, otherwise the
+ * default.
+ */
 export function groupValue(key: ConfigKey, own: ReadonlyMap<string, string>, broker: BrokerConfig): string {
   return own.get(key.name) ?? (key.defaultFrom === undefined ? null : broker.text(key.defaultFrom)) ?? key.defaultValue!
 }
@@ -49,7 +52,7 @@ function heartbeatProblem(own: ReadonlyMap<string, string>, broker: BrokerConfig
   return null
 }
 
-/** Like `groupConfigProblem`. Kafka has a separate error for a wrong `match`. */
+/** Like `groupConfigProblem`, but also returns the error code, because Kafka uses a different code for an invalid `match`. */
 export function clientMetricsConfigProblem(
   own: ReadonlyMap<string, string>,
 ): { error: 'INVALID_CONFIG' | 'INVALID_REQUEST'; message: string } | null {

@@ -36,7 +36,7 @@ test('every synonym exists', () => {
   }
 })
 
-test('every setting is documented or rejected, and a name outside of the tables is not', () => {
+test('every known setting is either documented or rejected, and an unknown name is neither', () => {
   const brokerKeys = [...BROKER_KEYS.keys(), ...BROKER_DYNAMIC_ONLY_KEYS.keys()]
   const accepted = brokerKeys.filter((name) => refusedBecause(name, 'x') === null)
   const names = { broker: accepted, topic: TOPIC_KEYS.keys(), group: GROUP_RESOURCE_KEYS.keys() }
@@ -47,7 +47,7 @@ test('every setting is documented or rejected, and a name outside of the tables 
   assert.equal(documentationOf('no kind', { name: 'listeners', value: 'x' }), null)
 })
 
-test('every setting of a broker is read by code, or has a reason why it has no effect', () => {
+test('every broker setting is either read by the code or has a documented reason for having no effect', () => {
   const code = ['broker/src', 'config/src', 'base/src/network/tls'].flatMap((path) => {
     const folder = new URL(`../../${path}/`, import.meta.url)
     const names = readdirSync(folder, { recursive: true, encoding: 'utf8' })
@@ -55,7 +55,7 @@ test('every setting of a broker is read by code, or has a reason why it has no e
     return read.map((name) => readFileSync(new URL(name, folder), 'utf8'))
   })
   const texts = new Set(code.flatMap((text) => Array.from(text.matchAll(/'([a-z][\w.]+)'/g), ([, name]) => name!)))
-  // Such as `${prefix}.num.partitions`.
+  // This covers names that are built from a prefix, such as `${prefix}.num.partitions`.
   const joined = code
     .flatMap((text) => Array.from(text.matchAll(/`((?:[a-z.]|\$\{[\w.]+\})+\.[a-z.]+)`/g), ([, name]) => name!))
     .map((name) => new RegExp(`^${name.replaceAll('.', '\\.').replace(/\$\{.+?\}/g, '.+')}$`))

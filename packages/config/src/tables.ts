@@ -1,4 +1,4 @@
-/** All configuration tables. Their rows are in the files beside this one. */
+/** All configuration tables. Their rows are defined in the other files of this directory. */
 import { CLUSTER_KEYS, DYNAMIC_ONLY_KEYS } from './broker-keys-cluster.ts'
 import { COORDINATOR_KEYS } from './broker-keys-coordinators.ts'
 import { LOG_KEYS } from './broker-keys-log.ts'
@@ -39,7 +39,10 @@ export const CLIENT_METRICS_RESOURCE_KEYS: KeyTable = tableOf(CLIENT_METRICS_KEY
 
 export const LINK_RESOURCE_KEYS: KeyTable = tableOf(LINK_KEYS)
 
-/** Settings that are equivalent in different units, or replace each other. The first one that is set takes precedence. */
+/**
+ * Groups of settings that express the same value in different units, or replace each other. Within a group, the first setting that is set
+ * takes precedence.
+ */
 const SYNONYM_GROUPS: readonly (readonly string[])[] = [
   ['log.roll.ms', 'log.roll.hours'],
   ['log.roll.jitter.ms', 'log.roll.jitter.hours'],

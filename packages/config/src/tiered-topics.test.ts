@@ -57,14 +57,14 @@ test('brokers without tiered storage reject tiered and diskless topics', () => {
   }
 })
 
-test('the broker’s local retention applies to topics without their own', () => {
+test('the broker’s local retention settings apply to topics that do not override them', () => {
   const config = broker({ 'log.local.retention.ms': '5000' })
   assert.equal(new TopicConfig(config, new Map()).localRetentionMs, 5000)
   assert.match(problemOf({ 'retention.ms': '1000' }, config) ?? '', /Invalid value 5000 for configuration local\./)
   assert.equal(new TopicConfig(broker(), new Map([['retention.ms', '7']])).localRetentionMs, 7)
 })
 
-test('tiered storage can be disabled only together with deleting its records', () => {
+test('tiered storage can be disabled for a topic only if its remote records are deleted too', () => {
   const topic = (values: Values) => new TopicConfig(broker(), new Map(Object.entries(values)))
   const tiered = topic({ 'remote.storage.enable': 'true' })
   assert.match(tieringChangeProblem(tiered, topic({})) ?? '', /without deleting remote data/)

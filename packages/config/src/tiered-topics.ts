@@ -82,7 +82,7 @@ function isTrue(configs: Values, name: string): boolean {
 }
 
 /**
- * `ottla bucket attach` uses this to create a topic whose objects it has already copied to the object store. The value is `<topic
+ * The key with which `ottla bucket attach` creates a topic whose objects it has already copied to the object store. The value is `<topic
  * id>:<leader epoch>`. It is an argument of CreateTopics rather than a setting: the controller does not store it, and an earlier release
  * rejects it as unknown.
  */
@@ -90,11 +90,17 @@ export const ATTACHMENT = 'attach.objects'
 
 export interface Attachment {
   readonly topicId: string
-  /** The first epoch of all partitions. It is above 0 and all epochs in the objects, so each leader reads its manifest before it appends. */
+  /**
+   * The initial leader epoch of all partitions. It is higher than 0 and than all epochs in the objects, so each leader reads its manifest
+   * before it appends.
+   */
   readonly leaderEpoch: number
 }
 
-/** The id is canonical base64url of 16 bytes that are not all zero. The epoch can still grow by a billion. */
+/**
+ * The topic id must be the canonical base64url encoding of 16 bytes that are not all zero. The epoch has at most nine digits, which leaves
+ * room for a billion further increments.
+ */
 const VALUE = /^(?!A{22})(\w[\w-]{20}[AQgw]):([1-9]\d{0,8})$/
 
 export function formatAttachment({ topicId, leaderEpoch }: Attachment): string {

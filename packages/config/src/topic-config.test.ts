@@ -19,7 +19,7 @@ test('a topic without overrides has the defaults', () => {
   assert.equal(topic.text('flush.messages'), '9223372036854775807')
 })
 
-test('the first broker setting that is set gives the default, in its own unit', () => {
+test('the highest-priority broker synonym that is set supplies the topic default, converted from its unit', () => {
   const hours = new TopicConfig(broker({ 'log.retention.hours': '2' }), new Map())
   assert.equal(hours.retentionMs, 7_200_000)
   const minutes = new TopicConfig(broker({ 'log.retention.hours': '2', 'log.retention.minutes': '3' }), new Map())
@@ -28,7 +28,7 @@ test('the first broker setting that is set gives the default, in its own unit', 
   assert.equal(new TopicConfig(broker({ 'log.roll.hours': '1' }), new Map()).segmentMs, 3_600_000)
 })
 
-test('topic overrides take precedence over dynamic broker settings, and those over files', () => {
+test('topic overrides take precedence over dynamic broker settings, which take precedence over files', () => {
   const written = broker({ 'log.segment.bytes': '2000000' })
   const changed = written.withDynamic(
     dynamic({
@@ -52,11 +52,11 @@ test('topic overrides take precedence over dynamic broker settings, and those ov
   assert.equal(new TopicConfig(changed, new Map()).segmentBytes, 3_000_000)
 })
 
-test('a key that is set only through a lower-priority synonym has no settings of its own, as in Kafka', () => {
+test('lists no synonyms for a key that is set only through a lower-priority broker setting, as Kafka does', () => {
   assert.deepEqual(new TopicConfig(broker({ 'log.retention.hours': '2' }), new Map()).settings('retention.ms'), [])
 })
 
-test('a compacted topic rolls in time for its maximum compaction lag', () => {
+test('a compacted topic rolls its segments early enough to meet max.compaction.lag.ms', () => {
   const own = values({ 'cleanup.policy': 'compact', 'max.compaction.lag.ms': '1000' })
   assert.equal(new TopicConfig(broker(), own).segmentMs, 1000)
 })
@@ -75,7 +75,7 @@ for (const [own, told] of REFUSED) {
   })
 }
 
-test('64-bit lags are compared exactly', () => {
+test('compares 64-bit compaction lag values without loss of precision', () => {
   const own = { 'min.compaction.lag.ms': '9223372036854775807', 'max.compaction.lag.ms': '9223372036854775806' }
   assert.notEqual(topicConfigProblem(values(own), broker()), null)
 })
@@ -109,7 +109,7 @@ for (const [name, value, cluster, told] of DYNAMIC) {
   })
 }
 
-test('group settings must be within the broker’s bounds', () => {
+test('rejects group settings outside the bounds that the broker configures', () => {
   assert.equal(groupConfigProblem(values({ 'consumer.session.timeout.ms': '50000' }), broker()), null)
   assert.match(
     groupConfigProblem(values({ 'consumer.session.timeout.ms': '1000' }), broker()) ?? '',

@@ -30,8 +30,8 @@ export class TopicConfig {
   }
 
   /**
-   * 64-bit values are rounded to a double. The only value of that size in use is 9223372036854775807, which means never or
-   * unlimited.
+   * 64-bit values are rounded to a double. This is harmless, because the only value of that magnitude in use is 9223372036854775807, which
+   * means never or unlimited.
    */
   number(name: string): number {
     const text = this.text(name)
@@ -39,7 +39,7 @@ export class TopicConfig {
     return Number(text)
   }
 
-  /** Case-insensitive, because values set by clients are stored verbatim. */
+  /** The comparison is case-insensitive, because values set by clients are stored verbatim. */
   boolean(name: string): boolean {
     return this.text(name)?.trim().toLowerCase() === 'true'
   }
@@ -98,10 +98,10 @@ export class TopicConfig {
   }
 }
 
-/** The value of the first broker setting that is set, in the topic's unit; null if none is set or has a default. */
+/** Returns the value of the first broker synonym that is set, converted to the topic setting's unit; null if no synonym is set. */
 function fromBroker(key: ConfigKey, broker: BrokerConfig): string | null {
   const set = key.brokerSynonyms.find((synonym) => broker.isSet(synonym.name))
-  // The broker's defaults are ignored, because the topic's own default means the same.
+  // The defaults of the broker settings are ignored, because they are equivalent to the topic setting's own default.
   return set === undefined ? null : inTopicUnit(broker.text(set.name)!, set)
 }
 

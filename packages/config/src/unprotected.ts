@@ -58,7 +58,10 @@ export function unprotected(
   return Array.from(reasons, ([key, reason]) => ({ key, reason, isWarning: true as const })).toReversed()
 }
 
-/** Typically left over from a removed listener. Controller listeners are exempt, because Kafka's files contain settings for them. */
+/**
+ * Finds settings for listeners that do not exist, which are typically left over from a removed listener. Controller listeners are exempt,
+ * because Kafka's files contain settings for them.
+ */
 function absentListeners(config: BrokerConfig, written: ReadonlyMap<string, string>): Found[] {
   const names = listenerNames(config)
   const elsewhere = config.list('controller.listener.names').map((name) => name.toLowerCase())
@@ -69,7 +72,10 @@ function absentListeners(config: BrokerConfig, written: ReadonlyMap<string, stri
     .map(([key, listener]) => [key, `this broker has no listener ${listener.toUpperCase()}`])
 }
 
-/** An operator who reads SASL_SSL://:9093 in `listeners` expects TLS and authentication. */
+/**
+ * Finds listeners that are less secure than their names suggest. An operator who reads SASL_SSL://:9093 in `listeners` expects TLS and
+ * authentication.
+ */
 function lessThanNamed({ listeners }: BrokerConfig): Found[] {
   const weaker = listeners.filter(({ name, securityProtocol }) => {
     const isNamed = ['SSL', 'SASL_PLAINTEXT', 'SASL_SSL'].includes(name)
@@ -82,7 +88,7 @@ function lessThanNamed({ listeners }: BrokerConfig): Found[] {
   ])
 }
 
-/** Typically caused by a mistake in listener.security.protocol.map. */
+/** Finds settings that the listener's protocol does not use, which typically indicate a mistake in listener.security.protocol.map. */
 function forOtherProtocols(config: BrokerConfig, written: ReadonlyMap<string, string>): Found[] {
   const protocols = new Map(config.listeners.map((one) => [one.name.toLowerCase(), one.securityProtocol]))
   return settingsOfListeners(written, [...protocols.keys()]).flatMap(({ key, value, listener, setting }): Found[] => {
@@ -103,7 +109,10 @@ function forWholeBroker(config: BrokerConfig, written: ReadonlyMap<string, strin
     .map(({ key, setting }) => [key, `this setting cannot be set per listener; ${setting} applies to all listeners`])
 }
 
-/** An operator may believe that the endpoint requires certificates when it is in fact open. */
+/**
+ * Finds settings of the HTTP endpoint that have no effect. An operator may otherwise believe that the endpoint requires certificates when
+ * it is in fact open.
+ */
 function ofHttpEndpoint(config: BrokerConfig, written: ReadonlyMap<string, string>, hasHttps: boolean): Found[] {
   if (config.listeners.some(({ name }) => name.toLowerCase() === HTTP)) return []
   const found = settingsOfListeners(written, [HTTP]).filter(({ listener }) => listener === HTTP)
@@ -116,7 +125,10 @@ function ofHttpEndpoint(config: BrokerConfig, written: ReadonlyMap<string, strin
     .map(({ key, setting }) => [key, reasonOf(setting)])
 }
 
-/** Typically caused by an unset variable. The value is the default of Kafka or of earlier releases, so it does not fail startup. */
+/**
+ * Security settings that protect nothing when they are empty, typically because a variable is unset. An empty value does not fail startup,
+ * because it is the default of Kafka or of earlier releases.
+ */
 const PROTECTS_NOTHING: ReadonlyMap<string, string> = new Map([
   ['authorizer.class.name', 'it is empty, so every client may do everything'],
   ['console.masked.fields', 'it is empty, so it hides nothing'],
@@ -170,7 +182,8 @@ function reasonOfMechanism(setting: string, enabled: readonly string[]): string 
     return 'this mechanism is not in sasl.enabled.mechanisms'
   }
   const readsTokens = mechanism === undefined ? enabled.includes('oauthbearer') : mechanism === 'oauthbearer'
-  // Kafka also warns about this. Only OAUTHBEARER, which has no user list, reads this setting.
+  // Kafka also warns about `sasl.jaas.config` without a mechanism prefix. Only OAUTHBEARER, which has no user list, reads the setting in
+  // that form.
   if (setting === USERS && !readsTokens) {
     return 'its users cannot authenticate: put them into listener.name.LISTENER.MECHANISM.sasl.jaas.config'
   }
@@ -188,7 +201,7 @@ function withoutCertificates(config: BrokerConfig, written: ReadonlyMap<string, 
     const stores = hasHttps ? [] : [...written.keys()].filter((key) => KEY_STORE.test(key))
     return [...stores, ...(asked === 'none' ? [] : ['ssl.client.auth'])].map((key) => [key, reason])
   }
-  // Kafka also warns about this.
+  // Kafka also warns if `ssl.client.auth` is set broker-wide but not for a SASL_SSL listener.
   const isAsked = listeners.every(({ name, securityProtocol }) => {
     return securityProtocol === 'SSL' || config.ownListenerText(name, 'ssl.client.auth') !== null
   })
@@ -248,7 +261,10 @@ const CLAIMS = [
   ],
 ] as const
 
-/** As in Kafka: a provider issues tokens to many applications, and a token for another application would also be accepted here. */
+/**
+ * Warns about unverified token claims. The reasoning is the same as in Kafka: an identity provider issues tokens to many applications, and
+ * a token for another application would also be accepted here.
+ */
 function tokensForOthers(config: BrokerConfig): Found[] {
   const listeners = config.listeners.filter(({ name }) => mechanismsOf(config, name).includes('oauthbearer'))
   const textOf = (listener: string, setting: string): string | null =>
@@ -258,7 +274,7 @@ function tokensForOthers(config: BrokerConfig): Found[] {
   ).map(([setting, , reason]) => [setting, reason])
 }
 
-/** An operator may believe that the console requires the token as well. */
+/** Warns if `console.token` is ignored because of SASL. An operator may otherwise believe that the console requires the token as well. */
 function tokenBesideSasl(config: BrokerConfig): Found[] {
   const forClients = config.listeners.filter(({ name }) => !config.isOnlyForBrokers(name))
   const haveSasl = forClients.every(({ securityProtocol }) => securityProtocol.startsWith('SASL'))
@@ -290,7 +306,7 @@ export function uselessSuperUsers({ hasAuthorizer, superUsers }: BrokerConfig): 
 function reasonOfPrincipal(principal: string): string | null {
   const [, name] = /^User:(.*)$/s.exec(principal) ?? []
   if (name === undefined) return 'no client can have this principal; write User:NAME, without quotes'
-  // As in CN=admin,O=example.
+  // Commas are valid within a name, as in CN=admin,O=example, so only a comma before another `User:` is reported.
   if (/,\s*User:/.test(name)) return 'a comma is part of the user name; write User:alice;User:bob'
   if (name === '*') return '* is a literal user name here, not a wildcard; list each user'
   return name === '' || name !== name.trimStart() ? 'the user name must follow the colon immediately' : null

@@ -1,14 +1,13 @@
 /**
- * Settings that Kafka has and that have no effect in Ottla. Most are accepted, so that Kafka's files load, and are logged
- * with the reason. Settings on which an operator relies for security are refused, because ignoring them would allow access
- * without a warning.
+ * Kafka settings that have no effect in Ottla. Most are accepted, so that Kafka's configuration files load, and are logged with the reason.
+ * Settings that an operator relies on for security fail startup, because ignoring them would silently allow access.
  */
 import { BROKER_KEYS, GROUP_RESOURCE_KEYS, TOPIC_KEYS } from './tables.ts'
 
 export interface IgnoredKey {
   readonly key: string
   readonly reason: string
-  /** The setting would have protected the broker. */
+  /** Whether the setting is security-relevant, so that ignoring it warrants a warning. */
   readonly isWarning?: true
 }
 
@@ -50,8 +49,8 @@ const IGNORED: readonly (readonly [pattern: RegExp, reason: string])[] = [
 ]
 
 /**
- * Settings that are logged only if their value differs from Kafka's default, which nobody expects to have an effect. Kafka's
- * example file has such values for internal topics that do not exist here yet.
+ * Settings that are logged only if their value differs from Kafka's default, because operators do not expect a default value to have an
+ * effect. Kafka's example file sets such values for internal topics that do not exist here yet.
  */
 const IGNORED_UNLESS_DEFAULT: readonly (readonly [pattern: RegExp, reason: string])[] = [
   [/^num\.replica\.fetchers$/, 'one connection to each leader carries all its partitions'],
@@ -86,8 +85,8 @@ const IGNORED_UNLESS_DEFAULT: readonly (readonly [pattern: RegExp, reason: strin
 ]
 
 /**
- * Settings that Kafka has removed since 3.9. Old files still have them, and Kafka ignores them. The addresses from before
- * `listeners` (host.name, port …) are not in this list: without them the broker would listen elsewhere.
+ * Settings that Kafka has removed since 3.9. Old files still contain them, and Kafka ignores them. The address settings that predate
+ * `listeners` (host.name, port …) are not in this list, because ignoring them would make the broker listen on a different address.
  */
 const REMOVED: ReadonlySet<string> = new Set([
   ...['auto.include.jmx.reporter', 'broker.id.generation.enable', 'control.plane.listener.name'],
@@ -102,14 +101,14 @@ function isRemoved(key: string): boolean {
   return REMOVED.has(key) || /^(zookeeper|password\.encoder)\../.test(key)
 }
 
-/** The settings of TLS that have an effect, for all listeners and for a single one. */
+/** The TLS settings that have an effect, both broker-wide and per listener. */
 const TLS =
   /^ssl\.(key\.password|keystore\.\w+(\.\w+)?|truststore\.\w+|client\.auth|principal\.mapping\.rules|enabled\.protocols|cipher\.suites|endpoint\.identification\.algorithm)$/
 
 const SASL_SERVED =
   /^(listener\.name\..+\.)?(sasl\.enabled\.mechanisms|sasl\.server\.max\.receive\.size|connections\.max\.reauth\.ms)$|^sasl\.mechanism\.inter\.broker\.protocol$|^listener\.name\..+\.(plain|oauthbearer|scram-sha-\d+)\.sasl\.jaas\.config$/
 
-/** Of a single listener. */
+/** The per-listener connection limits that have an effect. */
 const CONNECTIONS_SERVED = /^listener\.name\..+\.max\.connection(s|\.creation\.rate)$/
 
 const OAUTH_SERVED =
@@ -129,29 +128,29 @@ export function ignoredBecause(key: string, value: string): string | null {
 }
 
 /**
- * Whether the setting may be changed while the broker runs although it has no effect. Nobody relies on it for security: it says how a
- * Java process renews its own login.
+ * Whether the setting may be changed dynamically although it has no effect. No operator relies on it for security, because it only controls
+ * how a Java process refreshes its own credentials.
  */
 export function isHarmless(key: string): boolean {
   return /^sasl\.(kerberos|login\.refresh)\./.test(key)
 }
 
-/** The same as `ignoredBecause` for a topic's setting, which has the meaning of the matching broker setting. */
+/** Like `ignoredBecause`, for a topic setting. A topic setting is ignored for the same reason as the matching broker setting. */
 export function topicSettingIgnoredBecause(key: string, value: string): string | null {
   const [behind] = TOPIC_KEYS.get(key)?.brokerSynonyms ?? []
   return behind === undefined ? null : ignoredBecause(behind.name, value)
 }
 
-/** The same for a group's setting. */
+/** Like `ignoredBecause`, for a group setting. */
 export function groupSettingIgnoredBecause(key: string, value: string): string | null {
   const brokerKey = GROUP_RESOURCE_KEYS.get(key)?.defaultFrom
-  // The broker's list of assignor classes is ignored, but the name that a group gives is validated.
+  // The broker's list of assignor classes is ignored, but the assignor name in a group's settings is validated.
   return brokerKey === undefined || key === 'streams.assignor.name' ? null : ignoredBecause(brokerKey, value)
 }
 
 /**
- * Whether a name that is in no table is known to Kafka: it contains the name of a plug-in or listener, or Kafka has removed
- * it.
+ * Whether Kafka knows a setting that is in none of the tables: either its name contains the name of a plug-in or listener, or Kafka has
+ * removed it.
  */
 export function isKnownBesides(key: string): boolean {
   return isRemoved(key) || /^(listener\.name\.[^.]+|rsm\.config|rlmm\.config|config\.providers)\../.test(key)
@@ -166,7 +165,7 @@ const REFUSED: { readonly [key: string]: string } = {
   'client.quota.callback.class': JAVA_CLASS,
 }
 
-/** The reason why the broker refuses to start with this value; null if it accepts it. An empty value is always accepted. */
+/** Returns why the broker fails to start with this value, or null if the value is accepted. An empty value is always accepted. */
 export function refusedBecause(key: string, value: string): string | null {
   return value === '' ? null : (REFUSED[key] ?? null)
 }

@@ -56,7 +56,7 @@ test('lists and numbers are stored without spaces', () => {
   assert.equal(canonical(TOPIC_KEYS.get('preallocate')!, ' TRUE '), 'true')
 })
 
-test('null is valid only for a key without a default', () => {
+test('accepts null only for a key without a default', () => {
   assert.equal(violation(BROKER_KEYS.get('broker.rack')!, null), null)
   assert.match(violation(BROKER_KEYS.get('listeners')!, null)!, /^expected /)
 })

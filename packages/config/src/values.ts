@@ -7,7 +7,7 @@ import type { ConfigKey, ValidValues, ValueForm } from './key.ts'
 const INTEGER = /^[+-]?\d+$/
 const DECIMAL = /^[+-]?(\d+\.?\d*|\.\d+)([eE][+-]?\d+)?$/
 const INTEGER_BITS = { short: 16n, int: 32n, long: 64n } as const
-/** Kafka rejects longer values. */
+/** The maximum length of a value. Kafka rejects longer values. */
 export const VALUE_LENGTH_MAX = 32767
 
 /** Returns why the text is invalid for the setting, as the end of a sentence that begins with the value. Returns null if it is valid. */

@@ -1,4 +1,4 @@
-/** The checkpointed offsets of logs, especially of a follower’s log during a truncation. */
+/** Tests the checkpointed offsets of logs, especially while a follower truncates its log. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assignOffset } from '@ottla/protocol/records'
@@ -21,7 +21,7 @@ function offsetIn(one: PartitionsFixture, checkpoint: string): string | undefine
   return /^t 0 (\d+)$/m.exec(one.text(`/data/${checkpoint}-offset-checkpoint`))?.[1]
 }
 
-/** Ten records in two batches, the second starting at offset 4. */
+/** The log has ten records in two batches. The second batch starts at offset 4. */
 async function follower({ highWatermark }: { highWatermark: number }) {
   const one = new PartitionsFixture()
   await one.open([FOLLOWED])
@@ -31,7 +31,7 @@ async function follower({ highWatermark }: { highWatermark: number }) {
   return { one, partition }
 }
 
-test('a checkpoint during a truncation does not count removed records as durable', async () => {
+test('a checkpoint written during a truncation does not mark the truncated records as durable', async () => {
   for (const fails of [false, true]) {
     const one = new PartitionsFixture()
     await one.open([FOLLOWED])
@@ -54,7 +54,7 @@ test('a checkpoint during a truncation does not count removed records as durable
   }
 })
 
-test('records that recovery truncates are not counted as durable or compacted when more is appended', async () => {
+test('offsets truncated by recovery are not treated as durable or compacted when new records reuse them', async () => {
   const { one } = await follower({ highWatermark: 10 })
   one.partitions.checkpointsOf(one.find('T')).cleanerOffsets.set('t', 0, 10)
   await one.until(one.partitions.health.checkpoint())
@@ -68,7 +68,7 @@ test('records that recovery truncates are not counted as durable or compacted wh
   for (const checkpoint of ['recovery-point', 'cleaner', 'replication']) assert.equal(offsetIn(one, checkpoint), '4')
 })
 
-test('a log that was reset below its old start keeps everything fsynced since, after a crash at any point', async () => {
+test('a log that was reset below its old start offset retains all records fsynced since, after a crash at any point', async () => {
   const one = new PartitionsFixture()
   await one.open([FOLLOWED])
   const partition = one.find('T')
@@ -91,7 +91,7 @@ test('a log that was reset below its old start keeps everything fsynced since, a
   )
 })
 
-test('a leader that is elected during its truncation does not advance the log start to an offset that it is about to remove', async () => {
+test('a replica elected during a truncation does not advance the log start offset into the range being truncated', async () => {
   const { one, partition } = await follower({ highWatermark: 10 })
   const cutting = partition.followerRole.truncateToShared({ epoch: 0, endOffset: 4 })
   // The committed records are saved first. The truncation begins with the checkpoints.
@@ -125,7 +125,7 @@ test('a replica that is elected during a truncation does not commit the records 
   assert.deepEqual([partition.highWatermark, partition.logEndOffset], [4, 4])
 })
 
-test('after a truncation inside a batch, nothing beyond the new end is counted as durable', async () => {
+test('after a truncation inside a batch, no offset beyond the new log end is treated as durable', async () => {
   const { one, partition } = await follower({ highWatermark: 10 })
   await one.until(one.partitions.health.checkpoint())
   // The leader was elected uncleanly, and has different batches.
@@ -134,7 +134,7 @@ test('after a truncation inside a batch, nothing beyond the new end is counted a
   assert.equal(offsetIn(one, 'recovery-point'), '4')
 })
 
-test('a log is truncated only after its recovery point was lowered, even if that write failed once', async () => {
+test('truncates a log only after its recovery point has been lowered, even if the first checkpoint write fails', async () => {
   const { one, partition } = await follower({ highWatermark: 4 })
   await one.until(one.partitions.health.checkpoint())
   one.disk.failNext({ operation: 'write', path: '/data/recovery-point-offset-checkpoint.tmp', code: 'ENOSPC' })
@@ -147,7 +147,7 @@ test('a log is truncated only after its recovery point was lowered, even if that
   assert.equal(offsetIn(one, 'recovery-point'), '4')
 })
 
-test('a topic may be deleted during a truncation', async () => {
+test('deleting a topic succeeds while its log is being truncated', async () => {
   const one = new PartitionsFixture()
   await one.open([FOLLOWED])
   const partition = one.find('T')
@@ -161,7 +161,7 @@ test('a topic may be deleted during a truncation', async () => {
   assert.ok(error === undefined || error instanceof LogOfflineError, `${error}`)
 })
 
-test('a copy of a compacted log remembers after a restart that it may lack tombstones', async () => {
+test('a replica of a compacted log still knows after a restart that it may lack tombstones', async () => {
   const one = new PartitionsFixture()
   const topic = { ...FOLLOWED, configs: { 'cleanup.policy': 'compact' } }
   const append = (from: number) => {
@@ -184,7 +184,11 @@ test('a copy of a compacted log remembers after a restart that it may lack tombs
   assert.equal(one.find('T').removedTombstones.endOffset, 9)
   assert.equal(one.find('T').followerRole.fetchPosition.cleanOffset, 9)
   one.publish([{ ...topic, replicas: [1, 2], isr: [1], leaderEpoch: 1 }])
-  assert.equal(one.find('T').removedTombstones.endOffset, 4, 'it leads before the copy is complete')
+  assert.equal(
+    one.find('T').removedTombstones.endOffset,
+    4,
+    'the replica became the leader before it had replicated the whole log',
+  )
 })
 
 test('truncation lowers the tombstone bounds to the log end', async () => {
@@ -198,7 +202,7 @@ test('truncation lowers the tombstone bounds to the log end', async () => {
   assert.equal(one.find('T').removedTombstones.endOffset, 4)
 })
 
-test('a log that an earlier version has compacted may lack all tombstones below the cleaner offset', async () => {
+test('assumes that a log compacted by an earlier version may lack any tombstone below the cleaner offset', async () => {
   const { one } = await follower({ highWatermark: 10 })
   one.partitions.checkpointsOf(one.find('T')).cleanerOffsets.set('t', 0, 7)
   await one.until(one.partitions.health.checkpoint())
@@ -207,7 +211,7 @@ test('a log that an earlier version has compacted may lack all tombstones below 
   assert.equal(one.find('T').removedTombstones.endOffset, 7)
 })
 
-test('the truncations of one turn share the checkpoint writes', async () => {
+test('truncations in the same event loop iteration share their checkpoint writes', async () => {
   const partitions = 50
   const one = new PartitionsFixture()
   await one.open([{ ...FOLLOWED, partitions }])
@@ -229,7 +233,7 @@ function append(partition: Partition): Promise<void> {
   })
 }
 
-test('a slow log directory delays neither the checkpoints nor the log starts of another', async () => {
+test('a slow log directory delays neither checkpoints nor log start offset changes in another directory', async () => {
   const one = new PartitionsFixture({ paths: ['/fast', '/slow'] })
   await one.open([{ id: 'T', partitions: 2 }])
   const [quick, late] = [0, 1].map((index) => one.find('T', index)) as [Partition, Partition]

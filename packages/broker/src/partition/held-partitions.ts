@@ -1,4 +1,4 @@
-/** The entry of each partition in the partition registry (partitions.ts), its key, and its checkpointed offsets. */
+/** Defines the entry of a partition in the partition registry (partitions.ts), its key, and the functions that checkpoint its offsets. */
 import type { Disk } from '@ottla/base/disk'
 import { beginPartitionMetadata, RECORDS_LOST_NAME, readPartitionMetadata } from '@ottla/storage'
 import type { Partition } from './partition.ts'
@@ -74,8 +74,8 @@ export function lowerCheckpoints({ partition, directory }: Held, offset: number)
   partition.removedTombstones.logEndsAt(offset)
   const { remoteStarts } = directory.checkpoints
   const { topicName: topic, index, log } = partition
-  // Without tiering, the partition starts wherever the truncated log does. Tiering may be enabled before the next checkpoint, and the
-  // offsets below an unsaved start would be treated as a gap.
+  // Without tiering, the partition's start offset is that of the truncated log. It is saved now because tiering may be enabled before the
+  // next checkpoint, and the offsets below an unsaved start offset would then be treated as a gap.
   if (!partition.isTiered) {
     const start = log.changes.restartOffset ?? -1
     if (partition.logStart.hasRemoteStart && start >= log.logStartOffset) remoteStarts.set(topic, index, start)

@@ -2,8 +2,9 @@
  * Opens the logs of this broker's partitions. Tracks the logs that are queued, being opened, or failed and awaiting a retry. The open
  * partitions are in the registry in partitions.ts.
  *
- * Logs are opened while others are serving, so the image may change meanwhile. The logs of a deleted topic and of a new topic with the same
- * name are never open or opening together: the second waits until the first one's directory is renamed.
+ * Logs are opened while other partitions are serving requests, so the image may change in the meantime. The logs of a deleted topic and of
+ * a new topic with the same name are never open or opening at the same time: the new log waits until the old log's directory has been
+ * renamed.
  */
 
 import type { Random } from '@ottla/base'
@@ -50,7 +51,7 @@ export interface LogOpenerOptions extends PortsOfLogs {
   readonly remoteStorage?: () => RemoteStorage | null
 }
 
-/** What the opener needs from the partition registry. */
+/** The part of the partition registry that the opener depends on. */
 export interface LogOpenerHost {
   readonly partitionDirectories: PartitionDirectories
   readonly missing: MissingDirectories
@@ -65,7 +66,7 @@ export interface LogOpenerHost {
   readonly isLost: (topicId: Uuid, index: number) => boolean
   /** See `FailedLogReports`. */
   readonly isLossReported: (topicId: Uuid, index: number) => boolean
-  /** Called when the log is open. It replaces the failed log, if any. */
+  /** Called when the log has been opened. The new log replaces the failed log, if any. */
   readonly hold: (held: Held) => Promise<void>
   readonly discard: (held: readonly Held[]) => Promise<void>
   /** Called if the log could not be opened, and the partition is no longer assigned to this broker. */
@@ -76,7 +77,7 @@ export interface LogOpenerHost {
   readonly onFailed: () => void
 }
 
-/** The maximum number of concurrent recoveries: more would only compete for the disk. */
+/** The maximum number of concurrent log recoveries. More would only compete for the disk. */
 const OPENING_MAX = 32
 
 export class LogOpener implements AsyncDisposable {
@@ -89,13 +90,13 @@ export class LogOpener implements AsyncDisposable {
   readonly #opening = new Map<string, Opening>()
   /** The logs that could not be opened or have since failed. */
   readonly #offline: OfflineLogs
-  /** The leader epoch in which the broker stopped, by key, for the logs that could not be opened at startup. */
+  /** For each log that could not be opened at startup, by key: the partition's leader epoch when the broker last stopped. */
   readonly #stoppedIn = new Map<string, number>()
   /** The keys of the logs that are offline because they have lost durable records. */
   readonly #cut = new Set<string>()
   /** Set while the logs are being opened after an unclean shutdown. */
   #progress: OpeningProgress | null = null
-  /** Every log of the first image has been opened or has failed to open. */
+  /** Called when every log of the first image has been opened or has failed to open. */
   #isStarted = false
   #isStopping = false
   /** Whether the broker was stopped before all logs were opened. */
@@ -134,7 +135,7 @@ export class LogOpener implements AsyncDisposable {
   /** Queues the log, to be opened after the next `openNext`. */
   add(replica: Replica): void {
     const opening = this.#opening.get(nameOf(replica))
-    // If the log is already being opened, that attempt reads the latest image when it ends, or `#addAgain` does.
+    // If the log is already being opened, it is not queued again: that attempt, or `#addAgain` after it, applies the latest image.
     if (opening === undefined || keyOfReplica(opening.replica) !== keyOfReplica(replica)) {
       this.#waiting.set(keyOfReplica(replica), replica)
     }
@@ -145,7 +146,7 @@ export class LogOpener implements AsyncDisposable {
     this.#progress = OpeningProgress.begin({ ...this.#options, total: this.#waiting.size })
   }
 
-  /** Every log of the first image has been opened or has failed to open. */
+  /** Called when every log of the first image has been opened or has failed to open. */
   started(): void {
     this.#progress?.[Symbol.dispose]()
     this.#isStarted = true
@@ -179,7 +180,7 @@ export class LogOpener implements AsyncDisposable {
     })
   }
 
-  /** Called when the partition is removed. Returns true if its log was still to be opened, and no attempt is in progress. */
+  /** Called when the partition is removed. Returns true if its log had not been opened yet, and no attempt to open it is in progress. */
   forget(topic: TopicImage, index: number): boolean {
     const key = keyOf(topic.id, index)
     const wasAwaited = this.#waiting.delete(key) || this.#offline.has(key)
@@ -206,7 +207,8 @@ export class LogOpener implements AsyncDisposable {
   }
 
   async #openAndGoOn(replica: Replica): Promise<void> {
-    // Opening a small log never yields. Without this wait, a topic with a thousand partitions would block the event loop for a second.
+    // Opening a small log never yields to the event loop. Without this wait, a topic with a thousand partitions would block the event loop
+    // for a second.
     await nextTurn(this.#options.timers)
     await this.#open(replica).catch((error) => this.#notOpened(replica, error))
     this.#opening.delete(nameOf(replica))
@@ -216,8 +218,8 @@ export class LogOpener implements AsyncDisposable {
   }
 
   /**
-   * The replica may have been removed while it was opening, and reassigned to this broker while the log was being discarded. `add` then
-   * left it to this attempt.
+   * Queues the log again if necessary. The replica may have been removed while its log was opening, and then reassigned to this broker
+   * while the log was being discarded. In that case `add` did not queue it, because this attempt was still in progress.
    */
   #addAgain({ topic, image }: Replica): void {
     const key = keyOf(topic.id, image.index)
@@ -226,7 +228,7 @@ export class LogOpener implements AsyncDisposable {
     if (newest !== null && !isOpen && !this.#offline.has(key) && !this.#isStopping) this.#waiting.set(key, newest)
   }
 
-  /** The failure does not affect other partitions. */
+  /** Handles a log that could not be opened. Other partitions are not affected. */
   #notOpened(replica: Replica, error: unknown): void {
     const { topic, image } = replica
     if (this.#host.replicaOf(topic.id, image.index) === null) return this.#host.discardUnopened(topic, [image.index])
@@ -237,11 +239,11 @@ export class LogOpener implements AsyncDisposable {
     )
   }
 
-  /** A log is not retried until its directory is writable, because recovery may read a lot of data. */
+  /** Retries opening failed logs. A log is not retried until its directory is writable, because recovery may read a lot of data. */
   async #openAgain(keys: readonly string[]): Promise<void> {
     const { health, heldAt, replicaOf } = this.#host
     const failures = await Promise.all(this.#options.directories.map((directory) => health.probe(directory)))
-    // A topic change may have opened a log meanwhile. During shutdown, offline logs stay offline.
+    // A topic change may have opened a log in the meantime. During shutdown, offline logs are not reopened.
     for (const key of keys.filter((one) => !this.#isStopping && this.#offline.has(one))) {
       const [topicId, index] = topicAndIndexOf(key)
       const replica = replicaOf(topicId, index)
@@ -255,7 +257,8 @@ export class LogOpener implements AsyncDisposable {
   }
 
   /**
-   * A running broker waits for the lost files of a sole replica, because an operator may restore them. After a restart it no longer waits.
+   * Whether the log may be opened now. If a sole replica has lost its files, a running broker waits for an operator to restore them. After
+   * a restart, the broker no longer waits.
    */
   #mayOpen(replica: Replica): boolean {
     const { topic, image } = replica
@@ -299,7 +302,8 @@ export class LogOpener implements AsyncDisposable {
     const { recoveryPoints, logStarts, highWatermarks, cleanerOffsets, removedTombstones, cleanOffsets, remoteStarts } =
       directory.checkpoints
     const failed = held?.partition
-    // Two logs of one directory are never open together. Until the failed log is closed, a truncation may still lower the checkpoints.
+    // Close the failed log first, so that two logs never use the same directory. Until it is closed, one of its truncations may still lower
+    // the checkpoints.
     await failed?.closeFailedLog()
     const compactedOffset = cleanerOffsets.get(topic.name, image.index) ?? 0
     const highWatermark = highWatermarks.get(topic.name, image.index) ?? 0
@@ -322,8 +326,8 @@ export class LogOpener implements AsyncDisposable {
       onOffline: this.#host.onOffline,
       failedEpoch: failed?.epochs.failed ?? this.#stoppedEpochOf(replica),
       highWatermark: failed?.highWatermark ?? highWatermark,
-      // A log that was created after the last checkpoint may be a copy that lacks any tombstone. Versions that did not record this offset
-      // may have removed tombstones from everything that they compacted.
+      // A log that was created after the last checkpoint may have been replicated from a compacted log, and so may lack any tombstone.
+      // Earlier versions did not record this offset, and may have removed tombstones from everything that they compacted.
       removedTombstonesEnd:
         failed?.removedTombstones.endOffset ??
         (highWatermark > 0 ? (removedTombstones.get(topic.name, image.index) ?? compactedOffset) : undefined),
@@ -355,7 +359,7 @@ export class LogOpener implements AsyncDisposable {
       },
     })
     const partition = await opening.catch(async (error: unknown) => {
-      // The partition was removed meanwhile, and its directory was left for this attempt to discard.
+      // The partition was removed while its log was opening, so this attempt must discard its directory.
       if (held !== undefined && this.#host.replicaOf(topic.id, image.index) === null) await this.#host.discard([held])
       throw error
     })
@@ -374,9 +378,9 @@ export class LogOpener implements AsyncDisposable {
   }
 
   /**
-   * Throws DiskError if the log has lost durable records, and could be elected without them. It goes online once the controller knows of
-   * the loss, or immediately if no other replica has the records. `keptOffset` comes from the failed log that this one replaces: the
-   * checkpoints lag behind it, and without an unclean shutdown no election compares the logs.
+   * Throws DiskError if the log has lost durable records and the replica could be elected without them. The log goes online once the
+   * controller knows of the loss, or immediately if no other replica has the records. `keptOffset` comes from the failed log that this log
+   * replaces. It is needed because the checkpoints lag behind that offset, and an election compares logs only after an unclean shutdown.
    */
   #assertNoLostRecords(replica: Replica, held: Held, keptOffset: number): void {
     const { logStartOffset, logEndOffset } = held.partition.log
@@ -392,9 +396,9 @@ export class LogOpener implements AsyncDisposable {
   }
 
   /**
-   * Returns the segment from which a log with a hole is fetched again; null if it has no hole, or if no other replica has the records.
-   * Replicas are compared only by their ends, so such a log must not lead or rejoin the ISR. Throws DiskError until the controller knows of
-   * the loss.
+   * If the log has a gap, returns the missing segment from which the log must be fetched again. Returns null if the log has no gap, or if
+   * no other replica has the records. Replicas are compared only by their log end offsets, so a log with a gap must not lead or rejoin the
+   * ISR. Throws DiskError until the controller knows of the loss.
    */
   #lostSegmentOf(
     replica: Replica,
@@ -412,7 +416,7 @@ export class LogOpener implements AsyncDisposable {
     return possibleLeaders(image).some((id) => id !== this.#options.brokerId)
   }
 
-  /** The leader epoch in which the broker stopped, for a log that is opened for the first time since then. */
+  /** Returns the partition's leader epoch when the broker last stopped, for a log that is opened for the first time since then. */
   #stoppedEpochOf(replica: Replica): number {
     if (!this.#isStarted) return failedEpochOf(replica.image)
     return this.#stoppedIn.get(keyOfReplica(replica)) ?? NEVER_FAILED
@@ -435,8 +439,8 @@ export class LogOpener implements AsyncDisposable {
 }
 
 /**
- * The offset up to which a failed log must be complete when it is reopened. A truncation removes whole batches, so it may end below its
- * target; in that case only committed records are required.
+ * Returns the offset up to which a failed log must be complete when it is reopened. A truncation removes whole batches, so a truncated log
+ * may end below the target offset; in that case only committed records are required.
  */
 function keptOffsetOf({ log, highWatermark }: Partition): number {
   const target = log.changes.failedTruncation

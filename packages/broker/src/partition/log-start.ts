@@ -1,6 +1,6 @@
 /**
- * Owns a partition's start offset, and every change of it: by retention, by DeleteRecords, and by its leader. With tiered storage the
- * partition starts before its local log, so this also opens and closes the `Tiers` as tiering is enabled and disabled.
+ * Owns a partition's start offset, which retention, DeleteRecords and the partition's leader can change. With tiered storage, the partition
+ * may start before its local log, so this class also opens and closes the `Tiers` when tiering is enabled or disabled.
  */
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import type { RetainedSegment } from '@ottla/storage'
@@ -16,7 +16,7 @@ interface StartingPartition extends TieredPartition {
 interface LogStartOptions {
   /** Null without `remote.log.storage.system.enable`. */
   readonly remoteStorage: RemoteStorage | null
-  /** Called after the start may have moved. */
+  /** Called when the start offset may have changed. */
   readonly onMoved: () => void
 }
 
@@ -43,7 +43,7 @@ export class LogStart {
     return this.#partition.isTiered && this.#tiers!.isStartUnknown
   }
 
-  /** Whether the start is saved in `LogDirectoryCheckpoints.remoteStarts`. Also true if tiering could be enabled later. */
+  /** Whether the start offset is saved in `LogDirectoryCheckpoints.remoteStarts`. This is also true if tiering could be enabled later. */
   get hasRemoteStart(): boolean {
     return this.#partition.isTiered || this.#remoteStorage !== null
   }
@@ -56,7 +56,10 @@ export class LogStart {
     this.#tiers = isNeeded ? new Tiers(this.#partition, { storage: this.#remoteStorage, startOffset }) : null
   }
 
-  /** Called when the partition's rules change. Before the first upload, and after tiering ends, the partition starts where the log does. */
+  /**
+   * Called when the partition's rules change. Before the first upload, and after tiering is disabled, the partition's start offset is that
+   * of its local log.
+   */
   rulesChanged(before: TieredPartition['rules']): void {
     const { rules, log } = this.#partition
     if (isTieredAs(before) === isTieredAs(rules)) return
@@ -99,7 +102,7 @@ export class LogStart {
     const { log, logStartOffset } = partition
     const tiers = this.#tiers
     const removed = await log.changes.removeOldest(offset)
-    // Tiering was enabled meanwhile. The object store has no copy of the removed segment, and never will.
+    // Tiering was enabled while the segment was being removed. The object store has no copy of that segment, and never will.
     if (partition.isTiered && this.#tiers !== tiers) this.#tiers!.advanceStart(log.logStartOffset)
     if (partition.logStartOffset > logStartOffset) this.#onMoved()
     return removed

@@ -34,7 +34,7 @@ export class PartitionReads {
   readonly #partition: ReadablePartition
   readonly #clock: Clock
   readonly #logger: Logger
-  /** Null until a read has failed. */
+  /** When a failed read was last logged; null if no read has failed. */
   #failureLoggedMs: number | null = null
 
   constructor(partition: ReadablePartition, { clock, logger }: { readonly clock: Clock; readonly logger: Logger }) {

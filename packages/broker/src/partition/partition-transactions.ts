@@ -1,6 +1,6 @@
 /**
- * The transaction operations of one partition: queries from coordinators, and markers. The state is the log's producer state; the guards
- * against late batches belong to the leader (leader/transaction-guards.ts).
+ * The transaction operations of one partition: it answers queries from coordinators, and appends markers. The transaction state is the
+ * log's producer state. The guards against delayed batches belong to the leader (leader/transaction-guards.ts).
  */
 
 import type { Logger } from '@ottla/base/logging'
@@ -48,14 +48,14 @@ export class PartitionTransactions {
     return this.#epochsOf(producerId)?.coordinatorEpoch ?? -1
   }
 
-  /** Whether the producer's next transaction is open here, after this marker: see `unrecordedNext`. */
+  /** Whether the transaction that follows this marker is already open in this partition: see `unrecordedNext`. */
   isNextOpen({ producerId, epoch, version }: TransactionMarker): boolean {
     return version >= 2 && this.isOpen(producerId, epoch)
   }
 
   /**
-   * Takes a guard before the verification request: see transaction-guards.ts. Throws `refusal`, or INVALID_PRODUCER_EPOCH for a producer
-   * that is fenced in this partition.
+   * Acquires a guard before the verification request: see transaction-guards.ts. Throws the partition's `refusal` error, or
+   * INVALID_PRODUCER_EPOCH if the producer is fenced in this partition.
    */
   guard(asked: TransactionGuard): TransactionGuard {
     const { refusal, leaderRole } = this.#partition
@@ -65,14 +65,14 @@ export class PartitionTransactions {
     return leaderRole!.appends.guards.take(asked)
   }
 
-  /** See `forgottenTransaction`. For a coordinator, whose state includes transactional records. */
+  /** See `forgottenTransaction`. Used by coordinators whose own logs contain transactional records. */
   forgotten(first: Pick<TransactionMarker, 'producerId' | 'epoch'>): TransactionMarker | null {
     return unlessFailing(() => forgottenTransaction(this.#partition.log.producers, first))
   }
 
   /**
-   * Returns the marker to write. With version 2 its epoch is one above its transaction's. If an earlier transaction is open, it has lost
-   * its own marker, and is aborted: see `forgottenTransaction`.
+   * Returns the marker to write. With transaction version 2, a marker's epoch is one above that of its transaction. If an earlier
+   * transaction is still open, its own marker was lost, and it is aborted: see `forgottenTransaction`.
    */
   marking(marker: TransactionMarker): TransactionMarker {
     const forgotten = marker.version >= 2 ? this.forgotten({ ...marker, epoch: marker.epoch - 1 }) : null
@@ -91,8 +91,8 @@ export class PartitionTransactions {
   }
 
   /**
-   * Resolves when everything that is currently in the log satisfies `acks=all`. Rejects with the errors that a waiter of `end` receives. The caller has checked
-   * `refusal`.
+   * Resolves when everything that is currently in the log satisfies `acks=all`. Rejects with the same errors that a waiter passed to `end`
+   * receives. The caller must have checked `refusal`.
    */
   async whenSafe(): Promise<void> {
     const { leaderRole, log } = this.#partition
@@ -101,7 +101,10 @@ export class PartitionTransactions {
     await waiter.whenSafe
   }
 
-  /** Logs only once the abort is committed: a deposed leader lacks markers that its successor has, and its own appends are truncated. */
+  /**
+   * Logs the lost marker, but only once the abort is committed. Otherwise a deposed leader would log false reports: it lacks markers that
+   * its successor has, and its own appends are later truncated.
+   */
   reportLostMarker(producerId: number): void {
     const fields = { topic: this.#partition.topicName, partition: this.#partition.index, producerId }
     this.whenSafe().then(

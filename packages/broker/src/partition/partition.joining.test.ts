@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LEADER, PartitionFixture } from '../testing/partition-fixture.ts'
 
-test('a producer waits for a joining follower only while it is alive and keeps up', async () => {
+test('an acks=all produce waits for a follower that is joining the ISR only while that follower is alive and keeps up', async () => {
   const looks = new Set<() => void>()
   const alive = new Set([2, 3])
   const one = await PartitionFixture.open({
@@ -23,7 +23,7 @@ test('a producer waits for a joining follower only while it is alive and keeps u
   await parts.time.run(10)
   assert.equal(first.outcome, 'waiting')
   fetched(2, 1)
-  assert.equal(first.outcome, 'waiting', 'the other follower has nothing yet')
+  assert.equal(first.outcome, 'waiting', 'the other follower has not fetched the record yet')
   alive.delete(3)
   for (const look of looks) look()
   await one.settle()

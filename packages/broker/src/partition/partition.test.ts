@@ -17,7 +17,7 @@ test('acks=1 is acknowledged and visible when it is written, acks=all only when 
   assert.deepEqual(
     [quick.outcome, one.partition.highWatermark],
     ['waiting', 0],
-    'nothing is written in the turn itself',
+    'nothing is written before the event loop iteration ends',
   )
   await one.settle()
   assert.deepEqual([quick.outcome, one.partition.highWatermark], ['done', 2])
@@ -29,7 +29,7 @@ test('acks=1 is acknowledged and visible when it is written, acks=all only when 
   assert.deepEqual([safe.outcome, one.partition.highWatermark], ['done', 3])
 })
 
-test('batches that are too large to wait for the end of the turn become visible one by one', async () => {
+test('large batches are written without waiting for the end of the event loop iteration, and become visible one by one', async () => {
   const one = await PartitionFixture.open()
   const { partition } = one
   partition.configure({ ...partition.rules, maxMessageBytes: 3 * UNWRITTEN_BYTES_MAX }, partition.log.settings)
@@ -40,7 +40,7 @@ test('batches that are too large to wait for the end of the turn become visible 
   }
 })
 
-test('when flush.messages requires an fsync, acks=1 waits for it, and so do later batches', async () => {
+test('when flush.messages requires an fsync, the acks=1 batch and all later batches wait for that fsync', async () => {
   const one = await PartitionFixture.open({ settings: { flushMessages: 3 } })
   one.parts.disk.holdSyncs()
   const produced: Produced[] = []
@@ -55,7 +55,7 @@ test('when flush.messages requires an fsync, acks=1 waits for it, and so do late
   assert.deepEqual(state(), ['done', 'done', 'done', 4])
 })
 
-test('a leader that is deposed before its write does not acknowledge acks=1', async () => {
+test('a leader that loses leadership before it writes an acks=1 batch does not acknowledge the batch', async () => {
   const image = { ...LEADER, replicas: [1, 2], isr: [1, 2] }
   const one = await PartitionFixture.open({ image })
   const produced = one.produce(1)
@@ -64,7 +64,7 @@ test('a leader that is deposed before its write does not acknowledge acks=1', as
   assert.equal(produced.outcome, 'NOT_LEADER_OR_FOLLOWER')
 })
 
-test('acks=0 waits for nothing and is visible when it is written', async () => {
+test('an acks=0 batch needs no acknowledgement, and becomes visible once it is written', async () => {
   const one = await PartitionFixture.open()
   one.parts.disk.holdSyncs()
   assert.equal(one.produce(0).outcome, 'done')
@@ -72,7 +72,7 @@ test('acks=0 waits for nothing and is visible when it is written', async () => {
   assert.deepEqual([one.partition.highWatermark, one.parts.disk.waitingSyncs], [1, 0])
 })
 
-test('acks=1 after an unsynced acks=all is acknowledged when written, and visible when the earlier batch is fsynced', async () => {
+test('an acks=1 batch after an unsynced acks=all batch is acknowledged when written, but visible only after the fsync', async () => {
   const one = await PartitionFixture.open()
   one.parts.disk.holdSyncs()
   const [before, safe, behind] = [one.produce(1), one.produce(-1), one.produce(1)]
@@ -97,7 +97,7 @@ test('with write.caching acks=all is acknowledged and visible when it is written
   assert.equal(one.parts.syncs.syncs.value, syncsBefore)
 })
 
-test('one fsync serves all earlier batches, and the next serves all that arrived meanwhile', async () => {
+test('one fsync covers all earlier batches, and the next fsync covers all batches that arrived in the meantime', async () => {
   const one = await PartitionFixture.open()
   // The first fsync of a log also makes its leader epoch durable.
   one.produce(-1)
@@ -111,12 +111,12 @@ test('one fsync serves all earlier batches, and the next serves all that arrived
     later.push(one.produce(-1), one.produce(-1))
     await one.settle()
   }
-  assert.equal(one.parts.disk.waitingSyncs, 1, 'one at a time')
+  assert.equal(one.parts.disk.waitingSyncs, 1, 'only one fsync is in flight at a time')
   assert.ok([...first, ...later].every(({ outcome }) => outcome === 'waiting'))
   one.parts.disk.releaseSyncs()
   await one.settle()
   assert.ok([...first, ...later].every(({ outcome }) => outcome === 'done'))
-  assert.equal(one.parts.syncs.syncs.value - syncsBefore, 2, '20 batches in 6 turns')
+  assert.equal(one.parts.syncs.syncs.value - syncsBefore, 2, 'two fsyncs cover 20 batches from 6 event loop iterations')
 })
 
 test('an fsync commits only the records that it covers', async () => {
@@ -148,7 +148,7 @@ test('a producer whose fsync takes too long gets REQUEST_TIMED_OUT, and its batc
   assert.deepEqual([patient.outcome, one.partition.highWatermark], ['done', 2])
 })
 
-test('a failed fsync fails all waiting and later producers, and keeps the committed records', async () => {
+test('a failed fsync fails all pending and subsequent produce requests, and preserves the committed records', async () => {
   const one = await PartitionFixture.open()
   const before = one.produce(-1)
   await one.settle()
@@ -169,7 +169,7 @@ test('a failed fsync fails all waiting and later producers, and keeps the commit
   assert.equal(one.parts.time.pendingTimers, 0)
 })
 
-test('a failed write fails producers with acks=1 and acks=all', async () => {
+test('a failed write fails produce requests with acks=1 and acks=all', async () => {
   const one = await PartitionFixture.open()
   one.parts.disk.failNext({ operation: 'write', path: `${DIRECTORY}/00000000000000000000.log`, code: 'ENOSPC' })
   const [quick, safe] = [one.produce(1), one.produce(-1)]
@@ -180,7 +180,7 @@ test('a failed write fails producers with acks=1 and acks=all', async () => {
 
 for (const [operation, what] of [
   ['create', 'roll its next segment'],
-  ['write', 'write the earlier batches of the turn'],
+  ['write', 'write the batches buffered before it'],
 ] as const) {
   test(`a batch is rejected immediately if its log cannot ${what}`, async () => {
     const one = await PartitionFixture.open({ settings: { segmentBytes: 200 } })
@@ -194,7 +194,7 @@ for (const [operation, what] of [
   })
 }
 
-test('a batch that is written immediately is rejected if the write fails', async () => {
+test('rejects a batch that bypasses the write buffer if its write fails', async () => {
   const one = await PartitionFixture.open()
   const rules = partitionRules(brokerConfig({ 'message.max.bytes': '10000000' }), { configs: new Map() })
   one.partition.configure(rules, one.parts.settings)
@@ -287,7 +287,7 @@ test('the high watermark is never inside a batch, even while retries wait', asyn
   assert.deepEqual([retry.outcome, one.partition.highWatermark], ['done', 5])
 })
 
-test('producers that wait when the partition is removed get NOT_LEADER_OR_FOLLOWER, and no timer is left', async () => {
+test('removing a partition fails pending produce requests with NOT_LEADER_OR_FOLLOWER, and leaves no timer', async () => {
   const one = await PartitionFixture.open()
   one.parts.disk.holdSyncs()
   const waiting = one.produce(-1)
@@ -302,7 +302,7 @@ test('producers that wait when the partition is removed get NOT_LEADER_OR_FOLLOW
   assert.equal(one.parts.time.pendingTimers, 0)
 })
 
-test('acks=all is rejected below min.insync.replicas, and acks=1 is not', async () => {
+test('below min.insync.replicas, rejects acks=all and accepts acks=1', async () => {
   const one = await PartitionFixture.open({ image: { ...LEADER, replicas: [1, 2, 3] } })
   const rules = partitionRules(brokerConfig(), { configs: new Map([['min.insync.replicas', '2']]) })
   one.partition.configure(rules, one.parts.settings)
@@ -324,7 +324,7 @@ test('a coordinator’s records are accepted below min.insync.replicas, and need
   assert.equal(one.partition.highWatermark, 1)
 })
 
-test('a new leader epoch wakes waiting fetches, is written into batches, and is checked against that of clients', async () => {
+test('a new leader epoch wakes waiting fetches, is written into batches, and is compared with the epoch in requests', async () => {
   const one = await PartitionFixture.open()
   let wakes = 0
   one.partition.waiters.add({ wake: () => void wakes++ })
@@ -357,7 +357,7 @@ test('an election does not commit fetched records before they are fsynced', asyn
   assert.equal(one.partition.highWatermark, 3)
 })
 
-test('a leader that is elected again commits its own earlier records', async () => {
+test('a re-elected leader commits the records that it appended in an earlier epoch', async () => {
   const one = await PartitionFixture.open()
   one.parts.disk.holdSyncs()
   one.produce(1, { count: 2 })
@@ -366,10 +366,10 @@ test('a leader that is elected again commits its own earlier records', async () 
   assert.equal(one.partition.highWatermark, 0)
   one.parts.disk.releaseSyncs()
   await one.settle()
-  assert.equal(one.partition.highWatermark, 2, 'without a request for an fsync')
+  assert.equal(one.partition.highWatermark, 2, 'the records are committed although no producer requested an fsync')
 })
 
-test('records are deleted up to the high watermark, not beyond', async () => {
+test('DeleteRecords accepts offsets up to the high watermark, and rejects higher offsets', async () => {
   const one = await PartitionFixture.open()
   one.produce(-1, { count: 3 })
   await one.settle()
@@ -414,7 +414,7 @@ test('a replica whose log failed leads only in a later epoch, unless it is the o
   assert.equal(alone.partition.isLeader, true)
 })
 
-test('a log that was copied with higher epochs needs a higher leader epoch, but a sole replica leads meanwhile', async () => {
+test('a log imported with higher epochs requests a leader epoch bump, and a sole replica leads while it waits', async () => {
   const copied = async (image: PartitionImage) => {
     const before = await PartitionFixture.open({ image: { ...LEADER, leaderEpoch: 9 } })
     before.produce(1)
@@ -435,7 +435,7 @@ test('a log that was copied with higher epochs needs a higher leader epoch, but 
   assert.equal(alone.partition.isLeader, true)
 })
 
-test('the epoch in which a log failed is remembered through role changes', async () => {
+test('remembers the leader epoch in which a log failed across role changes', async () => {
   const fixture = await PartitionFixture.open({ image: { ...LEADER, replicas: [1, 2], leaderEpoch: 4 } })
   assert.equal(fixture.partition.epochs.failed, NEVER_FAILED)
   fixture.parts.disk.failNext({ operation: 'write', code: 'EIO' })
@@ -452,13 +452,22 @@ test('an out-of-sync follower restarts its log if it may have missed removed tom
   partition.removedTombstones.removedBelow(50)
   const old = { fetchOffset: 40, logStartOffset: 0, lastFetchedEpoch: 0, cleanOffset: 10 }
   assert.ok(partition.leaderRole!.hasRemovedTombstonesOf({ replicaId: 3, brokerEpoch: 1 }, old))
-  assert.ok(!partition.leaderRole!.hasRemovedTombstonesOf({ replicaId: 2, brokerEpoch: 1 }, old), 'it is in sync')
-  assert.ok(!partition.leaderRole!.hasRemovedTombstonesOf({ replicaId: 4, brokerEpoch: 1 }, old), 'it may be elected')
+  assert.ok(
+    !partition.leaderRole!.hasRemovedTombstonesOf({ replicaId: 2, brokerEpoch: 1 }, old),
+    'the follower is in sync',
+  )
+  assert.ok(
+    !partition.leaderRole!.hasRemovedTombstonesOf({ replicaId: 4, brokerEpoch: 1 }, old),
+    'the follower may be elected',
+  )
   for (const [why, position] of [
-    ['it has the tombstones', { fetchOffset: 50 }],
-    ['it is empty', { logStartOffset: 40 }],
-    ['it is a copy of a log without the deleted records', { cleanOffset: 50 }],
-    ['its version cannot report that it is a copy, and would restart indefinitely', { cleanOffset: -1 }],
+    ['the follower has the tombstones', { fetchOffset: 50 }],
+    ['the follower’s log is empty', { logStartOffset: 40 }],
+    ['the follower replicated a log that no longer had the deleted records', { cleanOffset: 50 }],
+    [
+      'the follower’s version cannot report a clean offset, so it would restart its log indefinitely',
+      { cleanOffset: -1 },
+    ],
   ] as const) {
     assert.ok(
       !partition.leaderRole!.hasRemovedTombstonesOf({ replicaId: 3, brokerEpoch: 1 }, { ...old, ...position }),
@@ -467,7 +476,7 @@ test('an out-of-sync follower restarts its log if it may have missed removed tom
   }
 })
 
-test('a replica in doubt that has all committed records does not copy the log again, because it may be elected', async () => {
+test('a last known ELR member with all committed records does not refetch the log, because it may be elected', async () => {
   const { partition } = await PartitionFixture.open({ image: { ...LEADER, replicas: [1, 2], lastKnownElr: [2] } })
   partition.removedTombstones.removedBelow(50)
   const position = { fetchOffset: 40, logStartOffset: 0, lastFetchedEpoch: 0, cleanOffset: 10 }

@@ -37,7 +37,7 @@ export interface PartitionOptions {
   readonly localBrokerId: number
   readonly clock: Clock
   readonly timers: Timers
-  /** Shared with the broker's other partitions. */
+  /** A scratch buffer that is shared with the broker's other partitions. */
   readonly scratch: Scratch
   /** The last high watermark that this replica knew. Default: the log start offset. */
   readonly highWatermark?: number
@@ -64,7 +64,7 @@ export interface PartitionOptions {
   readonly log: LogOptions
 }
 
-/** What a partition needs from the cluster and from its own broker. */
+/** The cluster and broker services that a partition depends on. */
 export interface PartitionCluster extends LeaderCluster {
   /** See `LogObserver`. */
   readonly lowerCheckpoints: (partition: Partition, offset: number) => Promise<void>
@@ -79,7 +79,7 @@ const HOMELESS =
   'Cannot accept records of a diskless topic because this broker has no object store. Start it with remote.log.storage.system.enable=true and the same object.store as the other brokers'
 
 export class Partition implements FollowedPartition, TieredPartition {
-  /** Bytes that producers have sent to this leader, and that consumers have read. For the metrics. */
+  /** The bytes that producers have sent to this leader, and that consumers have read, for the metrics. */
   readonly traffic = { inBytes: 0, outBytes: 0 }
   readonly topicId: string
   readonly topicName: string
@@ -105,14 +105,17 @@ export class Partition implements FollowedPartition, TieredPartition {
   /** Whether this broker no longer hosts the partition. */
   #isResigned = false
   #isOffline = false
-  /** Set while this broker leads. */
+  /** The leader role; null while this broker is not the leader. */
   #leader: LeaderRole | null = null
-  /** Set while this broker is not the leader. */
+  /** The follower role; null while this broker is the leader. */
   #follower: FollowerRole | null = null
   readonly #followerWork: FollowerWork = { inFlight: null, recoveredEpoch: null }
   /** Whether the log was intact when it was opened, and the replica has been in the ISR or the ELR since. */
   #isIntact: boolean
-  /** Unless the topic was new when the log was opened, its files may be from a backup. So may the leader epoch. */
+  /**
+   * Whether the log's files, and the leader epoch, may have been restored from a backup. False only if the topic was new when the log was
+   * opened.
+   */
   readonly #mayBeRestored: boolean
   readonly #saveCleanOffset: PartitionOptions['saveCleanOffset']
 
@@ -181,7 +184,10 @@ export class Partition implements FollowedPartition, TieredPartition {
   get awaitsNewEpoch(): boolean {
     return this.#image.leader === this.#localBrokerId && this.epochs.mustWait(this.#image)
   }
-  /** Whether the image lists this broker as the leader in an epoch that is not above those of the copied log. */
+  /**
+   * Whether the image lists this broker as the leader in an epoch that is not higher than the epochs in a log imported from another
+   * cluster.
+   */
   get isBehindCopy(): boolean {
     return this.#image.leader === this.#localBrokerId && this.#image.leaderEpoch <= this.epochs.copied
   }
@@ -196,7 +202,7 @@ export class Partition implements FollowedPartition, TieredPartition {
     const { isr, replicas } = this.#image
     return isr.length === replicas.length && (replicas.length === 1 || !this.#cluster.session.isExpired)
   }
-  /** Null while this broker is not the leader. It remains set after `resign`, for waiting requests. */
+  /** The leader role; null while this broker is not the leader. It remains set after `resign`, because pending requests still use it. */
   get leaderRole(): LeaderRole | null {
     return this.#leader
   }
@@ -217,7 +223,7 @@ export class Partition implements FollowedPartition, TieredPartition {
   get knownStableOffset(): number {
     return this.#log.lastStableOffset(this.highWatermark, { isExact: false })
   }
-  /** With tiered storage, the local log may start later. */
+  /** The partition's start offset. With tiered storage, the local log may start at a higher offset. */
   get logStartOffset(): number {
     return this.isTiered ? this.logStart.tiers!.startOffset : this.#log.logStartOffset
   }
@@ -230,8 +236,8 @@ export class Partition implements FollowedPartition, TieredPartition {
     return this.leaderRole?.lowWatermark ?? -1
   }
   /**
-   * Whether consumers may have valid positions beyond the end of this leader's log. For an empty log that is not in doubt, only appends
-   * wait.
+   * Whether consumers may have valid positions beyond the end of this leader's log. False for an empty log that is not suspected of being
+   * stale: in that case only appends wait for the manifest.
    */
   get isEndUnknown(): boolean {
     return this.#awaitsManifest && !this.remote!.comparison.isVerified
@@ -270,7 +276,7 @@ export class Partition implements FollowedPartition, TieredPartition {
     assert(image.index === this.index, 'A partition keeps its index')
     assert(image.leaderEpoch >= this.#image.leaderEpoch, 'Leader epochs never decrease')
     const isNewEpoch = image.leaderEpoch !== this.#image.leaderEpoch
-    // After a compacted watch, an image skips epochs, in which another broker may have led and uploaded.
+    // If the metadata watch was compacted, the image may skip leader epochs, in which another broker may have led and uploaded segments.
     const hasSkipped = image.leaderEpoch > this.#image.leaderEpoch + 1
     const wasBehindCopy = this.isBehindCopy
     // A reassignment may have removed the other replicas after an unclean election.
@@ -288,7 +294,10 @@ export class Partition implements FollowedPartition, TieredPartition {
     this.#leader?.update(image)
   }
 
-  /** Called at the start, in each new leader epoch, and if the log was truncated after the election. */
+  /**
+   * Takes the role that the image assigns. Called at construction, in each new leader epoch, and if the log was truncated after the
+   * election.
+   */
   #takeRole(): void {
     this.#cluster.probes?.reach(this.isLeader ? 'partition.leading' : 'partition.following')
     if (!this.isLeader) {
@@ -299,7 +308,8 @@ export class Partition implements FollowedPartition, TieredPartition {
     }
     this.#follower = null
     this.#followerWork.recoveredEpoch ??= this.#isIntact ? -1 : this.leaderEpoch
-    // The copy from another log may have ended early. The records from here on have all their tombstones.
+    // Replication from the previous leader may have ended before the tombstone bounds were reached. Records appended from here on have all
+    // their tombstones.
     this.removedTombstones.logEndsAt(this.#log.logEndOffset)
     if (this.#leader === null) {
       this.#prepareComparison()
@@ -309,8 +319,9 @@ export class Partition implements FollowedPartition, TieredPartition {
   }
 
   /**
-   * Skipped epochs count as an election. But an unproven log may be from a backup whose metadata repeat an epoch of the manifest. Then
-   * only the log's end at the first election distinguishes this leader's records from the uploaded ones.
+   * Skipped leader epochs are treated as a new election, unless the log is still unproven. Such a log may come from a backup whose metadata
+   * reuses an epoch of the manifest. Only the log end offset at the first election then distinguishes this leader's records from the
+   * uploaded ones.
    */
   #doubtAfterSkip(wasBehindCopy: boolean): void {
     const comparison = this.remote?.comparison
@@ -331,8 +342,8 @@ export class Partition implements FollowedPartition, TieredPartition {
   }
 
   /**
-   * The election of a leader that is alone in the ISR may have been unclean. A replica outside the ISR may join such a leader's ISR before
-   * that leader's comparison.
+   * Whether this replica may lack committed records. A leader that is alone in the ISR may have been elected uncleanly. A replica outside
+   * the ISR may join the ISR of such a leader before that leader has compared its log with the manifest.
    */
   get #mayLackCommitted(): boolean {
     const { isr, replicas } = this.#image
@@ -423,7 +434,7 @@ export class Partition implements FollowedPartition, TieredPartition {
   }
 
   #logStartMoved(): void {
-    // A follower's leader may have deleted records that this replica does not yet know to be committed.
+    // On a follower, the leader may have deleted records that this replica does not yet know to be committed.
     if (this.#highWatermark.advance(this.#log.logStartOffset)) this.waiters.wake()
     this.waiters.changed()
     if (this.#follower !== null) this.#cluster.logStartMoved(this)
@@ -434,11 +445,13 @@ export class Partition implements FollowedPartition, TieredPartition {
     this.#rules = rules
     this.#log.configure(settings)
     this.logStart.rulesChanged(before)
-    // The image that enables tiering may be the first in a long time.
+    // The image that enables tiering may be the first that this broker has received in a long time, so other brokers may already have
+    // uploaded segments.
     if (before.remote === null && this.isTiered) {
-      // A backup may predate tiering.
+      // The log may have been restored from a backup that was taken before tiering was enabled.
       if (this.#mayBeRestored) this.remote?.comparison.doubt()
-      // A leader of an untiered partition has been serving producers, so any of its records may be acknowledged.
+      // The leader of a partition that was not tiered until now has been serving producers, so any of its records may have been
+      // acknowledged.
       this.#prepareComparison(this.#log.logEndOffset)
     }
     this.#leader?.configure(rules)
@@ -463,7 +476,7 @@ export class Partition implements FollowedPartition, TieredPartition {
     return this.remote?.comparison.isRecent === true && this.#awaitsManifest
   }
 
-  /** Without an object store, this broker cannot store the records of a diskless partition. */
+  /** Whether the partition is diskless but this broker has no object store, and so cannot store its records. */
   get #isHomeless(): boolean {
     return this.#rules.isDiskless && this.logStart.tiers?.diskless == null
   }
@@ -482,7 +495,7 @@ export class Partition implements FollowedPartition, TieredPartition {
     if (this.isTiered || this.#rules.schemas !== undefined) this.#leader?.appends.rejected.add(batch, error)
   }
 
-  /** Called when the log or the object store contains this leader epoch from another cluster, or from a later state of the metadata. */
+  /** Called when the log or the object store contains this leader epoch, either from another cluster or from before a metadata restore. */
   needsEpochAbove(epoch: number): void {
     this.epochs.willCopy(epoch)
     if (this.isBehindCopy) this.#cluster.epochNeeded()

@@ -1,4 +1,4 @@
-/** Replicas that are added to and removed from a running broker. */
+/** Tests adding replicas to and removing replicas from a running broker. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
@@ -48,7 +48,7 @@ test('a replica that is added again starts with an empty log', async () => {
   assert.deepEqual(one.names(), ['t-0', 't-1'])
 })
 
-test('a replica that is removed while its log is opening, and added again while that log is discarded, is reopened', async () => {
+test('reopens a replica that is removed while its log is opening, and added again while that log is being discarded', async () => {
   for (let rounds = 0; rounds < 6; rounds++) {
     const one = new PartitionsFixture()
     await one.open([])
@@ -90,7 +90,7 @@ test('a failed log that is removed is no longer counted as offline, and is not r
     one.disk.failNext({ operation: 'write', code: 'ENOSPC' })
     await one.refused(one.find('T'))
     assert.equal(one.partitions.isOffline(idOf('T'), 0), true)
-    // With a delay, its recovery is in progress when it is removed.
+    // With a delay, the log's recovery is still in progress when the replica is removed.
     syncDelaysMs.push(0, delayMs, delayMs, delayMs)
     if (delayMs > 0) await one.time.run(RETRY_MS_MIN)
     one.publish([ELSEWHERE])

@@ -1,4 +1,4 @@
-/** Logs and directories that fail and recover while the broker is running. */
+/** Tests logs and log directories that fail and recover while the broker is running. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DiskError } from '@ottla/base/disk'
@@ -10,7 +10,7 @@ import { RETRY_MS_MAX, RETRY_MS_MIN } from './storage/offline-logs.ts'
 /** The delay before a deleted topic's directory is removed. */
 const DELETE_DELAY_MS = 60_000
 
-test('a failed log is reopened when the disk works, with all acknowledged records', async () => {
+test('reopens a failed log with all acknowledged records once the disk works again', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T', partitions: 2 }])
   await one.append(one.find('T'), { count: 3 })
@@ -78,7 +78,7 @@ test('committed records are readable when a failed log is reopened, even below m
   assert.deepEqual({ isLeader, isOffline, highWatermark }, { isLeader: true, isOffline: false, highWatermark: 4 })
 })
 
-test('a follower whose disk fails at any step of a truncation leaves no gap', async () => {
+test('a disk failure at any step of a follower’s truncation leaves no gap in its log', async () => {
   // The leader was elected uncleanly, so the follower's log must end at 6, or restart at 2, below its start.
   for (const endOffset of [6, 2]) {
     let hasFailed = true
@@ -99,8 +99,8 @@ test('a follower whose disk fails at any step of a truncation leaves no gap', as
       await one.time.run(2 * RETRY_MS_MIN)
       const { logStartOffset, logEndOffset } = one.find('T')
       const range = `${logStartOffset} to ${logEndOffset}`
-      // If it kept all its records, it is truncated again. Otherwise it must not continue after the last offset that it shares with the
-      // leader.
+      // If the follower kept all its records, its log is truncated again. Otherwise the log must not restart beyond the last offset that it
+      // shares with the leader.
       assert.ok(logEndOffset === 8 || logStartOffset <= endOffset, `${range} after a failure in step ${step}`)
       if (!hasFailed) assert.equal(range, endOffset === 6 ? '4 to 6' : '2 to 2')
     }
@@ -120,7 +120,7 @@ test('deleting a topic on a full disk frees its space', async () => {
   )
 })
 
-test('a new partition is placed in a working directory, and an existing one is not recreated there', async () => {
+test('places a new partition in a working log directory, but does not recreate a partition of a failed directory there', async () => {
   const one = new PartitionsFixture({ paths: ['/data', '/more'] })
   await one.open([{ id: 'T' }, { id: 'U', name: 'u' }])
   const exists = one.disk.exists.bind(one.disk)
@@ -139,7 +139,7 @@ test('a new partition is placed in a working directory, and an existing one is n
   assert.equal(['/data', '/more'].filter((path) => exists(`${path}/t-0`)).length, 1)
 })
 
-test('a full disk is probed with one small file, not by recovering every log', async () => {
+test('probes a full disk by writing one small file instead of recovering every log', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T', partitions: 5 }])
   one.disk.capacityBytes = 0
@@ -164,13 +164,13 @@ test('bytes whose fsync failed are rewritten before they are considered durable'
   assert.ok(writes() >= 1, 'pages that the kernel may have dropped were rewritten')
 })
 
-test('records that a later process acknowledges after a failed fsync survive a power failure', async () => {
+test('records acknowledged by a restarted broker after a failed fsync survive a power failure', async () => {
   for (const ends of ['stopped', 'killed']) {
     const one = new PartitionsFixture()
     await one.open([{ id: 'T' }])
     await one.append(one.find('T'), { count: 2 })
     one.disk.failNext({ operation: 'sync', code: 'EIO' })
-    // More than the sector in which the next batch begins.
+    // The batch is larger than the disk sector in which the next batch begins.
     await one.refused(one.find('T'), { count: 200 })
     if (ends === 'stopped') await one.stop()
     await one.open([{ id: 'T' }])
@@ -185,7 +185,7 @@ test('records that a later process acknowledges after a failed fsync survive a p
   }
 })
 
-test('records of a killed process survive a power failure once a later process considers them durable, even if their first fsync failed', async () => {
+test('records that a restarted broker treats as durable survive a power failure, even if their first fsync failed', async () => {
   for (const hasJournal of [false, true]) {
     const one = new PartitionsFixture()
     const open = async (): Promise<void> => {
@@ -232,10 +232,10 @@ test('a partition whose log could not be created at first survives a power failu
   }
 })
 
-test('a log that keeps failing is retried with increasing backoff, which is reset after it has worked for a while', async () => {
+test('retries a repeatedly failing log with increasing backoff, and resets the backoff once the log has been stable', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }])
-  // Its file is open from now on, so only the attempts to reopen the log are counted below.
+  // The log's file is open from now on, so only the attempts to reopen the log are counted below.
   await one.append(one.find('T'))
   const attempts: number[] = []
   const open = one.disk.open.bind(one.disk)
@@ -260,7 +260,7 @@ test('a log that keeps failing is retried with increasing backoff, which is rese
   await one.append(one.find('T'))
 })
 
-test('a log that is reopened by a change of its topic, while its directory is probed, stays online', async () => {
+test('a log stays online if a topic change reopens it while its directory is being probed', async () => {
   const syncDelaysMs: number[] = []
   const one = new PartitionsFixture({ syncDelaysMs })
   one.start()
@@ -291,7 +291,7 @@ test('a shutdown is not clean if a log was never opened, is being probed, or fai
     one.partitions.renameStrays()
     await one.append(one.find('U'))
     if (meets === 'the probe') {
-      // The attempt is in progress when the broker stops, and completes before everything is closed.
+      // The attempt to open the log is in progress when the broker stops, and completes before everything is closed.
       syncDelaysMs.push(20, 200)
       await one.time.run(RETRY_MS_MIN + 10)
     } else {
@@ -357,7 +357,7 @@ test('a broker stops if all its directories have failed, but not if they are onl
   }
 })
 
-test('a new partition is placed in another log directory if the chosen one has failed', async () => {
+test('places a new partition in another log directory if the first choice has failed', async () => {
   const one = new PartitionsFixture({ paths: ['/bad', '/good'] })
   await one.open([])
   const { exists, makeDirectory, open } = one.disk

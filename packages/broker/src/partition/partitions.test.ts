@@ -6,7 +6,7 @@ import { idOf, PartitionsFixture } from '../testing/partitions-fixture.ts'
 import { PromisedWaiter } from './leader/offset-waiters.ts'
 import { RETRY_MS_MIN } from './storage/offline-logs.ts'
 
-test('a published partition is opened in a directory that holds its topic id', async () => {
+test('opens a partition from the metadata image in a directory that records its topic id', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T', partitions: 2 }])
   assert.deepEqual(one.names(), ['t-0', 't-1'])
@@ -19,7 +19,7 @@ test('a published partition is opened in a directory that holds its topic id', a
   assert.equal(one.find('T', 2).logEndOffset, 0)
 })
 
-test('a large topic is opened a few logs per turn, so that other requests are served meanwhile', async () => {
+test('opens a large topic a few logs per event loop iteration, so that other requests are still served', async () => {
   const one = new PartitionsFixture()
   const openAtTurn: number[] = []
   const endOfTurn = one.time.endOfTurn.bind(one.time)
@@ -34,7 +34,7 @@ test('a large topic is opened a few logs per turn, so that other requests are se
   assert.ok(Math.max(...inOneTurn) <= 32, `${inOneTurn} were opened between two turns`)
 })
 
-test('a change of settings reaches partitions that are open, and those that are being opened', async () => {
+test('applies changed topic settings to open partitions and to partitions that are being opened', async () => {
   const one = new PartitionsFixture()
   one.start()
   one.publish([{ id: 'T' }])
@@ -43,11 +43,11 @@ test('a change of settings reaches partitions that are open, and those that are 
   const partition = one.find('T')
   assert.equal(partition.rules.maxMessageBytes, 11)
   one.publish([{ id: 'T', configs: { 'max.message.bytes': '22', 'flush.messages': '3' } }])
-  assert.equal(one.find('T'), partition, 'it is the same log')
+  assert.equal(one.find('T'), partition, 'the log was not reopened')
   assert.deepEqual([partition.rules.maxMessageBytes, partition.log.settings.flushMessages], [22, 3])
 })
 
-test('a change of the broker’s own settings reaches every partition, also one that is being opened', async () => {
+test('applies changed broker settings to every partition, including a partition that is being opened', async () => {
   const one = new PartitionsFixture()
   one.start()
   one.publish([{ id: 'T' }])
@@ -60,7 +60,7 @@ test('a change of the broker’s own settings reaches every partition, also one 
   assert.equal(one.find('T').rules.maxMessageBytes, 44)
 })
 
-test('a change of producer.id.expiration.ms reaches open logs, with producer state in memory or on disk', async () => {
+test('applies a changed producer.id.expiration.ms to open logs, whether their producer state is in memory or on disk', async () => {
   const one = new PartitionsFixture()
   const batch = { producerId: 5, producerEpoch: 0, baseSequence: 0 }
   const isKnown = (afterMs: number): boolean =>
@@ -78,7 +78,7 @@ test('a change of producer.id.expiration.ms reaches open logs, with producer sta
   assert.deepEqual([isKnown(6000), isKnown(10_000)], [true, false])
 })
 
-test('all logs open even if their directories become durable in a different order', async () => {
+test('opens all logs even if the fsyncs of their directories complete out of order', async () => {
   const syncDelaysMs: number[] = []
   const one = new PartitionsFixture({ syncDelaysMs })
   await one.open([{ id: 'T', partitions: 3 }])
@@ -138,7 +138,7 @@ test('a topic that is recreated with the same name starts empty', async () => {
   assert.deepEqual(one.names(), ['t-0'])
 })
 
-test('a replica that copies a log lacks the same tombstones, even after a crash before its first checkpoint', async () => {
+test('assumes that a replicated log may lack tombstones if the broker crashed before the log’s first checkpoint', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }])
   await one.append(one.find('T'), { count: 5 })
@@ -152,9 +152,17 @@ test('a replica that copies a log lacks the same tombstones, even after a crash 
   assert.equal(cleanOffset, 0, 'nothing was compacted')
   const copy = { logStartOffset: 0, fetchOffset: 3, lastFetchedEpoch: 0, cleanOffset }
   const replica = { replicaId: 2, brokerEpoch: 7 }
-  assert.equal(leader.leaderRole!.hasRemovedTombstonesOf(replica, copy), true, 'its records are from another log')
+  assert.equal(
+    leader.leaderRole!.hasRemovedTombstonesOf(replica, copy),
+    true,
+    'the follower’s records came from another replica’s log',
+  )
   leader.removedTombstones.copyBegins(replica)
-  assert.equal(leader.leaderRole!.hasRemovedTombstonesOf(replica, copy), false, 'it would restart indefinitely')
+  assert.equal(
+    leader.leaderRole!.hasRemovedTombstonesOf(replica, copy),
+    false,
+    'the follower would otherwise restart its log indefinitely',
+  )
   leader.removedTombstones.removedBelow(4)
   assert.equal(
     leader.leaderRole!.hasRemovedTombstonesOf(replica, copy),
@@ -196,7 +204,7 @@ test('after a crash at any point of a deletion, a new topic of the same name has
   }
 })
 
-test('records found at startup stay with their topic after a power failure, and never pass to another of the same name', async () => {
+test('records found at startup still belong to their topic after a power failure, never to a new topic of the same name', async () => {
   for (let seed = 0; seed < 20; seed++) {
     const one = new PartitionsFixture({ seed: `${seed}` })
     await one.open([{ id: 'T' }])
@@ -226,7 +234,7 @@ test('a directory that could not be renamed on deletion is renamed when its name
   assert.deepEqual(one.names(), ['t-0', 't-0.#-stray'])
 })
 
-test('directories with another topic id, or of no topic, are renamed at startup with all their files', async () => {
+test('at startup, renames directories with a different or unknown topic id, and preserves their files', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }, { id: 'U', name: 'u' }])
   await one.append(one.find('T'), { count: 5 })
@@ -241,7 +249,7 @@ test('directories with another topic id, or of no topic, are renamed at startup 
   assert.ok(one.disk.stat(`/data/${stray!.name}/00000000000000000000.log`)!.size > 0)
 })
 
-test('a directory without a topic id is used: a crash interrupted its creation, so it is empty', async () => {
+test('reuses a directory without a topic id, which is empty because a crash interrupted its creation', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }])
   one.disk.remove('/data/t-0/partition.metadata')
@@ -250,7 +258,7 @@ test('a directory without a topic id is used: a crash interrupted its creation, 
   assert.match(one.text('/data/t-0/partition.metadata'), new RegExp(idOf('T')))
 })
 
-test('the directory with the right topic id is used if two have the same name', async () => {
+test('uses the directory with the matching topic id if two partition directories have the same name', async () => {
   const one = new PartitionsFixture({ paths: ['/one', '/two'] })
   await one.open([{ id: 'T' }])
   await one.append(one.find('T'), { count: 5 })
@@ -261,7 +269,7 @@ test('the directory with the right topic id is used if two have the same name', 
   assert.deepEqual([one.names('/one'), one.names('/two')], [['t-0'], ['t-0.#-stray']])
 })
 
-test('with a missing log directory, a broker restarts empty only the partitions that have records elsewhere', async () => {
+test('if a log directory is missing, restarts a partition empty only if it has records elsewhere or allows data loss', async () => {
   const one = new PartitionsFixture()
   const answers = { ...one.cluster.controller, reportFailedLogs: async () => null }
   one.cluster = { ...one.cluster, controller: answers }
@@ -291,7 +299,7 @@ test('with a missing log directory, a broker restarts empty only the partitions 
   await one.stop()
 })
 
-/** A partition with 5 records in /one, and with 2 in /two. */
+/** Creates a partition with 5 records in /one and 2 records in /two. */
 async function twoCopies(generations: { one: number; two: number }): Promise<PartitionsFixture> {
   const one = new PartitionsFixture({ paths: ['/one', '/two'] })
   await one.open([{ id: 'T' }])
@@ -309,7 +317,7 @@ async function twoCopies(generations: { one: number; two: number }): Promise<Par
   return one
 }
 
-test('of two directories of a partition, the most recently used is opened, and the other is preserved', async () => {
+test('opens the most recently used of a partition’s two directories, and preserves the other', async () => {
   const older = await twoCopies({ one: 7, two: 9 })
   assert.deepEqual([older.names('/one'), older.names('/two')], [['t-0.#-stray'], ['t-0']])
   assert.equal(older.find('T').logEndOffset, 2)
@@ -318,7 +326,7 @@ test('of two directories of a partition, the most recently used is opened, and t
   assert.equal(newer.find('T').logEndOffset, 5)
 })
 
-test('a partition in two log directories is offline while it is unknown which one is newer', async () => {
+test('keeps a partition offline if it exists in two log directories and the newer copy cannot be determined', async () => {
   const one = await twoCopies({ one: 7, two: 7 })
   assert.equal(one.partitions.isOffline(idOf('T'), 0), true)
   assert.deepEqual([one.names('/one'), one.names('/two')], [['t-0'], ['t-0']])
@@ -329,7 +337,7 @@ test('a partition in two log directories is offline while it is unknown which on
   assert.equal(one.find('T').logEndOffset, 5)
 })
 
-test('a copy that was started while a log directory was missing yields to the one that returns', async () => {
+test('prefers a partition’s original log over one created while the original’s log directory was missing', async () => {
   const one = new PartitionsFixture({ paths: ['/one', '/two'] })
   await one.open([{ id: 'T' }])
   await one.append(one.find('T'), { count: 5 })
@@ -337,7 +345,7 @@ test('a copy that was started while a log directory was missing yields to the on
   await one.stop()
   const [held, other] = one.names('/one').includes('t-0') ? ['/one', '/two'] : ['/two', '/one']
   one.disk.rename(`${held}/t-0`, '/away')
-  // This start ends before it has recorded its generation.
+  // The broker stops before it has recorded the data generation of this start.
   await one.open([{ id: 'T' }])
   await one.append(one.find('T'), { count: 2 })
   await one.stop()
@@ -348,7 +356,7 @@ test('a copy that was started while a log directory was missing yields to the on
   assert.equal(one.find('T').logEndOffset, 5)
 })
 
-test('partitions are spread over the log directories, counting existing ones', async () => {
+test('distributes new partitions evenly over the log directories, taking existing partitions into account', async () => {
   const one = new PartitionsFixture({ paths: ['/one', '/two'] })
   await one.open([{ id: 'T', partitions: 8 }])
   assert.deepEqual([one.names('/one').length, one.names('/two').length], [4, 4])
@@ -365,12 +373,12 @@ test('partitions are spread over the log directories, counting existing ones', a
   assert.deepEqual([one.names('/one').length, one.names('/two').length], [3, 3])
 })
 
-test('deleted partitions of an earlier process are removed with the first image, not before', async () => {
+test('removes partitions deleted by an earlier process only after the first metadata image is published', async () => {
   const one = new PartitionsFixture()
   one.disk.makeDirectory('/data/old-3.0123456789abcdef0123456789abcdef-delete/sub')
   one.start()
   await one.time.settle()
-  assert.equal(one.names().length, 1, 'the directory may still turn out to be another broker’s')
+  assert.equal(one.names().length, 1, 'the log directory may still turn out to belong to another broker')
   one.publish([])
   await one.time.settle()
   assert.deepEqual(one.names(), [])
@@ -454,7 +462,7 @@ test('a broker that stops while it opens its logs starts no fetcher afterwards',
   one.start()
   one.publish([{ id: 'T', replicas: [2, 1] }])
   await one.stop()
-  assert.equal(one.partitions.find(idOf('T'), 0)?.isLeader, false, 'it was opened')
+  assert.equal(one.partitions.find(idOf('T'), 0)?.isLeader, false, 'the log was opened')
   await one.time.run(1000)
   assert.equal(one.time.pendingTimers, 0)
 })
@@ -475,7 +483,7 @@ test('after an unclean shutdown a replica leads only in a new epoch, unless it i
   assert.equal(one.find('N').isLeader, true, 'a new one')
 })
 
-test('a new log that cannot be opened affects no other, and is retried', async () => {
+test('a new log that cannot be opened is retried, and does not affect other logs', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }])
   one.disk.failNext({ operation: 'write', path: '/data/u-0/partition.metadata', code: 'ENOSPC' })

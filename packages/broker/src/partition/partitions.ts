@@ -31,7 +31,7 @@ export interface PartitionsOptions extends WithProbes, LogOpenerOptions {
   readonly cluster: ClusterPorts
   /** Called when every log directory has failed with a permanent error, or the one with the metadata was emptied. */
   readonly onFailure: (error: unknown) => void
-  /** Called when a partition's log is open, in the turn in which `find` starts to return the partition. */
+  /** Called when a partition's log has been opened, in the same event loop iteration in which `find` starts to return the partition. */
   readonly onOpened?: (partition: Partition) => void
   /** Called before a partition is removed. */
   readonly onGone?: (partition: Partition) => void
@@ -46,7 +46,7 @@ export class Partitions implements AsyncDisposable {
   /** The log directories that were missing at startup. The broker sets them before the first image. */
   readonly missing: MissingDirectories
   readonly #removals: DelayedRemovals
-  /** Also counts the deleted segments and bytes. */
+  /** Applies retention, and counts the deleted segments and bytes. */
   readonly retention: LogRetention
   readonly #replication: Replication
   readonly #held = new Map<string, (Held | undefined)[]>()
@@ -118,7 +118,10 @@ export class Partitions implements AsyncDisposable {
     return this.#opener.isOffline(topicId, index)
   }
 
-  /** Whether the log is offline because its files, or some of its durable records, are lost. The log that replaces it lacks them. */
+  /**
+   * Whether the log is offline because its files, or some of its durable records, are lost. The log that replaces it will lack those
+   * records.
+   */
   isLost(topicId: string, index: number): boolean {
     if (this.#opener.hasLostRecords(topicId, index)) return true
     const held = this.#held.get(topicId)?.[index]
@@ -151,8 +154,9 @@ export class Partitions implements AsyncDisposable {
   }
 
   /**
-   * Applies a new image synchronously. New logs are opened later; see `opened`. Before the first image, the log directories must be known
-   * to belong to this broker, because directories of deleted partitions are removed from them. Only the first call throws DiskError.
+   * Applies a new image synchronously. New logs are opened later; see `opened`. The caller must verify before the first image that the log
+   * directories belong to this broker, because the directories of deleted partitions are removed from them. Only the first call can throw
+   * DiskError.
    */
   publish(image: MetadataImage, config: BrokerConfig): void {
     const before = this.#image
@@ -218,7 +222,10 @@ export class Partitions implements AsyncDisposable {
     return this.#heldOf(partition).directory.checkpoints
   }
 
-  /** The bounds for a copy of the log that starts now. Below the cleaner's offset, tombstones may be removed during the copy. */
+  /**
+   * Returns the tombstone bounds for a follower that starts to replicate the log now. Tombstones below the cleaner offset may be removed
+   * while it is replicating.
+   */
   tombstoneBoundsOf(partition: Partition): TombstoneBounds {
     const compactedOffset = this.checkpointsOf(partition).cleanerOffsets.get(partition.topicName, partition.index) ?? 0
     const { endOffset, cleanOffset } = partition.removedTombstones
@@ -235,7 +242,7 @@ export class Partitions implements AsyncDisposable {
     return held
   }
 
-  /** `known` is the topic image that all its partitions have already applied. */
+  /** Applies a topic's image to its partitions. `known` is the previous topic image, which all the partitions have already applied. */
   #update(topic: TopicImage, known: TopicImage | undefined): void {
     const areSettingsKnown = known?.configs === topic.configs
     for (const image of topic.partitions) {
@@ -253,8 +260,9 @@ export class Partitions implements AsyncDisposable {
   }
 
   /**
-   * Tiering is enabled before a new leader epoch: an election may commit the log's tail, and the comparison needs the high watermark from
-   * before. The other settings must wait, because a deposed leader would commit its tail under a lower `min.insync.replicas`.
+   * Applies the changes in a specific order. Tiering is enabled before the new leader epoch is applied, because an election may commit the
+   * log's tail, and the comparison with the manifest needs the high watermark from before that. The other settings are applied after the
+   * epoch, because a deposed leader would otherwise commit its tail under a lower `min.insync.replicas`.
    */
   #applyImage(held: Held, topic: TopicImage, image: PartitionImage): void {
     const { partition } = held
@@ -274,10 +282,13 @@ export class Partitions implements AsyncDisposable {
     if (!wasTiered && partition.isTiered) this.#saveRemoteStart(held)
   }
 
-  /** Another replica may upload older records. After a crash, the offsets between them and this log would be treated as a gap. */
+  /**
+   * Checkpoints the partition's start offset. Another replica may upload older records, and without the checkpoint the offsets between
+   * those records and this log would be treated as a gap after a crash.
+   */
   #saveRemoteStart({ partition, directory: { checkpoints } }: Held): void {
     checkpoints.noteRemoteStart({ topic: partition.topicName, partition: partition.index }, partition.logStartOffset)
-    // The periodic checkpoint retries, and logs the error.
+    // Ignore a failure: the periodic checkpoint retries the write, and logs the error.
     checkpoints.remoteStarts.flush().catch(() => undefined)
   }
 
@@ -295,7 +306,7 @@ export class Partitions implements AsyncDisposable {
     const { topic, image } = replica
     const partitions = this.#held.get(topic.id) ?? []
     this.#held.set(topic.id, partitions)
-    // Requests that still wait on the failed partition, which this one replaces, are failed so that clients retry them.
+    // Fail the requests that are still waiting on the failed partition that this one replaces, so that clients retry them.
     this.#resign(partitions[partition.index]?.partition)
     partitions[partition.index] = held
     this.#replication.failedLogReports.logOpened(partition.topicId, partition.index)
@@ -343,7 +354,7 @@ export class Partitions implements AsyncDisposable {
     else void this.#discard([held])
   }
 
-  /** Finds the directories by name, without opening a log: a full disk may have prevented that. */
+  /** Discards partitions whose logs were never opened, for example because the disk was full. Their directories are found by name. */
   #discardUnopened(topic: TopicImage, indexes: readonly number[]): void {
     const gone = this.#directories.find(topic, indexes)
     if (gone.length > 0) void this.#removeDirectories(gone)
@@ -441,7 +452,7 @@ function rememberLogs({ disk, directories, logger, removals }: RememberOptions, 
     }
   } catch (error) {
     if (!(error instanceof DiskError)) throw error
-    // This only makes the next start slower.
+    // A failure here only makes the next start slower.
     logger.warn('Cannot write the log summaries. The next start takes longer, but no data is lost', {
       event: 'log.summaries-write-failed',
       error,

@@ -30,7 +30,7 @@ export interface ObjectRemoteStorageOptions extends Omit<SharedObjectsOptions, '
   /** Whether the topic exists in the cluster, or did until very recently. Rejects if that cannot be determined. */
   readonly hasTopic: (topicId: Uuid) => Promise<boolean>
   readonly partitions: () => Iterable<TieredPartition>
-  /** Has the effect of a DeleteRecords request. */
+  /** Deletes records in the same way as a DeleteRecords request. */
   readonly deleteRecords: (topicId: string, index: number, offset: number) => Promise<unknown>
 }
 
@@ -38,7 +38,7 @@ export interface ObjectRemoteStorageOptions extends Omit<SharedObjectsOptions, '
 const SOON_MS = 1000
 /** The interval between the controller's scans for deleted topics. */
 const SWEEP_INTERVAL_MS = 600_000
-/** Incomplete multipart uploads are removed after this time, which no upload reaches. */
+/** Incomplete multipart uploads are removed after this time, which is longer than any upload takes. */
 const UPLOAD_MS_MAX = 24 * 3_600_000
 const LEASE_WARNING_INTERVAL_MS = 600_000
 /** How long a shutdown waits for the release of the lease. */
@@ -52,7 +52,7 @@ interface Work {
   dueMs: number
   /** The leader epoch in which the last run began. */
   leaderEpoch: number
-  /** The leader epoch in which the manifest was last taken over ahead of a run. */
+  /** The leader epoch in which the manifest was last taken over before a run started. */
   takeoverEpoch: number
 }
 
@@ -63,7 +63,9 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
   readonly #works = new WeakMap<TieredPartition, Work>()
   /** The queue of runs that are due. */
   readonly #due = new Set<Work>()
-  /** The partitions with a run in flight. The run may belong to a closed writer, whose successor then waits for it. */
+  /**
+   * The partitions with a run in progress. The run may belong to a writer that has been closed, in which case the new writer waits for it.
+   */
   readonly #busy = new Set<TieredPartition>()
   readonly #running = new Set<Promise<void>>()
   /** The number of partitions with a run in progress. */
@@ -140,7 +142,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
 
   /** Called when the broker has applied a new image. */
   publish(image: MetadataImage): void {
-    // A deleted topic may have had objects.
+    // Schedule a sweep immediately, because a deleted topic may have had objects.
     if (this.#deletedTopics.publish(image.topicsById)) this.#sweptMs = Number.NEGATIVE_INFINITY
     this.#lookAfter(SOON_MS)
   }
@@ -158,7 +160,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     return this.#options.config().int('remote.log.manager.task.interval.ms')
   }
 
-  /** Finds the work that is due. */
+  /** Queues the work that is due. */
   look(): void {
     const { clock, partitions, isController, probes } = this.#options
     this.#configure()
@@ -174,7 +176,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
         work.writer.rollInTime()
         continue
       }
-      // Producers wait only seconds for the manifest, so a read that has failed is retried long before the next run.
+      // Producers wait only a few seconds for the manifest, so a failed manifest read is retried long before the next run.
       if (work.remote.comparison.isRecent && work.remote.foundSegments === null) {
         work.leaderEpoch = -1
         work.takeoverEpoch = -1
@@ -222,7 +224,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
   }
 
   async #runSoon(partition: TieredPartition): Promise<void> {
-    // The broker is in the middle of applying an image.
+    // Defer the work, because the broker is still applying an image.
     await Promise.resolve()
     const work = this.#works.get(partition)
     if (work === undefined || this.#busy.has(partition)) return
@@ -248,7 +250,10 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     return this.#options.config().int('remote.log.manager.copier.thread.pool.size')
   }
 
-  /** Producers and followers wait until a new leader has taken over its manifest, so takeovers do not queue behind uploads. */
+  /**
+   * Starts the next manifest takeovers. They do not queue behind uploads, because producers and followers wait until a new leader has taken
+   * over its manifest.
+   */
   #takeOverNext(): void {
     const runsMax = this.#runsMax
     for (const work of this.#due) {
@@ -263,7 +268,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
         this.#takeovers--
         this.#takeOverNext()
       }
-      // The run retries after a failure, and reports it.
+      // Errors are ignored here, because the next run retries the takeover and reports a failure.
       this.#track(remote.segments().then(ended, ended))
     }
   }
@@ -305,7 +310,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
   #failed({ partition, remote, leaderEpoch }: Work, error: unknown): void {
     if (this.#isOver || !partition.isLeader || partition.leaderEpoch !== leaderEpoch) return
     remote.trouble = error as Error
-    // Leader changes and truncations are expected.
+    // Errors caused by leader changes and truncations are expected, and are not logged.
     if (error instanceof RemoteLogError) return
     if (error instanceof ObjectStoreError) return remote.errors.log(error)
     const { topicName: topic, index } = partition
@@ -376,7 +381,7 @@ class FencedStore extends TimedStore {
   }
 
   override async put(key: string, source: ObjectSource, options?: PutOptions): Promise<string> {
-    // The key of a shared object is unique to this process, so it overwrites nothing, and producers need not wait for the lease.
+    // The key of a shared object is unique to this process, so the write overwrites nothing, and producers need not wait for the lease.
     if (key.startsWith(objectPrefix(this.#image().clusterId))) this.lease.assertNotInUse()
     else if (!this.lease.isHeld) await this.lease.assertHeld()
     return await super.put(key, source, options)

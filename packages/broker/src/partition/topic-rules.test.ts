@@ -28,7 +28,7 @@ test('topic settings override broker settings, which override the defaults', () 
   )
 })
 
-test('records may be deleted unless the cleanup policy is exactly compact', () => {
+test('DeleteRecords is allowed unless the cleanup policy is exactly compact', () => {
   const rows: [policy: string, compacted: boolean, deletable: boolean][] = [
     ['delete', false, true],
     ['compact', true, false],
@@ -58,7 +58,7 @@ test('every compression type is accepted, with its level', () => {
   assert.deepEqual(['gzip', 'zstd', 'lz4', 'snappy', 'producer'].map(levelOf), [9, 5, undefined, undefined, undefined])
 })
 
-test('a log gets its settings, with a jitter below the maximum', () => {
+test('derives the log settings from the topic configuration, with a segment jitter below the maximum', () => {
   const settings = logSettings(
     config,
     topic({ 'segment.ms': '1000', 'segment.jitter.ms': '100', 'flush.messages': '3', 'write.caching': 'true' }),

@@ -17,7 +17,7 @@ export interface PartitionRules extends LeaderRules {
   readonly deletable: boolean
   /** `unclean.leader.election.enable` */
   readonly mayLoseRecords: boolean
-  /** Which segments the partition keeps. */
+  /** The rules that determine which segments the partition retains. */
   readonly retention: RetentionRules
   /** Null without `remote.storage.enable`. */
   readonly remote: RemoteRules | null
@@ -54,7 +54,8 @@ export function partitionRules(broker: BrokerConfig, topic: SettingsOf): Partiti
       follower: throttledReplicas(config.list('follower.replication.throttled.replicas')),
     },
     mayLoseRecords: config.boolean('unclean.leader.election.enable'),
-    // A mirror follows the log start offset of its source, whose segments have different boundaries and expire at different times.
+    // A mirror follows the log start offset of its source instead of applying its own retention, because the source's segments have
+    // different boundaries and expire at different times.
     retention: {
       deletes: config.deleted,
       retentionMs: isMirror ? -1 : config.retentionMs,
@@ -81,7 +82,7 @@ function isTiered({ configs, internal = false }: SettingsOf, config: TopicConfig
   return config.boolean('remote.storage.enable') && !isCompacted && !internal
 }
 
-/** The registry's own topic and the internal topics have no schemas. */
+/** Returns the schema validation rules. The schema registry's own topic and the internal topics are never validated. */
 function schemaRules({ name = '', internal = false }: SettingsOf, config: TopicConfig): SchemaRules | undefined {
   const strategyOf = (part: RecordPart): SubjectNameStrategy | null => {
     if (!config.boolean(`confluent.${part}.schema.validation`)) return null
@@ -93,7 +94,7 @@ function schemaRules({ name = '', internal = false }: SettingsOf, config: TopicC
 
 function remoteRules(config: TopicConfig): RemoteRules {
   if (config.boolean('diskless.enable')) {
-    // References are no longer needed once their records are merged.
+    // Delete local segments immediately, because references are no longer needed once their records are merged.
     return { local: { deletes: true, retentionMs: -1, retentionBytes: 0 }, copies: true, copyLagMs: 0, copyLagBytes: 0 }
   }
   const { localRetentionMs: retentionMs, localRetentionBytes: retentionBytes } = config
@@ -119,8 +120,8 @@ export function logSettings(broker: BrokerConfig, topic: SettingsOf, segmentJitt
     fileDeleteDelayMs: config.number('file.delete.delay.ms'),
     producerIdExpirationMs: broker.producerIdExpirationMs,
     isTiered: isTiered(topic, config),
-    // A power failure must not lose a transaction's state and keep its records, so the broker default does not apply to the transaction
-    // log.
+    // The broker default does not apply to the transaction log, because a power failure must not lose a transaction's state while keeping
+    // its records.
     writeCaching:
       config.boolean('write.caching') && (topic.name !== '__transaction_state' || topic.configs.has('write.caching')),
   }

@@ -15,7 +15,7 @@ interface Settings {
 
 export class TopicSettings {
   readonly #config: BrokerConfig
-  /** By topic image. A topic gets a new image when its own settings change. */
+  /** The cached settings by topic image. A topic gets a new image when its own settings change. */
   readonly #settings = new WeakMap<TopicImage, Settings>()
 
   constructor(config: BrokerConfig) {
@@ -26,7 +26,7 @@ export class TopicSettings {
     return this.#of(topic).rules
   }
 
-  /** The result is shared by all logs of the topic if it has no jitter. */
+  /** Returns the settings of one log. If the topic has no segment jitter, all its logs share the same result. */
   log(topic: TopicImage, segmentJitter: number): LogSettings {
     const { log } = this.#of(topic)
     return log.segmentJitterMs === 0 ? log : logSettings(this.#config, topic, segmentJitter)

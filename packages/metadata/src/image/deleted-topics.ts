@@ -1,11 +1,12 @@
 /**
- * The names of deleted topics that no client has requested since. An application that deletes a topic often checks that it is gone with a
- * Metadata request that allows auto-creation. It must observe the deletion rather than a new topic of the same name.
+ * Tracks the names of deleted topics that no client has requested since their deletion. An application that deletes a topic often checks
+ * that it is gone with a Metadata request that allows auto-creation. That request must see the topic as deleted, rather than create a new
+ * topic with the same name.
  */
 import { emptyImage, type MetadataImage } from './metadata-image.ts'
 import { imageChange } from './topic-changes.ts'
 
-/** The oldest names are evicted first. */
+/** The maximum number of tracked names. The oldest names are evicted first. */
 const NAMES_MAX = 10_000
 
 export class DeletedTopics {
@@ -15,7 +16,7 @@ export class DeletedTopics {
   publish(image: MetadataImage): void {
     const before = this.#image
     this.#image = image
-    // The first image contains no deletions, but may contain many topics.
+    // Skip the first image: it contains no deletions, and may contain many topics.
     if (before.topicsByName.size === 0 || image.topicsByName === before.topicsByName) return
     for (const { name, after } of imageChange(before, image).topics) {
       this.#names.delete(name)
@@ -23,7 +24,7 @@ export class DeletedTopics {
     }
   }
 
-  /** True for the first call after the topic was deleted. */
+  /** Returns true for the first call with this name after the topic was deleted. */
   take(name: string): boolean {
     return this.#names.delete(name)
   }

@@ -90,20 +90,20 @@ import {
 } from './metadata-image.ts'
 
 const SCHEMA_VERSION = 1
-/** Version 1 documents have the same fields. */
+/** Documents with schema version 1 have the same fields. */
 const FEATURES_SCHEMA_VERSION = 2
-/** For partitions documents that contain a partition being reassigned. */
+/** The schema version of partitions documents that contain a partition being reassigned. */
 const MOVING_SCHEMA_VERSION = 2
 export const DOCUMENT_PARTITIONS_MAX = 64
 export const PARTITIONS_BYTES_MAX = 16 * 1024
-/** The hard limit, for partitions that gain more replicas than their document was sized for. */
+/** The hard size limit of a partitions document. It applies when partitions gain more replicas than their document was sized for. */
 const PARTITIONS_BYTES_LIMIT = 64 * 1024
-/** The limit for one partition. A document that is full of such partitions stays within PARTITIONS_BYTES_LIMIT. */
+/** The size limit of one partition's row. A document that is full of such rows stays within PARTITIONS_BYTES_LIMIT. */
 export const PARTITION_BYTES_MAX = 1000
 /** The size of a partition's row without its lists: an index, two epochs, brackets and commas. */
 const ROW_BYTES_MAX = 64
 
-/** A document that this version cannot read, because it is corrupt or was written by a later version. */
+/** Thrown for a document that this version cannot read, because it is corrupt or was written by a later version. */
 export class DocumentError extends Error {
   override readonly name = 'DocumentError'
 }
@@ -132,7 +132,7 @@ export const topicKey = (id: Uuid): string => `topics/${id}`
 export const partitionsKey = (id: Uuid, first: number): string => `partitions/${id}/${String(first).padStart(6, '0')}`
 export const configDocumentKey = (type: ConfigResourceType, name: string): string => `configs/${type}/${name}`
 
-/** The key is the ACL itself, so there are no duplicates. */
+/** The key encodes the whole ACL, so the store cannot contain duplicate ACLs. */
 export function aclKey(acl: Acl): string {
   const { resourceType, patternType, resourceName, principal, host, operation, permission } = acl
   const entry = [resourceType, patternType, resourceName, principal, host, operation, permission]
@@ -153,7 +153,7 @@ export function quotasKey(entity: QuotaEntity): string {
 
 /** The number of partitions with this replication factor that fit into a document. */
 export function partitionsPerDocument(replicationFactor: number): number {
-  // Ids of up to 10 digits and a comma; replicas, ISR and eligible leaders double while a reassignment runs.
+  // Each broker id takes up to 10 digits and a comma. The replica, ISR and ELR lists can double in size during a reassignment.
   const bytesMax = ROW_BYTES_MAX + replicationFactor * 2 * (11 + 11 + 11)
   return Math.max(1, Math.min(DOCUMENT_PARTITIONS_MAX, Math.floor(PARTITIONS_BYTES_MAX / bytesMax)))
 }
@@ -168,7 +168,10 @@ export interface TopicDocument {
   readonly name: string
   readonly partitionCount: number
   readonly configs: ReadonlyMap<string, string>
-  /** Omitted in the first version of the document, where it equals the document's own revision. */
+  /**
+   * The revision at which the topic was created. Omitted when the document is first written, because it then equals the document's own
+   * revision.
+   */
   readonly createdRevision?: number | undefined
 }
 
@@ -341,7 +344,10 @@ function rowOf(partition: PartitionImage): readonly unknown[] {
   return elr === undefined ? row : [...row, elr]
 }
 
-/** The largest size of a partition with these replicas: each may also be in the ISR or ELR, and be added or removed. */
+/**
+ * Returns the maximum encoded size of a partition with these replicas. Each replica may also appear in the ISR or ELR, and in the adding or
+ * removing list.
+ */
 export function partitionBytesMax(replicas: readonly number[]): number {
   return ROW_BYTES_MAX + 3 * JSON.stringify(replicas).length
 }

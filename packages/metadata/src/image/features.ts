@@ -10,7 +10,7 @@ export interface SupportedFeature {
   readonly maxVersion: number
   /** The level in a new cluster. */
   readonly initialLevel: number
-  /** The level that another feature must have for this one to be above 0. */
+  /** The feature that this feature depends on, and the level that it must have before this feature can be raised above 0. */
   readonly needs?: { readonly name: string; readonly level: number }
   /** Levels that changed the metadata format. A downgrade below any of them is rejected (KIP-778). */
   readonly metadataChanges?: readonly number[]
@@ -77,7 +77,7 @@ export const SUPPORTED_FEATURES: readonly SupportedFeature[] = [
   },
 ]
 
-/** This version cannot join the cluster. The message says what to do. */
+/** Thrown if this version cannot join the cluster. The message gives the remedy. */
 export class UnsupportedFeatureError extends Error {
   override readonly name = 'UnsupportedFeatureError'
 }
@@ -98,12 +98,14 @@ export function hasStreamsGroups({ levels }: Pick<FeaturesImage, 'levels'>): boo
   return (levels.get(STREAMS_FEATURE) ?? 0) >= 1
 }
 
-/** The level to raise before the cluster can have links or tiered topics, or null. */
+/**
+ * Returns the feature level that must be finalized before the cluster can have links or tiered topics; null if the cluster already has it.
+ */
 export function levelForLinks(features: Pick<FeaturesImage, 'levels'>): string | null {
   return levelToRaise(features, LINKS_LEVEL)
 }
 
-/** The level to raise before the cluster can have diskless topics, or null. */
+/** Returns the feature level that must be finalized before the cluster can have diskless topics; null if the cluster already has it. */
 export function levelForDiskless(features: Pick<FeaturesImage, 'levels'>): string | null {
   return levelToRaise(features, CHAPTERS_LEVEL)
 }
@@ -129,7 +131,7 @@ export function featureRanges(features: readonly SupportedFeature[]): ReadonlyMa
   return new Map(features.map(({ name, minVersion, maxVersion }) => [name, [minVersion, maxVersion]]))
 }
 
-/** The supported levels of a registered broker. It writes them together with its registration. */
+/** Returns the feature levels that a registered broker supports. The broker writes them together with its registration. */
 export function rangesOf(image: MetadataImage, brokerId: number): ReadonlyMap<string, FeatureRange> {
   return image.supports.get(brokerId)?.ranges ?? new Map()
 }

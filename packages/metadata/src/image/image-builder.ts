@@ -40,7 +40,10 @@ export function applyRevision(image: MetadataImage, revision: number, changes: r
 
 type Mutable<T> = { -readonly [K in keyof T]: T[K] }
 
-/** Copies each map of the image on first write. `finish` assembles the topics from their documents. */
+/**
+ * An image under construction. Each map of the previous image is copied on first write, and `finish` assembles the topics from their
+ * documents.
+ */
 class Draft {
   readonly #before: MetadataImage
   readonly #image: Mutable<MetadataImage>
@@ -124,7 +127,8 @@ class Draft {
         set(this.#writable('quotas'), change.key, quotasOf(change))
         return
       default:
-        // `names/…` only prevents duplicate names, and a later version may have more keys. The image includes neither.
+        // The image ignores all other keys: `names/…` only prevents duplicate topic names, and a later version may write keys that are
+        // unknown here.
         return
     }
   }
@@ -204,7 +208,7 @@ function set<Key, Value extends object>(map: LayeredMap<Key, Value>, key: Key, v
   else map.set(key, value)
 }
 
-/** The first `count` partitions. Any others belong to an unfinished partition count increase. */
+/** Returns the first `count` partitions. Any further partitions belong to an unfinished increase of the partition count. */
 function joinPartitions(
   partitionsDocuments: readonly PartitionsDocument[],
   topic: { id: Uuid; count: number },

@@ -42,7 +42,7 @@ export interface BrokerRegistration {
    * unfenced. Absent means false.
    */
   readonly stoppedUncleanly?: boolean
-  /** The document's revision, which every update of the document compares. */
+  /** The document's revision, which each update uses for compare-and-swap. */
   readonly revision: number
 }
 
@@ -56,7 +56,7 @@ export interface SupportsImage {
   readonly controlsAccess?: boolean
   /** The broker's security settings, with their values. Absent for earlier versions and in tests. */
   readonly protection?: ReadonlyMap<string, string>
-  /** Equal for brokers that run on the same machine. Absent if unknown. */
+  /** An id that is equal for all brokers on the same machine. Absent if unknown. */
   readonly machine?: string
   /** The log directories that the broker's static configuration cordons (cordoned-brokers.ts). Absent means none. */
   readonly cordoned?: readonly string[]
@@ -64,31 +64,31 @@ export interface SupportsImage {
 
 /** What a broker last reported about its log directories (`data-generations.ts`). */
 export interface BrokerDataImage {
-  /** Each of these directories had at least this data generation. */
+  /** The minimum data generation of these directories when the broker reported them. */
   readonly generation: number
   /** The path of each directory, by its id. */
   readonly directories: ReadonlyMap<Uuid, string>
   /** Directories that were missing when the broker started, and that partitions are waiting for. Absent means none. */
   readonly missing?: ReadonlyMap<Uuid, string>
-  /** The document's revision, which every update of the document compares. */
+  /** The document's revision, which each update uses for compare-and-swap. */
   readonly revision: number
 }
 
 /** A broker's session. The store removes its key when the broker's lease ends. */
 export interface SessionImage {
-  /** The incarnation that owns the session. It may differ from the registered one. */
+  /** The incarnation that owns the session. It may differ from the registered incarnation. */
   readonly incarnation: Uuid
   /** Whether the broker is in controlled shutdown, and so must no longer lead partitions. */
   readonly stopping: boolean
-  /** The session key's revision, which every update of the key compares. */
+  /** The session key's revision, which each update uses for compare-and-swap. */
   readonly revision: number
 }
 
 export interface PartitionImage {
   readonly index: number
   /**
-   * In order of preference: the first is the preferred leader. Never empty, and without duplicates. During a reassignment, the target
-   * replicas come first, followed by the replicas being removed.
+   * The replicas in order of preference: the first is the preferred leader. Never empty, and without duplicates. During a reassignment, the
+   * target replicas come first, followed by the replicas being removed.
    */
   readonly replicas: readonly number[]
   /** A subset of `replicas`. */
@@ -119,17 +119,20 @@ export interface TopicImage {
   readonly internal: boolean
   /** The topic's overrides. See `packages/config/src/topic-config.ts` for the effective values. */
   readonly configs: ReadonlyMap<string, string>
-  /** Dense: `partitions[i].index === i`. */
+  /** The partitions in index order, without gaps: `partitions[i].index === i`. */
   readonly partitions: readonly PartitionImage[]
-  /** The topic document's revision, which every update of the document compares. */
+  /** The topic document's revision, which each update uses for compare-and-swap. */
   readonly revision: number
   /** See `createdRevisionOf`. */
   readonly createdRevision?: number
 }
 
-/** The revision at which the topic was created. If an earlier release has modified the topic, the revision of the last such change. */
+/**
+ * Returns the revision at which the topic was created. If an earlier release has modified the topic, returns the revision of the last such
+ * change instead.
+ */
 export function createdRevisionOf(topic: TopicImage): number {
-  // A document that was copied from another store may contain a revision of that store.
+  // Cap the value, because a document that was copied from another store may contain a revision of that store.
   return Math.min(topic.createdRevision ?? topic.revision, topic.revision)
 }
 
@@ -164,7 +167,7 @@ export interface SilentReport {
 export interface ProducerIdsImage {
   /** The first producer id that has not been allocated to a broker. */
   readonly next: number
-  /** 0 before the first allocation. */
+  /** The document's revision; 0 before the first allocation. */
   readonly revision: number
 }
 
@@ -196,7 +199,7 @@ export interface TokenImage {
   readonly owner: string
   readonly requester: string
   readonly renewers: readonly string[]
-  /** Wall-clock time. */
+  /** The issue time, in wall-clock milliseconds. */
   readonly issuedMs: number
   /** The upper bound for `expiryMs`. */
   readonly maxMs: number
@@ -210,7 +213,9 @@ export interface MetadataImage {
   readonly clusterId: string
   /** NO_CONTROLLER while none is elected. */
   readonly controllerId: number
-  /** The revision at which the controller was elected. Each commit of the controller compares it. */
+  /**
+   * The revision at which the controller was elected. Each commit of the controller is conditional on it, which fences earlier controllers.
+   */
   readonly controllerEpoch: number
   /** The name of the controller's inter-broker listener. Null if the controller's version does not record it. */
   readonly controllerListener: string | null
@@ -331,7 +336,7 @@ export function isEligible(image: MetadataImage, brokerId: number): boolean {
   return isAlive(image, brokerId) && image.sessions.get(brokerId)?.stopping !== true
 }
 
-/** Sorted by id. */
+/** Returns the live brokers, sorted by id. */
 export function aliveBrokers(image: MetadataImage): BrokerRegistration[] {
   return [...image.brokers.values()].filter((broker) => !broker.fenced).sort((a, b) => a.id - b.id)
 }

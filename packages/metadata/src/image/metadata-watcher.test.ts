@@ -9,7 +9,7 @@ const put = (key: string, value: string) => ({ ifRevision: [], puts: [{ key, val
 const cluster = (id: string) => put('cluster', JSON.stringify({ v: 1, clusterId: id }))
 const fail = (error: unknown): void => assert.fail(String(error))
 
-test('images are published in order, the first before open resolves', async () => {
+test('publishes images in order, and publishes the first image before open resolves', async () => {
   await using store = new MemoryStore()
   await store.commit(cluster('one'))
   const seen: string[] = []
@@ -56,7 +56,7 @@ test('a reload picks up changes that a broken watch missed, even if nothing was 
   assert.equal(image.revision, 1)
 })
 
-test('an unreadable document is a failure, and ends all waits', async () => {
+test('an unreadable document fails the watcher and ends all pending waits for an image', async () => {
   await using store = new MemoryStore()
   const failures: unknown[] = []
   await using watcher = await MetadataWatcher.open({
@@ -70,7 +70,7 @@ test('an unreadable document is a failure, and ends all waits', async () => {
   assert.match(String(failures[0]), /schema version 99/)
 })
 
-test('waits end when the watcher is disposed', async () => {
+test('disposing the watcher ends all pending waits for an image', async () => {
   await using store = new MemoryStore()
   const watcher = await MetadataWatcher.open({ store, onImage: () => undefined, onFailure: fail })
   const waiting = assert.rejects(watcher.reached(9), WatcherClosed)

@@ -22,7 +22,7 @@ export class WatcherClosed extends Error {
 }
 
 export interface WaitOptions {
-  /** Aborts the wait. No image arrives while the store is unreachable. */
+  /** Aborts the wait. Without it, a wait lasts for as long as the store is unreachable. */
   readonly signal?: AbortSignal
 }
 
@@ -31,7 +31,10 @@ interface Waiter {
   readonly done: Deferred<MetadataImage>
 }
 
-/** Exceeding this is a bug: components that wait on behalf of clients must bound their own waits. */
+/**
+ * The maximum number of concurrent waits for an image. Exceeding it is a bug: components that wait on behalf of clients must limit their
+ * own waits.
+ */
 export const IMAGE_WAITERS_MAX = 10_000
 
 export class MetadataWatcher implements AsyncDisposable {
@@ -60,7 +63,7 @@ export class MetadataWatcher implements AsyncDisposable {
     return this.#image
   }
 
-  /** The incarnation of each broker's last session seen in an image, by broker id. The session may have ended. */
+  /** The incarnation id of each broker's most recent session in any image, by broker id. The session may have ended since. */
   get seenSessions(): ReadonlyMap<number, Uuid> {
     return this.#seenSessions
   }

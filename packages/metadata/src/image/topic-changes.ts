@@ -19,7 +19,9 @@ export interface ImageChange {
   readonly topics: readonly TopicChange[]
 }
 
-/** Images of consecutive revisions share what did not change. */
+/**
+ * Computes the changes between two images. Images of consecutive revisions share their unchanged parts, so those parts need no comparison.
+ */
 export function imageChange(before: MetadataImage, image: MetadataImage): ImageChange {
   const [known, now] = [before.topicsByName, image.topicsByName]
   const topics = LayeredMap.changedKeys(known, now).map((name) => ({

@@ -20,8 +20,8 @@ export function collisionKey(name: string): string {
 }
 
 /**
- * Returns the name of another topic that collides with this one. Looks up each possible collision, because there are few: four for a name
- * with two dots. Only a name with very many dots is compared with all topics.
+ * Returns the name of another topic that collides with this name. There are usually few possible collisions (four for a name with two
+ * dots), so each is looked up directly. Only a name with very many dots is compared with all topics.
  */
 export function collidingName(name: string, topics: ReadonlyMap<string, unknown>): string | undefined {
   const [first = '', ...parts] = name.split(/[._]/)

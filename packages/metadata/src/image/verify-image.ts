@@ -1,6 +1,6 @@
 /**
- * For tests and the simulator: asserts the invariants of every image whose documents this version has written. Not for a running broker,
- * because a store may hold documents of other versions, and the checks visit every partition.
+ * Asserts the invariants of an image whose documents this version has written, for tests and the simulator. A running broker does not use
+ * these checks, because its store may hold documents of other versions, and because the checks visit every partition.
  */
 import { assert } from '@ottla/base'
 import { type MetadataImage, NO_LEADER, type PartitionImage, type TopicImage } from './metadata-image.ts'

@@ -44,9 +44,9 @@ import {
 } from './metadata-store.ts'
 
 export interface EtcdStoreOptions extends Pick<ChannelOptions, 'addresses' | 'tls' | 'account'> {
-  /** Without a trailing '/'. */
+  /** The key prefix, without a trailing '/'. */
   readonly prefix: string
-  /** Whether this store compacts etcd's history, which the watches of other applications may need. */
+  /** Whether this store compacts etcd's history. Other applications that use the same etcd may need that history for their watches. */
   readonly compacts: boolean
   readonly clock: Clock
   readonly timers: Timers
@@ -57,7 +57,7 @@ export interface EtcdStoreOptions extends Pick<ChannelOptions, 'addresses' | 'tl
 /** The timeout for revoking a lease. A lease that is not revoked expires. */
 const REVOKE_MS_MAX = 2_000
 const PAGE_ENTRIES = 500
-/** A read restarts if its revision is compacted between two pages. */
+/** The maximum number of attempts for a read. A read restarts if its revision is compacted between two pages. */
 const READ_ATTEMPTS_MAX = 5
 /** The backoff before a watch is reopened. */
 const RETRY_MS = 250
@@ -191,7 +191,7 @@ export class EtcdStore implements MetadataStore {
     try {
       await this.#requests.ask(api.COMPACT, { revision: before })
     } catch (error) {
-      // Another controller, or etcd itself, has already compacted.
+      // Ignore the error if another controller, or etcd itself, has already compacted this revision.
       if (isCompacted(error) || this.#disposed.signal.aborted) return
       if (isForbidden(error))
         return this.#options.logger.error(CANNOT_COMPACT, {
@@ -241,7 +241,7 @@ export class EtcdStore implements MetadataStore {
     const compare = request.ifRevision.map(({ key, revision }) => equals(this.#root + key, revision))
     if (request.lease !== undefined) compare.push(equals(this.#leaseKey(leaseId), request.lease.epoch))
     const puts = request.puts.map(({ key, value }) => ({ put: { key: this.#root + key, value, lease: leaseId } }))
-    // Deletes alone may find nothing to remove, and then create no new revision.
+    // Add a dummy put, because a transaction whose deletes find nothing to remove would create no new revision.
     if (puts.length === 0) puts.push(this.#mark())
     const deletes = request.deletes.map((key) => ({ deleteRange: { key: this.#root + key } }))
     return { compare, success: [...puts, ...deletes] }
@@ -303,7 +303,7 @@ export class EtcdStore implements MetadataStore {
       const { id } = await this.#requests.during(this.#channel.tell(api.LEASE_GRANT, { ttlSeconds }, options))
       return id
     } catch (error) {
-      // If the lease was granted anyway, it has no keys attached, and expires.
+      // If etcd granted the lease despite the error, the lease has no keys attached, and simply expires.
       const isPast =
         this.#disposed.signal.aborted || isPassing(error) || (await this.#permanentErrors.pauseAfter(error))
       if (!isPast) throw explained(error)
@@ -311,7 +311,7 @@ export class EtcdStore implements MetadataStore {
     }
   }
 
-  /** A lease that cannot be revoked expires. */
+  /** Errors are ignored, because a lease that cannot be revoked expires. */
   async #revoke(id: bigint): Promise<void> {
     const revoking = this.#channel.ask(api.LEASE_REVOKE, { id }, { timeoutMs: REVOKE_MS_MAX })
     await this.#requests.during(revoking).catch(() => {})

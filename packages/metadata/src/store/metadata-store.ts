@@ -1,19 +1,20 @@
 /**
- * The port to the metadata store: a small consistent key-value store with revisions, watches and leases. Implemented by `sqlite-store.ts`
- * (one machine), `etcd-store.ts` (several), `thread/shared-store.ts` (a proxy for the process that owns the store) and `memory-store.ts`
- * (embedded brokers, tests, the simulator). `store-contract.ts` tests the guarantees that all of them give.
+ * The interface to the metadata store: a small consistent key-value store with revisions, watches and leases. Implemented by
+ * `sqlite-store.ts` (one machine), `etcd-store.ts` (several machines), `thread/shared-store.ts` (a proxy for the process that owns the
+ * store) and `memory-store.ts` (embedded brokers, tests, the simulator). `store-contract.ts` tests the guarantees that all of them give.
  *
  * Rules for callers (ARCHITECTURE.md, decision 6):
- * - A lease only detects that a process has died. What a process may write depends on the revisions that its commits compare.
- * - After the outcome `unknown`, the commit may have been applied, or may still be: read before the next write, and compare.
- * - A watch may end with `compacted` at any time: read everything again.
- * - After a process pause (SIGSTOP, a closed lid), its lease may have expired: call `lease.isLive()` before acting on it.
- * - After `StoreUnavailable` a later call may succeed; after `StoreBroken` none does.
+ * - A lease only detects that a process has died. Writes are fenced by the revisions that each commit compares.
+ * - After the outcome `unknown`, the commit may have been applied, or may still be applied. Read before the next write, and make that write
+ *   conditional.
+ * - A watch may end with `compacted` at any time. The caller must then read everything again.
+ * - After a process pause (SIGSTOP, a suspended machine), a lease may have expired. Call `lease.isLive()` before acting on it.
+ * - After `StoreUnavailable` a later call may succeed. After `StoreBroken` no call succeeds.
  */
 import { assert } from '@ottla/base'
 
 export interface MetadataStore extends AsyncDisposable {
-  /** Whether several brokers may use the store: each of them has its own view of it. */
+  /** Whether several brokers may use the store, each through its own view. */
   readonly isShared: boolean
   /**
    * Reads all entries whose keys start with the prefix, in key order, at one revision. That revision includes every commit that any process
@@ -40,12 +41,14 @@ export interface MetadataStore extends AsyncDisposable {
   compact(before: number): Promise<void>
 }
 
-/** The store is unreachable, or temporarily rejects requests. Nothing was changed. The message names the servers and the reason. */
+/**
+ * Thrown if the store is unreachable, or temporarily rejects requests. Nothing was changed. The message names the servers and the reason.
+ */
 export class StoreUnavailable extends Error {
   override readonly name = 'StoreUnavailable'
 }
 
-/** The store's content or one of its responses is unusable, and the broker must stop. The message says what to do. */
+/** Thrown if the store's content or one of its responses is unusable, so that the broker must stop. The message gives the remedy. */
 export class StoreBroken extends Error {
   override readonly name = 'StoreBroken'
 }
@@ -58,7 +61,7 @@ export interface StoreEntry {
 }
 
 export interface Snapshot {
-  /** The store's latest revision when it was read; at least that of each entry. */
+  /** The store's latest revision at the time of the read. No entry has a higher revision. */
   readonly revision: number
   readonly entries: readonly StoreEntry[]
 }
@@ -93,7 +96,7 @@ export type CommitOutcome =
   | { readonly type: 'unknown' }
 
 export interface Lease extends AsyncDisposable {
-  /** Unique among all leases that this store has ever granted. */
+  /** The lease's epoch, which is unique among all leases that this store has ever granted. */
   readonly epoch: number
   /** Aborts when the lease is released, has expired, or may have expired in the store. */
   readonly lost: AbortSignal
@@ -111,7 +114,7 @@ export const HISTORY_REVISIONS_MAX = 1000
 
 /** etcd's default limits. Every store enforces them, so that a commit that works on a single broker also works in a cluster. */
 export const COMMIT_OPERATIONS_MAX = 128
-/** A third below etcd's limit of 1.5 MiB, which includes etcd's framing. */
+/** The maximum size of a commit. It is a third below etcd's limit of 1.5 MiB, because that limit includes etcd's framing. */
 export const COMMIT_BYTES_MAX = 1024 * 1024
 
 /** This key and all keys after it, in byte order, are reserved for the store itself. */
@@ -138,7 +141,10 @@ export function changeSetBytes(changes: ChangeSet): number {
   return bytes
 }
 
-/** The store adds up to two operations: it compares the lease, and writes a dummy key if there are no other puts. */
+/**
+ * Returns the number of operations in a commit. The store adds up to two: it compares the lease, and writes a dummy key if there are no
+ * other puts.
+ */
 export function changeSetOperations(changes: ChangeSet & { readonly lease?: Lease }): number {
   const { ifRevision, puts, deletes, lease } = changes
   const compares = ifRevision.length + (lease === undefined ? 0 : 1)

@@ -26,7 +26,7 @@ storeContract('the SQLite store', {
   reopenAfterCrash: (store) => open(paths.get(store)!),
 })
 
-it('keeps its file in write-ahead mode', async () => {
+it('opens the database in write-ahead log mode', async () => {
   const path = join(directory, 'settings.sqlite')
   await using _store = openSqliteStore({ path, disk })
   const database = new DatabaseSync(path)
@@ -57,7 +57,7 @@ it('commits any number of changes, using only the space reserved at open', async
   assert.deepEqual(occupied(), before)
 })
 
-it('rejects a file in a later format', async () => {
+it('rejects a database file with a newer format version', async () => {
   const path = join(directory, 'later.sqlite')
   const database = new DatabaseSync(path)
   database.exec('PRAGMA user_version = 2')
@@ -68,7 +68,7 @@ it('rejects a file in a later format', async () => {
   })
 })
 
-it('rejects a file that is not a store', () => {
+it('rejects a file that is not a metadata store database', () => {
   const path = join(directory, 'text.sqlite')
   writeFileSync(path, 'a text that is long enough to be read as the header of a file, which it is not'.repeat(8))
   assert.throws(() => openSqliteStore({ path, disk }), { name: 'StoreBroken', message: /text\.sqlite.*not a database/ })

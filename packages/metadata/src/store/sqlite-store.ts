@@ -32,13 +32,13 @@ import {
 /** The preallocated size of the write-ahead log. Larger changes extend it. */
 const RESERVED_BYTES = 1024 * 1024
 /**
- * The number of 4 KiB pages in the write-ahead log at which a checkpoint copies them to the file, and the log starts again. Half
- * of the reserved size: if the disk is full and the file cannot grow, the log continues in the other half.
+ * The number of 4 KiB pages in the write-ahead log at which a checkpoint copies them to the database file and the log is reset. This is
+ * half of the reserved size, so that the log can continue in the other half if the disk is full and the database file cannot grow.
  */
 const CHECKPOINT_PAGES = 128
 /**
- * The number of free pages reserved in the file, into which a checkpoint copies committed pages. If the file had to grow on a full disk,
- * the checkpoint would fail, and the write-ahead log would fill up.
+ * The number of free pages reserved in the database file, into which a checkpoint copies committed pages. If the file had to grow on a full
+ * disk, the checkpoint would fail, and the write-ahead log would fill up.
  */
 const FREE_PAGES = CHECKPOINT_PAGES
 const PAGE_BYTES = 4096
@@ -71,7 +71,7 @@ export function openSqliteStore(options: SqliteStoreOptions): SqliteStore {
     makePrivate(options)
     database = new DatabaseSync(options.path)
     database.exec('PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA temp_store = MEMORY')
-    // Without this, fsync on macOS leaves the data in the drive's cache. Other systems ignore it.
+    // Without this pragma, fsync on macOS leaves the data in the drive's cache. Other systems ignore the pragma.
     database.exec('PRAGMA fullfsync = ON')
     database.exec(`PRAGMA wal_autocheckpoint = ${CHECKPOINT_PAGES}`)
     prepareSchema(database)
@@ -84,7 +84,10 @@ export function openSqliteStore(options: SqliteStoreOptions): SqliteStore {
   }
 }
 
-/** SQLite gives its other files the mode of the main file. Earlier versions left world-readable files. */
+/**
+ * Restricts the files to their owner. SQLite gives its other files the mode of the main file, but earlier versions of Ottla left
+ * world-readable files behind.
+ */
 function makePrivate({ disk, path }: SqliteStoreOptions): void {
   disk.makePrivate(path, { create: true })
   for (const end of ['-wal', '-shm']) disk.makePrivate(`${path}${end}`)
@@ -99,8 +102,9 @@ function prepareSchema(database: DatabaseSync): void {
 }
 
 /**
- * If records have filled the disk, an operator deletes topics or lowers their retention. That change must be written here before it frees
- * any space. So the write-ahead log is preallocated: SQLite overwrites whatever follows the last valid frame.
+ * Preallocates the write-ahead log. If records have filled the disk, an operator deletes topics or lowers their retention, and that change
+ * must be written to this store before it frees any space. Preallocation is safe because SQLite overwrites whatever follows the last valid
+ * frame.
  */
 function reserveSpace({ disk, path }: SqliteStoreOptions): void {
   const log = disk.open(`${path}-wal`, { create: true })
@@ -116,9 +120,9 @@ function reserveSpace({ disk, path }: SqliteStoreOptions): void {
 }
 
 /**
- * SQLite reuses free pages before it grows its file. Reserving them takes two transactions, because a single one would never write the
- * pages. The first exceeds the write-ahead log's limit, so a checkpoint copies it to the file immediately. It needs no fsync, because its
- * content is unused.
+ * Reserves free pages, which SQLite reuses before it grows its file. This takes two transactions, because a single transaction that
+ * allocates and frees the pages would never write them. The first transaction exceeds the write-ahead log's limit, so a checkpoint copies
+ * it to the file immediately. It needs no fsync, because its content is never used.
  */
 function reservePages(database: DatabaseSync): void {
   if (numberAt(database.prepare('PRAGMA freelist_count').get(), 'freelist_count') >= FREE_PAGES / 2) return
@@ -233,8 +237,8 @@ export class SqliteStore implements MetadataStore {
   }
 
   /**
-   * When a broker dies, the owning process ends its lease, and must not crash if the file cannot be written, as on a full disk. The next
-   * commit then retries, and reports the error.
+   * Removes the keys of ended leases. When a broker dies, the process that owns the store ends its lease, and must not crash if the file
+   * cannot be written, as on a full disk. The next commit then retries the removal, and reports the error.
    */
   #removeEnded(): void {
     for (const epoch of this.#ended) {

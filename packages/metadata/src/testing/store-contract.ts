@@ -6,11 +6,11 @@ import type { ChangeSet, Lease, MetadataStore, WatchEvent } from '../store/metad
 export interface StoreFixture {
   /** Opens a new, empty store that retains this many revisions. */
   open(options?: { historyRevisionsMax?: number }): Promise<MetadataStore>
-  /** The same content, opened by another process after the first one crashed. */
+  /** Opens the same content as another process would after the first process has crashed. */
   reopenAfterCrash(store: MetadataStore): Promise<MetadataStore>
-  /** If the store can lose responses: applies the next commit, but drops its response. */
+  /** Applies the next commit, but drops its response. Present only if the store can lose responses. */
   loseNextResponse?(store: MetadataStore): Promise<void>
-  /** If the store's leases can expire: expires the lease, as if its holder had stopped renewing it. */
+  /** Expires the lease, as if its holder had stopped renewing it. Present only if the store's leases can expire. */
   endLease?(store: MetadataStore, lease: Lease): Promise<void>
   /** Waits briefly for asynchronous effects. */
   settle?(): Promise<void>
@@ -88,7 +88,7 @@ export function storeContract(name: string, fixture: StoreFixture): void {
       assert.deepEqual(await store.read(''), { revision, entries: [{ key: 'a', value: '1', revision }] })
     })
 
-    it('treats revision 0 as absent, even after a deletion', async () => {
+    it('treats a comparison with revision 0 as “key does not exist”, even after the key was deleted', async () => {
       await using store = await fixture.open()
       const create = { ...put('a', '1'), ifRevision: [{ key: 'a', revision: 0 }] }
       await committed(store, create)
@@ -125,7 +125,7 @@ export function storeContract(name: string, fixture: StoreFixture): void {
       assert.equal(event?.type === 'revision' && event.changes[0]?.value, '2')
     })
 
-    it('ends a watch with compacted when history does not reach back', async () => {
+    it('ends a watch as compacted when the history no longer reaches back to its start revision', async () => {
       await using store = await fixture.open({ historyRevisionsMax: 2 })
       const start = (await store.read('')).revision
       for (const value of ['1', '2', '3']) await committed(store, put('a', value))
@@ -145,7 +145,7 @@ export function storeContract(name: string, fixture: StoreFixture): void {
       assert.deepEqual(await disposed, [])
     })
 
-    it('deletes the keys of a released lease in a separate revision', async () => {
+    it('deletes the keys of a released lease in a revision of their own', async () => {
       await using store = await fixture.open()
       const lease = await store.lease(1000)
       await committed(store, put('stays', '1'))
@@ -158,7 +158,7 @@ export function storeContract(name: string, fixture: StoreFixture): void {
       assert.deepEqual(event, { type: 'revision', revision: revision + 1, changes })
     })
 
-    it('detaches a key from its lease when it is put without one', async () => {
+    it('detaches a key from its lease when the key is written without a lease', async () => {
       await using store = await fixture.open()
       const lease = await store.lease(1000)
       await committed(store, { ...put('a', '1'), lease })
@@ -215,12 +215,12 @@ export function storeContract(name: string, fixture: StoreFixture): void {
         entries.map(({ key }) => key),
         isBefore ? keys : keys.slice(1),
       )
-      assert.equal(entries.at(-1)?.value === 'new', !isBefore, 'both changes are there, or none')
+      assert.equal(entries.at(-1)?.value === 'new', !isBefore, 'the read sees either both changes or neither')
       assert.ok(entries.every((entry) => entry.revision <= revision))
       await writing
     })
 
-    it('accepts 128 operations, and asserts on one more, a duplicate key, a reserved key, or a megabyte', async () => {
+    it('accepts 128 operations, and throws on 129 operations, a duplicate key, a reserved key, or more than a megabyte', async () => {
       await using store = await fixture.open()
       const puts = Array.from({ length: 128 }, (_, i) => ({ key: `k${i}`, value: '' }))
       await committed(store, { ifRevision: [], puts, deletes: [] })
@@ -236,7 +236,7 @@ export function storeContract(name: string, fixture: StoreFixture): void {
       for (const [changes, told] of refused) await assert.rejects(store.commit(changes), told)
     })
 
-    it('holds a document of nearly a megabyte', async () => {
+    it('stores a document of nearly a megabyte', async () => {
       await using store = await fixture.open()
       const value = 'x'.repeat(1024 * 1024 - 3)
       const start = await committed(store, put('a', '1'))
@@ -266,20 +266,24 @@ export function storeContract(name: string, fixture: StoreFixture): void {
       const change = { ...put('a', '2'), ifRevision: [{ key: 'a', revision: before }] }
       assert.deepEqual(await store.commit(change), { type: 'unknown' })
       await until(async () => (await store.read('a')).entries[0]?.value === '2', settle)
-      assert.deepEqual(await store.commit(change), { type: 'conflict' }, 'the same change is not made twice')
+      assert.deepEqual(await store.commit(change), { type: 'conflict' }, 'the same change is not applied twice')
     })
 
     const mortal = endLease === undefined ? { skip: 'its leases last as long as the store' } : {}
-    it('aborts a lease that expired in the store, and its keys are gone by then', mortal, async () => {
-      await using store = await fixture.open()
-      const lease = await store.lease(1000)
-      await committed(store, { ...put('goes', '1'), lease })
-      await endLease?.(store, lease)
-      await until(() => lease.lost.aborted, settle)
-      assert.equal(lease.isLive(), false)
-      assert.equal((await store.read('goes')).entries.length, 0)
-      assert.deepEqual(await store.commit({ ...put('a', '1'), lease }), { type: 'conflict' })
-    })
+    it(
+      'signals the loss of a lease that has expired in the store, after its keys have been deleted',
+      mortal,
+      async () => {
+        await using store = await fixture.open()
+        const lease = await store.lease(1000)
+        await committed(store, { ...put('goes', '1'), lease })
+        await endLease?.(store, lease)
+        await until(() => lease.lost.aborted, settle)
+        assert.equal(lease.isLive(), false)
+        assert.equal((await store.read('goes')).entries.length, 0)
+        assert.deepEqual(await store.commit({ ...put('a', '1'), lease }), { type: 'conflict' })
+      },
+    )
 
     it('retains commits across a crash, and drops the leases of the crashed process', async () => {
       const store = await fixture.open()
@@ -293,7 +297,7 @@ export function storeContract(name: string, fixture: StoreFixture): void {
         ['stays'],
       )
       assert.equal(after, revision + 1)
-      assert.ok((await reopened.lease(1000)).epoch > lease.epoch, 'a lease epoch is never given twice')
+      assert.ok((await reopened.lease(1000)).epoch > lease.epoch, 'a lease epoch is never reused')
     })
 
     it('ends its leases when it is disposed, and can be disposed twice', async () => {

@@ -1,7 +1,7 @@
 /**
- * The records of one diskless partition: passes batches to the shared object writer, and resolves references on reads. Once the leader has
- * merged the records into tiered storage, the shared objects may be deleted while this broker still has the references. It then reads the
- * merged segments.
+ * Stores and reads the records of one diskless partition: passes batches to the shared object writer, and resolves references on reads.
+ * Once the leader has merged the records into tiered storage, the shared objects may be deleted while this broker still has the references.
+ * This broker then reads the merged segments instead.
  */
 import { hasFailed, ObjectStoreError } from '@ottla/base/objects'
 import { BATCH_OVERHEAD, batchBaseOffset, batchLastOffset, nextBatchAt } from '@ottla/protocol/records'
@@ -22,7 +22,7 @@ import type { RemoteLog } from '../remote/remote-log.ts'
 import { inTime, type RemoteParts } from '../remote/remote-parts.ts'
 import type { DisklessPartition, DisklessRecords, StoringBatch } from '../storage/diskless-records.ts'
 
-/** A few hundred references. */
+/** This is enough for a few hundred references. */
 const REFERENCES_BYTES_MAX = 32 * 1024
 
 export interface DisklessParts extends RemoteParts {
@@ -81,7 +81,7 @@ export class DisklessLog implements DisklessRecords {
       const block = await openSegments.takeBlock(source.size, request.whenFull ?? 'exceed')
       if (block === null) return SKIPPED_LEASE
       try {
-        // Data that arrives after `fetchWaitMs` is useless to this request, and may be evicted before the next one.
+        // Data that arrives after `fetchWaitMs` is too late for this request, and may be evicted from the cache before the next request.
         const endMs = clock.monotonicMs() + fetchWaitMs() / 2
         const bytes = await source.readFirst(block.subarray(0, source.size), () => clock.monotonicMs() >= endMs)
         return new BlockLease(openSegments, block, block.subarray(0, bytes), lease.epochMax)

@@ -17,7 +17,7 @@ const OTHER = 'BAAAAAAAAAAAAAAAAAAAAA'
 const PREVIOUS = 'PAAAAAAAAAAAAAAAAAAAAA'
 const ROUND_MS_MAX = 60_000
 
-/** Two diskless partitions and an ordinary one. The test sets the offsets that their leaders report. */
+/** The fixture has two diskless partitions and one ordinary partition. The test sets the offsets that their leaders report. */
 async function fixture() {
   const store = new MemoryObjectStore()
   const configs = new Map([['diskless.enable', 'true']])
@@ -62,7 +62,7 @@ async function fixture() {
 
 const OBJECT = (number: number): string => `${OWN}/${WRITER}/000000000${number}`
 
-test('objects are deleted once every diskless log starts after its end offset at the start of the round', async () => {
+test('deletes objects once each diskless log start offset reaches the log end offset recorded when the sweep began', async () => {
   const w = await fixture()
   for (const number of [0, 1, 2]) await w.put(number)
   w.writer.completedNumber = 2
@@ -71,7 +71,7 @@ test('objects are deleted once every diskless log starts after its end offset at
   w.starts[0] = 10
   assert.equal(await w.sweep.run(), false)
   assert.equal((await w.left()).length, 3)
-  // Later objects do not block the round, and are left to the next one.
+  // Objects written after the round began do not block it, and are left for the next round.
   w.ends.splice(0, 2, 100, 200)
   w.writer.completedNumber = 3
   w.starts[1] = 20
@@ -79,7 +79,7 @@ test('objects are deleted once every diskless log starts after its end offset at
   assert.deepEqual(await w.left(), [OBJECT(2)])
 })
 
-test('an object whose upload completes while leaders are queried is left to the next round', async () => {
+test('defers an object to the next sweep if its upload completes while the leaders are being queried', async () => {
   const w = await fixture()
   await w.put(0)
   w.now.asked = () => {
@@ -91,7 +91,7 @@ test('an object whose upload completes while leaders are queried is left to the 
   assert.deepEqual(await w.left(), [])
 })
 
-test('a leaderless partition blocks the round until its topic is deleted', async () => {
+test('a partition without a leader blocks the sweep until its topic is deleted', async () => {
   const w = await fixture()
   await w.put(0)
   w.writer.completedNumber = 1
@@ -102,7 +102,7 @@ test('a leaderless partition blocks the round until its topic is deleted', async
   assert.deepEqual(await w.left(), [])
 })
 
-test('a log that an unclean election has shortened does not block the round indefinitely', async () => {
+test('the sweep completes even if an unclean election has truncated a log', async () => {
   const w = await fixture()
   await w.put(0)
   w.writer.completedNumber = 1
@@ -115,14 +115,14 @@ test('a log that an unclean election has shortened does not block the round inde
   assert.equal(await w.sweep.run(), true)
 })
 
-test('the leftovers of a restart are quarantined without a warning', async () => {
+test('quarantines objects written by the previous broker process without logging a warning', async () => {
   const w = await fixture()
   await w.put(0, { id: PREVIOUS })
   assert.equal(await w.sweep.run(), true)
   assert.deepEqual([w.sweep.stats.quarantinedObjects, w.logger.lines.map(({ level }) => level)], [1, ['info']])
 })
 
-test('objects of other processes and of removed brokers are deleted after a quarantine that survives restarts', async () => {
+test('deletes objects of other processes and removed brokers after a quarantine that persists across restarts', async () => {
   const w = await fixture()
   const registered = { id: 'EAAAAAAAAAAAAAAAAAAAAA', brokerId: 10 }
   const removed = ['CAAAAAAAAAAAAAAAAAAAAA', 'DAAAAAAAAAAAAAAAAAAAAA'].map((id) => ({ id, brokerId: 7 }))
@@ -148,7 +148,7 @@ test('objects of other processes and of removed brokers are deleted after a quar
   assert.equal(restarted.stats.quarantinedObjects, 0)
 })
 
-test('the quarantine of a live writer, as in a clone of the cluster, does not end', async () => {
+test('never ends the quarantine of objects whose writer is still running, as in a clone of the cluster', async () => {
   const w = await fixture()
   for (const number of [0, 1, 2]) {
     await w.put(number, { id: OTHER })
@@ -158,7 +158,7 @@ test('the quarantine of a live writer, as in a clone of the cluster, does not en
   assert.equal((await w.left()).length, 3)
 })
 
-test('objects stay after their quarantine while a log may refer to them, and later ones are not part of the round', async () => {
+test('retains objects past their quarantine while a log may reference them, and excludes newer objects from the sweep', async () => {
   const w = await fixture()
   await w.put(0, { id: OTHER })
   await w.sweep.run()
@@ -172,7 +172,7 @@ test('objects stay after their quarantine while a log may refer to them, and lat
   assert.deepEqual(await w.left(), [`${OWN}/${OTHER}/0000000001`])
 })
 
-test('the first object of this process is retained, whichever listing it is written during', async () => {
+test('retains the first object of this process if it is written during any of the sweep’s list requests', async () => {
   for (const slow of [1, 2, 3]) {
     const w = await fixture()
     w.now.hasWriter = false
@@ -193,7 +193,7 @@ test('the first object of this process is retained, whichever listing it is writ
   }
 })
 
-test('a process without a session sends no request, and one that is replaced during a round deletes nothing', async () => {
+test('sends no request without a session, and deletes nothing if the process is replaced during a sweep', async () => {
   const w = await fixture()
   await w.put(0)
   w.writer.completedNumber = 1
@@ -201,11 +201,11 @@ test('a process without a session sends no request, and one that is replaced dur
   assert.equal(await w.sweep.run(), false)
   assert.deepEqual(await w.left(), [OBJECT(0)])
   w.now.isLive = false
-  w.store.list = () => assert.fail('the store is listed')
+  w.store.list = () => assert.fail('the object store must not be listed')
   assert.equal(await w.sweep.run(), false)
 })
 
-test('an interrupted deletion is finished by the next process without a quarantine', async () => {
+test('the next process completes an interrupted deletion without quarantining the objects again', async () => {
   const w = await fixture()
   await w.put(0)
   w.writer.completedNumber = 1
@@ -218,7 +218,7 @@ test('an interrupted deletion is finished by the next process without a quaranti
   assert.deepEqual(await w.left(), [])
 })
 
-test('a partition that blocks the round is logged and counted', async () => {
+test('logs a partition that blocks the sweep, and counts it in the statistics', async () => {
   const w = await fixture()
   await w.put(0)
   w.ends[1] = 5
@@ -237,7 +237,7 @@ test('a partition that blocks the round is logged and counted', async () => {
   assert.equal(w.sweep.stats.blockingPartitions, 0)
 })
 
-test('an unknown object is retained for the whole quarantine, regardless of rounds and restarts', async () => {
+test('retains an unknown object for the full quarantine period across sweeps and restarts', async () => {
   await eachSeed({ file: import.meta.url, count: 10 }, async (seed) => {
     const random = seededRandom(seed)
     const w = await fixture()

@@ -1,14 +1,14 @@
 /**
  * Deletes shared objects that no log references any more.
  *
- * A round first fixes its set of objects. It then queries the log end offset of each diskless partition from its leader, and waits until
- * the log starts at or after that offset: by then the records are in tiered storage, or have expired. A round needs a session, which the
- * metadata store confirms before the first query and again before any deletion.
+ * Each sweep round first determines its candidate objects. It then queries the log end offset of each diskless partition from its leader,
+ * and waits until the log start offset reaches that offset: by then the records are in tiered storage, or have expired. A round requires a
+ * live broker session, which the metadata store confirms before the first query and again before any deletion.
  *
- * That is proof only for objects that this process has written, because it appended all references to them itself. Any other writer under
- * this broker's id may be an earlier process, a later one that a restored backup does not know, or one in a clone of the cluster. Its
- * objects are quarantined, and a round deletes them only after it has written nothing for days. The controller does the same for brokers
- * that were removed from the cluster.
+ * This proves that an object is unreferenced only if this process wrote it, because this process then appended all references to it. Any
+ * other writer with this broker's id may be an earlier process, a later process that is unknown to a restored backup, or a process in a
+ * clone of the cluster. The objects of such a writer are quarantined, and are deleted only after the writer has written nothing for days.
+ * The controller does the same for brokers that were removed from the cluster.
  *
  * A follower may still have references to deleted objects. It then reads the merged segments (diskless-log.ts).
  */
@@ -64,28 +64,28 @@ export interface ObjectSweepOptions extends WithProbes {
   readonly brokerId: number
   /** The writer of this process; null if it has written nothing yet. */
   readonly writer: () => { readonly id: Uuid; readonly completedNumber: number } | null
-  /** The writer of this process's predecessor in the metadata. A restart leaves some of its objects behind. */
+  /** The writer id of the process that was registered as this broker before this one. A restart leaves some of its objects behind. */
   readonly previousWriter: () => Uuid | null
   readonly image: () => MetadataImage
   readonly isController: () => boolean
   readonly session: SweepSession
   readonly ask: AskLeaders
-  /** A round that takes longer is reported as blocked. */
+  /** The duration after which a round is reported as blocked. */
   readonly roundMsMax: () => number
 }
 
 export interface SweepStats {
-  /** As of the last round. */
+  /** The number of quarantined objects as of the last round. */
   readonly quarantinedObjects: number
   readonly quarantinedBytes: number
   /** The number of partitions that block an overdue round. */
   readonly blockingPartitions: number
 }
 
-/** The objects of a round under one broker id. */
+/** The objects of one broker id that a round may delete. */
 interface Candidates {
   readonly brokerId: number
-  /** This process's writer; its candidates are the objects below this number. */
+  /** The writer of this process. Its objects with a number below `belowNumber` are candidates for deletion. */
   readonly own: Pick<FoundWriter, 'id' | 'belowNumber'> | null
   readonly others: readonly FoundWriter[]
 }
@@ -143,7 +143,7 @@ export class ObjectSweep {
     return true
   }
 
-  /** Without a session, this broker may have reported offsets for partitions that it no longer leads. */
+  /** Abandons the round, because without a session this broker may have reported offsets for partitions that it no longer leads. */
   #abandon(): false {
     this.#round = null
     return false
@@ -157,7 +157,7 @@ export class ObjectSweep {
       // This process may write its first object during the listing.
       const isOwn = (id: Uuid): boolean => id === writer()?.id
       const { others, hasOwn } = await this.#listing.writersOf(brokerId, { isOwn })
-      // Read this before querying any leader: batches whose upload completes later may not be in the logs yet.
+      // Read the completed number before querying any leader: batches whose upload completes later may not be in the logs yet.
       const own = hasOwn ? { id: writer()!.id, belowNumber: writer()!.completedNumber } : null
       if (own !== null || others.length > 0) candidates.push({ brokerId, own, others })
     }
@@ -242,7 +242,7 @@ export class ObjectSweep {
     const deleted = new Map(own === null ? [] : [[own.id, own.belowNumber]])
     const quarantined = new Map<Uuid, Quarantine>()
     for (const { id, belowNumber } of others) {
-      // These are leftovers of an interrupted deletion or a delayed upload.
+      // These objects were left behind by an interrupted deletion or a delayed upload.
       if (belowNumber <= (ledger.deleted.get(id) ?? 0)) continue
       const known = ledger.quarantined.get(id)
       // A writer with new objects is alive, so its quarantine restarts.

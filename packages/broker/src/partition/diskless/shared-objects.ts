@@ -1,6 +1,6 @@
 /**
- * One broker's access to the shared objects that hold diskless records: it writes its own, caches the newest on its disk, reads ranges of
- * any object, and deletes unreferenced ones.
+ * Provides one broker's access to the shared objects that hold diskless records. It writes this broker's objects, caches the newest ones on
+ * the local disk, reads ranges of any object, and deletes unreferenced objects.
  */
 
 import { deferred, type Random, Semaphore } from '@ottla/base'
@@ -36,11 +36,11 @@ export interface SharedObjectsOptions
 
 /** The maximum number of concurrent uploads. While the store is slow, objects grow larger instead. */
 const UPLOADS_MAX = 4
-/** The limit across all merges. Half of the connections to the store stay free for producers and consumers. */
+/** The maximum number of concurrent reads across all merges. Half of the connections to the store stay free for producers and consumers. */
 const MERGE_READS_MAX = 32
 /** How long shutdown waits for the upload of the last records. */
 const STOP_GRACE_MS = 3_000
-/** How many times in each interval a round checks whether diskless partitions have been merged. */
+/** The number of times per sweep interval that a round checks whether the diskless partitions have been merged. */
 const STEPS = 10
 
 export class SharedObjects implements AsyncDisposable {
@@ -68,12 +68,12 @@ export class SharedObjects implements AsyncDisposable {
     this.#sweep = new ObjectSweep({ ...options, ...writers, deleted: this.deleted, roundMsMax })
   }
 
-  /** For the metrics. `writer` is null without diskless partitions. */
+  /** The statistics for the metrics. `writer` is null if this broker has no diskless partitions. */
   get figures(): { readonly writer: Pick<ObjectWriter, 'traffic' | 'heldBytes'> | null; readonly sweep: SweepStats } {
     return { writer: this.#writer, sweep: this.#sweep.stats }
   }
 
-  /** Created lazily, because most brokers have no diskless topic. */
+  /** The writer is created lazily, because most brokers have no diskless topic. */
   get writer(): ObjectWriter {
     const { config, incarnation, image, cacheBytesMax, stored } = this.#options
     this.#writer ??= new ObjectWriter({
@@ -153,7 +153,7 @@ export class SharedObjects implements AsyncDisposable {
     if (this.#isSweeping || clock.monotonicMs() < this.#sweepDueMs) return
     this.#isSweeping = true
     const intervalMs = config().int('diskless.merge.interval.ms')
-    // Without a session the run sends no request.
+    // Without a live session, the sweep sends no request.
     let waitMs = session.isLive() ? intervalMs / STEPS : 0
     try {
       if (await this.#sweep.run()) waitMs = intervalMs

@@ -8,7 +8,7 @@ export interface FollowedPartition extends ThrottledPartition {
   readonly index: number
   /** Epoch of the current leader. */
   readonly leaderEpoch: number
-  /** The high watermark that this replica knows. */
+  /** The high watermark as known to this replica. */
   readonly highWatermark: number
   /** `remote.storage.enable`, according to this broker's metadata. */
   readonly isTiered: boolean
@@ -19,8 +19,8 @@ export interface FollowedPartition extends ThrottledPartition {
 /** The log of a follower, which replicates the leader's log. */
 export interface FollowingLog {
   /**
-   * Whether the log is fsynced up to its end (or written, with `write.caching`). A fetch offset asserts this, so the partition may be
-   * fetched only then.
+   * Whether the log is fsynced up to its end (or written, with `write.caching`). The leader treats a fetch offset as confirmation of this,
+   * so the partition may be fetched only while this is true.
    */
   readonly isSettled: boolean
   /** Resolves when `isSettled` holds for the log's current end. Rejects with LogOfflineError. */
@@ -45,7 +45,7 @@ export interface FollowingLog {
 }
 
 interface LeaderHistory {
-  /** See lost-records.ts. −1 by default, and from versions that do not report it. */
+  /** The leader's recovered epoch (see lost-records.ts). −1 by default, and if the leader's version does not report it. */
   readonly recoveredEpoch?: number
 }
 
@@ -55,7 +55,7 @@ export interface SharedEnd extends LeaderHistory {
 }
 
 export interface LeaderRange extends LeaderHistory {
-  /** Of the leader's local log. */
+  /** The start offset of the leader's local log. */
   readonly startOffset: number
   /** The start offset of a tiered partition. Its records below `startOffset` are only in tiered storage. */
   readonly tieredStartOffset?: number | null
@@ -67,9 +67,11 @@ export interface FetchPosition {
   /** −1 if the epoch of the last record is not known. */
   readonly lastFetchedEpoch: number
   readonly logStartOffset: number
-  /** See `TombstoneBounds`. −1 if the topic is not compacted, and from versions that do not report it. */
+  /** See `TombstoneBounds`. −1 if the topic is not compacted, or if the follower's version does not report it. */
   readonly cleanOffset: number
-  /** The first offset of the oldest open transaction. Missing or −1 if there is none, or if the log cannot lack markers. */
+  /**
+   * The first offset of the oldest open transaction. Absent or −1 if there is none, or if the log cannot be missing any transaction marker.
+   */
   readonly firstOpenOffset?: number
 }
 
@@ -77,8 +79,8 @@ export interface LeaderMarks extends LeaderHistory {
   readonly highWatermark: number
   readonly logStartOffset: number
   /**
-   * The `TombstoneBounds` of the leader's log: its `endOffset` and its `cleanOffset`. Sent only to a follower whose log is empty, or ends
-   * below its own `cleanOffset`. Otherwise −1, as from versions that do not report them.
+   * The `TombstoneBounds` of the leader's log: its `endOffset` and its `cleanOffset`. The leader sends them only to a follower whose log is
+   * empty, or ends below the follower's own `cleanOffset`. They are −1 otherwise, and if the leader's version does not report them.
    */
   readonly compactedOffset?: number
   readonly cleanOffset?: number

@@ -1,6 +1,6 @@
 /**
- * The partitions that this broker follows from one leader: which of them can be fetched now, and their fetch session entries. Before a
- * fetch it updates only the partitions that have changed since the last one, so idle partitions cost nothing.
+ * Tracks the partitions that this broker follows from one leader: which of them can be fetched now, and their fetch session entries. Before
+ * each fetch, only the partitions that have changed since the previous fetch are updated, so idle partitions cost nothing.
  */
 import type { Clock } from '@ottla/base/time'
 import type { ReplicationQuota } from '../throttle/replication-quota.ts'
@@ -46,7 +46,7 @@ export class FollowedSet {
   /** Partitions that are ready and throttled. A partition that has received records moves to the end, for fairness. */
   readonly #throttled = new Set<Followed>()
   #isHeldBack = false
-  /** Limit for each partition that is not throttled. */
+  /** The maximum fetch size of each partition that is not throttled. */
   #bytesMax = 0
 
   constructor(options: FollowedSetOptions) {
@@ -63,7 +63,7 @@ export class FollowedSet {
   get isAnyWorking(): boolean {
     return this.#working.size > 0
   }
-  /** Whether a partition waits only for the quota. */
+  /** Whether any partition is ready but blocked by the replication quota. */
   get isHeldBack(): boolean {
     return this.#isHeldBack
   }
@@ -72,10 +72,11 @@ export class FollowedSet {
     return this.#all.get(keyOf(partition))
   }
 
-  /** Replaces an earlier entry of the same partition. */
+  /** Adds the partition, replacing any earlier entry for it. */
   add(partition: FollowedPartition): void {
     this.remove(partition)
-    // A reopened log may lack the start offset that the leader has already sent in this session.
+    // The leader sends the log start offset only once per fetch session. A reopened log may have lost it, so the partition rejoins the
+    // session.
     if (this.session.told(partition)?.currentLeaderEpoch === partition.leaderEpoch) this.session.rejoin(partition)
     const followed: Followed = { partition, state: 'ready' }
     this.#all.set(keyOf(partition), followed)
@@ -135,8 +136,8 @@ export class FollowedSet {
   }
 
   /**
-   * A follower fetches a partition again only after it has fsynced the last records. So each response costs an fsync, and large responses
-   * are cheaper. Unless `replica.fetch.max.bytes` is set, the partitions share the whole response size limit.
+   * Divides the response size limit among the partitions, unless `replica.fetch.max.bytes` is set. A follower fetches a partition again
+   * only after it has fsynced the previous records. Each response therefore costs an fsync, and larger responses are more efficient.
    */
   #shareBytes(): void {
     const { partitionBytesMax, isPartitionBytesMaxGiven, responseBytesMax } = this.#options.settings()

@@ -84,7 +84,7 @@ test('with write.caching a follower may fetch from its log end once the log is w
   parts.disk.releaseSyncs()
 })
 
-test('batches that the log already has are skipped, and an invalid checksum is rejected', async () => {
+test('skips batches that are already in the log, and rejects a batch with an invalid checksum', async () => {
   const { parts, log, role, fetched, append } = await fixture()
   await append(0, 2, 0)
   const both = Buffer.concat([fetched(0, 2, 0), fetched(2, 2, 0)])
@@ -97,7 +97,7 @@ test('batches that the log already has are skipped, and an invalid checksum is r
   assert.equal(log.logEndOffset, 4)
 })
 
-test('batches with a higher leader epoch than the fetched one are rejected', async () => {
+test('rejects batches whose leader epoch is higher than the epoch of the fetch', async () => {
   const { parts, log, host, role, fetched, append } = await fixture()
   await append(0, 2, 5)
   // The sender now follows the leader of epoch 6, and may have truncated the records that were fetched earlier.
@@ -106,14 +106,14 @@ test('batches with a higher leader epoch than the fetched one are rejected', asy
   assert.deepEqual([log.logEndOffset, host.highWatermark], [2, 0])
 })
 
-test('the high watermark and the log start follow the leader’s, within the log', async () => {
+test('adopts the leader’s high watermark and log start offset, limited to the range of the local log', async () => {
   const { parts, host, role, told, fetched } = await fixture()
   await parts.finished(role.appendFetched([fetched(0, 4, 0)], { highWatermark: 9, logStartOffset: 2 }))
   assert.equal(host.highWatermark, 4)
   assert.deepEqual(told, ['start 2'])
 })
 
-test('a new log start is applied after a change in progress, because the leader reports it only once', async () => {
+test('applies a new log start offset after the log change in progress, because the leader reports it only once', async () => {
   const { parts, role, told, append } = await fixture()
   for (const from of [0, 4]) await append(from, 4, 1)
   const truncating = role.truncateToShared({ epoch: 1, endOffset: 4 })
@@ -121,7 +121,7 @@ test('a new log start is applied after a change in progress, because the leader 
   assert.equal(told.at(-1), 'start 2')
 })
 
-test('an empty log adopts both bounds of its leader, and the safe value for one that is not reported', async () => {
+test('an empty log adopts the leader’s tombstone bounds, and uses a safe default for a bound that is not reported', async () => {
   for (const [reported, bounds] of [
     [{ compactedOffset: 9, cleanOffset: 6 }, [9, 6]],
     [{ compactedOffset: 9 }, [9, 9]],
@@ -135,7 +135,7 @@ test('an empty log adopts both bounds of its leader, and the safe value for one 
   }
 })
 
-test('a copy that continues from a leader that has compacted less lowers its clean offset first', async () => {
+test('lowers the clean offset before appending records from a new leader that has compacted less', async () => {
   const { parts, log, role, told, fetched } = await fixture({ rules: { compacted: true } })
   const marks = { highWatermark: 16, logStartOffset: 0, compactedOffset: 9 }
   await parts.finished(role.appendFetched([fetched(0, 4, 0)], { ...marks, cleanOffset: 9 }))
@@ -145,7 +145,7 @@ test('a copy that continues from a leader that has compacted less lowers its cle
   }
 })
 
-/** A follower with the offsets 0 to 7 of epoch 3, in batches of two. */
+/** Creates a follower whose log contains offsets 0 to 7 of epoch 3, in batches of two records. */
 async function filled(highWatermark: number, rules: Partial<FollowerHost['rules']> = {}) {
   const one = await fixture({ rules })
   for (const from of [0, 2, 4, 6]) await one.append(from, 2, 3)
@@ -159,7 +159,7 @@ async function filled(highWatermark: number, rules: Partial<FollowerHost['rules'
 
 const SAVED = '/data/.ottla_truncated/committed/t-0/00000000000000000004-8-3-T.log'
 
-test('committed records are saved durably before they are truncated, and the metric reports the copy until it is removed', async () => {
+test('saves committed records durably before truncating them, and reports the saved file in a metric until it is removed', async () => {
   const { parts, log, fetched, truncate, reasons } = await filled(6)
   await truncate()
   assert.equal(log.logEndOffset, 4)
@@ -175,7 +175,7 @@ test('committed records are saved durably before they are truncated, and the met
   assert.deepEqual(reasons(), [])
 })
 
-test('records above the high watermark are saved only if a later leader began with a log from its disk', async () => {
+test('saves truncated records above the high watermark only if a later leader recovered its log from disk', async () => {
   for (const [recoveredEpoch, rules, expected] of [
     [3, {}, []],
     [4, {}, ['possibly-committed']],
@@ -188,7 +188,7 @@ test('records above the high watermark are saved only if a later leader began wi
   }
 })
 
-test('a log is not truncated while its committed records cannot be saved, or if the replica becomes the leader meanwhile', async () => {
+test('does not truncate the log if its committed records cannot be saved, or if the replica is elected during the save', async () => {
   const { parts, log, truncate, reasons, follows } = await filled(6)
   parts.disk.capacityBytes = 1024 * 1024
   await assert.rejects(truncate(), /saving its records failed/)
@@ -199,7 +199,7 @@ test('a log is not truncated while its committed records cannot be saved, or if 
   assert.deepEqual([log.logEndOffset, reasons()], [8, []])
 })
 
-test('a reset saves a log that its leader lacks, but not one that the leader has deleted', async () => {
+test('a log reset saves records that the leader lacks, but not records that the leader has deleted', async () => {
   const behind = await filled(8)
   await behind.parts.finished(behind.role.resetTo({ startOffset: 100, endOffset: 120, recoveredEpoch: 5 }))
   assert.deepEqual(behind.reasons(), [])
@@ -209,7 +209,7 @@ test('a reset saves a log that its leader lacks, but not one that the leader has
   assert.deepEqual([ahead.log.logEndOffset, ahead.parts.disk.exists(SAVED)], [0, true])
 })
 
-test('the size of many copies is computed incrementally', async () => {
+test('computes the total size of many saved record files incrementally', async () => {
   const { parts, host } = await fixture()
   for (let index = 0; index < 400; index++) {
     parts.disk.makeDirectory(`/data/.ottla_truncated/committed/t-${index}`)
@@ -219,7 +219,7 @@ test('the size of many copies is computed incrementally', async () => {
   assert.deepEqual(sizes, [250, 400, 400])
 })
 
-test('a log is truncated to the last offset that both logs share, after its checkpoints were lowered', async () => {
+test('lowers the checkpoints, then truncates the log to the last offset that it shares with the leader', async () => {
   const { parts, log, role, told, append } = await fixture()
   await append(0, 2, 1)
   await append(2, 2, 3)
@@ -231,7 +231,7 @@ test('a log is truncated to the last offset that both logs share, after its chec
   assert.equal(log.logEndOffset, 2, 'epoch 1 ends there, and this log has no epoch 2')
 })
 
-test('a log that starts above the last shared offset is reset to it, without a gap', async () => {
+test('restarts the log at the last shared offset if the log starts above that offset, leaving no gap', async () => {
   const { parts, log, role, told, append } = await fixture()
   for (const from of [0, 4]) await append(from, 4, 1)
   log.changes.advanceLogStartOffset(6)
@@ -247,7 +247,7 @@ test('a log that starts above the last shared offset is reset to it, without a g
   assert.deepEqual([log.logStartOffset, log.logEndOffset], [2, 8])
 })
 
-test('a log outside of the leader’s range is truncated to the leader’s end, or reset to its start', async () => {
+test('a log outside the leader’s range is truncated to the leader’s end offset, or restarted at the leader’s start offset', async () => {
   const ahead = await fixture()
   await ahead.append(0, 4, 0)
   await ahead.append(4, 2, 0)
@@ -260,7 +260,7 @@ test('a log outside of the leader’s range is truncated to the leader’s end, 
   assert.deepEqual(behind.told, ['checkpoints 0', 'truncated 100'])
 })
 
-test('the start offset that a reset learns is not above the restarted log', async () => {
+test('after a log reset, the adopted start offset does not exceed the start of the restarted log', async () => {
   const { parts, host, role } = await fixture()
   const starts: number[] = []
   host.leaderStartsAt = (offset) => void starts.push(offset)
@@ -269,7 +269,7 @@ test('the start offset that a reset learns is not above the restarted log', asyn
   assert.deepEqual(starts, [6])
 })
 
-test('an empty log whose start lies inside the leader’s first batch begins where that batch does', async () => {
+test('an empty log that starts inside the leader’s first batch is restarted at the base offset of that batch', async () => {
   const { parts, log, role, told, fetched } = await fixture()
   await parts.finished(role.resetTo({ startOffset: 131, endOffset: 160 }))
   told.length = 0
@@ -279,7 +279,7 @@ test('an empty log whose start lies inside the leader’s first batch begins whe
   await assert.rejects(role.appendFetched([fetched(130, 20, 5)], NO_MARKS), { error: 'CORRUPT_MESSAGE' })
 })
 
-test('the memory of fetched records may be reused as soon as the call has returned', async () => {
+test('the caller may reuse the buffer of fetched records as soon as appendFetched returns', async () => {
   const { parts, log, role, fetched } = await fixture()
   const lend = async (from: number, count: number): Promise<void> => {
     const memory = fetched(from, count, 5)
@@ -288,24 +288,24 @@ test('the memory of fetched records may be reused as soon as the call has return
     await parts.finished(appending)
   }
   await parts.finished(role.resetTo({ startOffset: 5, endOffset: 9 }))
-  // The log is restarted for the first batch, which outlasts the call.
+  // The first batch forces a log restart, which completes only after the call has returned.
   await lend(3, 4)
   await lend(7, 2)
   assert.deepEqual(await readBatches(log), [fetched(3, 4, 5), fetched(7, 2, 5)])
 })
 
-test('records of an earlier leader are not appended if the replica leads by then', async () => {
+test('discards records fetched from the previous leader if the replica has become the leader in the meantime', async () => {
   const { parts, log, role, fetched, follows } = await fixture()
   await parts.finished(role.resetTo({ startOffset: 5, endOffset: 9 }))
   const begun = role.appendFetched([fetched(3, 4, 5)], NO_MARKS)
   follows.is = false
   await parts.finished(begun)
-  assert.equal(log.logEndOffset, 3, 'restarted, and nothing appended')
+  assert.equal(log.logEndOffset, 3, 'the log was restarted, and nothing was appended')
   await parts.finished(role.appendFetched([fetched(1, 4, 5)], NO_MARKS))
   assert.equal(log.logEndOffset, 3)
 })
 
-test('a change for one leader completes before a change for the next begins, and nothing is appended meanwhile', async () => {
+test('serializes log changes for successive leaders, and appends nothing while a change is in progress', async () => {
   const { parts, log, host, role, fetched, append, follows } = await fixture()
   await append(0, 4, 0)
   await append(4, 4, 1)
@@ -324,7 +324,7 @@ test('a change for one leader completes before a change for the next begins, and
   const late = role.resetTo({ startOffset: 0, endOffset: 4 })
   parts.disk.releaseSyncs()
   await parts.finished(Promise.all([first, cutting, again, late]))
-  assert.deepEqual([log.logStartOffset, log.logEndOffset], [100, 100], 'the second leader’s, not the first one’s')
+  assert.deepEqual([log.logStartOffset, log.logEndOffset], [100, 100], 'the log has the offsets of the second leader')
   assert.equal(next.isSettled, true)
 })
 

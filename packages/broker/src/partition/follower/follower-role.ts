@@ -2,8 +2,9 @@
  * The follower role of a partition: appends fetched records, follows the leader's high watermark and log start offset, and truncates
  * records that the leader does not have (KIP-101, KIP-279, KIP-595).
  *
- * A fetcher calls one method at a time for a partition, and waits for it. After a leader change, another fetcher makes the calls, unaware
- * of those of its predecessor. So a change in progress completes first, and a change for a leader that is no longer followed does nothing.
+ * A fetcher calls one method at a time for a partition, and waits for the result. After a leader change, a different fetcher makes the
+ * calls, and does not know about calls of the previous fetcher that are still running. Log changes are therefore serialized: a change in
+ * progress completes first, and a change on behalf of a leader that is no longer followed is skipped.
  */
 
 import type { WithProbes } from '@ottla/base/probes'
@@ -40,11 +41,11 @@ export interface FollowerHost extends WithProbes, TruncatingReplica {
   /** Called with the partition's start offset on the leader. */
   leaderStartsAt(offset: number): void
   readonly work: FollowerWork
-  /** Only raises the high watermark; `truncated` lowers it. */
+  /** Raises the high watermark, and never lowers it. Only `truncated` lowers it. */
   advanceHighWatermark(offset: number): void
   /** Called after the log was truncated or restarted. */
   truncated(): void
-  /** Advances the log start offset. When it resolves, the new start is durable and the segments below it may be deleted. */
+  /** Advances the log start offset. When the promise resolves, the new start offset is durable and the segments below it may be deleted. */
   advanceLogStart(offset: number): Promise<void>
   readonly removedTombstones: RemovedTombstones
   /** Resolves when the new value is durable. Rejects with DiskError. */
@@ -57,7 +58,7 @@ export interface FollowerHost extends WithProbes, TruncatingReplica {
 export interface FollowerWork {
   /** A truncation or log start change in progress, for this role or an earlier one. Never rejects. */
   inFlight: Promise<void> | null
-  /** See lost-records.ts. Null until the log has caught up with a leader, or has led. */
+  /** The recovered epoch (see lost-records.ts). Null until this replica has caught up with a leader, or has been the leader. */
   recoveredEpoch: number | null
 }
 
@@ -68,7 +69,7 @@ export class FollowerRole implements FollowingLog {
 
   constructor(host: FollowerHost) {
     this.#host = host
-    // As an earlier leader, this broker may have recorded an epoch in which no record was written.
+    // If this broker was the leader earlier, it may have recorded a leader epoch in which no record was written.
     host.log.leaderEpochs.truncateFromEnd(host.log.logEndOffset)
   }
 
@@ -86,7 +87,8 @@ export class FollowerRole implements FollowingLog {
   /** Requires `isSettled`, so that the log end offset is also the fsynced offset. */
   get fetchPosition(): FetchPosition {
     const { log, removedTombstones, rules } = this.#host
-    // The leader admits a follower to the ISR only if it has the leader's start offset. The local log start offset would pass that check.
+    // The leader admits a follower to the ISR only if the follower has the leader's start offset. Report 0 while the partition's start
+    // offset is unknown, because the local log start offset would wrongly pass that check.
     const logStartOffset = this.#host.isStartUnknown() ? 0 : this.#host.logStartOffset
     const fetchOffset = log.logEndOffset
     const lastFetchedEpoch = fetchOffset > 0 ? log.leaderEpochs.epochAt(fetchOffset - 1) : -1
@@ -99,7 +101,8 @@ export class FollowerRole implements FollowingLog {
 
   async appendFetched(records: readonly Buffer[], leader: LeaderMarks): Promise<void> {
     const { log, probes } = this.#host
-    // Dropped records are fetched again, from the log's new end. A fetch session reports a new log start offset only once.
+    // Dropped records are fetched again from the log's new end. A response without records is never dropped, because a fetch session
+    // reports a new log start offset only once.
     const isDropped = this.#host.work.inFlight !== null || probes?.buggify('follower.response-dropped')
     if (isDropped && records.length > 0) return
     const wasEmpty = log.logStartOffset === log.logEndOffset
@@ -118,8 +121,9 @@ export class FollowerRole implements FollowingLog {
   }
 
   /**
-   * A leader that reports no bound may lack any committed tombstone. A leader that reports only the upper bound uses it for both, and would
-   * indefinitely restart a copy with a lower `cleanOffset`.
+   * Initializes the tombstone bounds of an empty log from the leader's bounds. A leader that reports no bound may lack any committed
+   * tombstone. A leader that reports only the upper bound uses it for both bounds, and would make a follower with a lower `cleanOffset`
+   * restart its log indefinitely.
    */
   #beginCopy({ highWatermark, compactedOffset = -1, cleanOffset = -1 }: LeaderMarks): void {
     if (!this.#host.rules.compacted) return
@@ -129,13 +133,15 @@ export class FollowerRole implements FollowingLog {
     })
   }
 
-  /** Whether the copy continues from a leader that has compacted less than the leader from which it started. */
+  /** Whether the current leader has compacted less than the leader from which this replica started to copy the log. */
   #isCleanerThan({ cleanOffset = -1 }: LeaderMarks): boolean {
     const { log, removedTombstones } = this.#host
     return cleanOffset >= 0 && Math.max(cleanOffset, log.logEndOffset) < removedTombstones.cleanOffset
   }
 
-  /** The lower value must be durable before records of that leader are appended. They are fetched again. */
+  /**
+   * The lower clean offset must be durable before any record of this leader is appended. The records of this response are fetched again.
+   */
   async #lowerCleanOffset(cleanOffset: number): Promise<void> {
     const { removedTombstones } = this.#host
     const { endOffset, cleanOffset: before } = removedTombstones
@@ -159,7 +165,8 @@ export class FollowerRole implements FollowingLog {
   truncateToShared({ epoch, endOffset, recoveredEpoch = -1 }: SharedEnd): Promise<void> {
     return this.#alone(() => {
       const { log, highWatermark, rules } = this.#host
-      // The largest epoch that both logs may share. In this log it may end earlier than in the leader's, or be a smaller epoch.
+      // `epoch` is the largest epoch that both logs may share. In this log, that epoch may end earlier than in the leader's log, or the
+      // lookup may return a smaller epoch.
       const own = log.leaderEpochs.endOffsetFor(epoch, log.logEndOffset)
       const offset = Math.min(endOffset, own?.endOffset ?? highWatermark, log.logEndOffset)
       // A leader that has replicated a compacted log does not know the epochs whose records were all compacted away.
@@ -174,7 +181,7 @@ export class FollowerRole implements FollowingLog {
       if (!isForeign && log.logEndOffset > endOffset && endOffset >= log.logStartOffset) {
         return this.#truncate({ offset: endOffset, recoveredEpoch })
       }
-      // Otherwise the leader has deleted or compacted this log's records, or will send them again.
+      // In all other cases no record is lost: the leader has deleted or compacted this log's records, or will send them again.
       const isLacked = isForeign || log.logEndOffset > endOffset
       const whole = { offset: log.logStartOffset, recoveredEpoch: isForeign ? Infinity : recoveredEpoch }
       if (isLacked) await this.#saveLost(whole)
@@ -187,13 +194,14 @@ export class FollowerRole implements FollowingLog {
       )
       await this.#beginAt(startOffset, { needsHistory: (tieredStartOffset ?? startOffset) < startOffset })
       if (tieredStartOffset === null || !this.#host.follows(this)) return
-      // This replica may be elected before its next fetch returns, and the manifest may still list deleted records. The leader's start may
-      // have passed `startOffset` since that was listed, and must not hide the records that this replica would append as the leader.
+      // Adopt the partition's start offset now: this replica may be elected before its next fetch returns, and the manifest may still list
+      // deleted records. The leader's start offset may have advanced past `startOffset` since the ListOffsets request. It is capped so that
+      // it does not hide the records that this replica would append as the leader.
       this.#host.leaderStartsAt(Math.min(tieredStartOffset, log.logStartOffset))
     })
   }
 
-  /** Serializes changes. Skips the change if the partition has another role by then. */
+  /** Runs log changes one at a time. Skips the change if the partition has another role when its turn comes. */
   async #alone(change: () => Promise<void>): Promise<void> {
     const { work } = this.#host
     while (work.inFlight !== null) await work.inFlight
@@ -232,7 +240,8 @@ export class FollowerRole implements FollowingLog {
     const asked = this.#host.historyBelow(offset)
     const history = asked && (await asked)
     if (asked !== null && !this.#host.follows(this)) return
-    // As in Kafka. Without the leader epochs, this replica could never rebuild a lost manifest; without the producers, it accepts duplicates.
+    // Fail as Kafka does. Without the leader epochs, this replica could never rebuild a lost manifest. Without the producer state, it would
+    // accept duplicates.
     if (needsHistory && history === null) {
       throw new RemoteLogError(
         `The manifest does not list the segment before offset ${offset}, which the leader has uploaded`,
@@ -243,7 +252,10 @@ export class FollowerRole implements FollowingLog {
     this.#host.truncated()
   }
 
-  /** Returns null if there is nothing to save. Otherwise the partition's role may change while saving. */
+  /**
+   * Saves the records that the truncation would lose. Returns null if there is nothing to save. The partition's role may change while the
+   * returned promise is pending.
+   */
   #saveLost(truncation: Truncation): Promise<void> | null {
     const reason = lossOf(this.#host, truncation)
     const isWanted = (): boolean => this.#host.follows(this)
@@ -256,7 +268,8 @@ export class FollowerRole implements FollowingLog {
     const saving = this.#saveLost(truncation)
     if (saving !== null) await saving
     if (!this.#host.follows(this)) return
-    // Retention has deleted everything that both logs share. Truncating to the log's start would leave a gap below it.
+    // Retention has deleted all records that both logs share. Truncating only to the log start offset would leave a gap below it, so the
+    // log is restarted.
     if (target < log.logStartOffset) return this.#beginAt(target)
     this.#host.probes?.reach('follower.truncating')
     await log.changes.truncateTo(target)

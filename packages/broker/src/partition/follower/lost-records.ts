@@ -3,10 +3,10 @@
  * (storage/truncated-records.ts).
  *
  * The follower's high watermark is only a lower bound of the committed offset: it lags by one fetch, and after a crash by one checkpoint.
- * But a cleanly elected leader lacks committed records only if a disk has lost them. So replicas pass on the *recovered epoch*: the latest
- * leader epoch whose leader started from a log that it had opened from its disk, without having caught up with another leader since.
- * Records of earlier epochs that the leader lacks may have been committed. The recovered epoch is not changed by an ordinary failover, nor
- * by the election of an ISR or ELR member whose log is new or was closed by a clean shutdown.
+ * But a cleanly elected leader lacks committed records only if a disk has lost them. Replicas therefore propagate the *recovered epoch*:
+ * the latest leader epoch whose leader was elected with a log that it had recovered from its disk, without having caught up with another
+ * leader first. If the leader lacks records of an earlier epoch, those records may have been committed. An ordinary failover does not
+ * change the recovered epoch. Neither does the election of an ISR or ELR member whose log is new or was closed by a clean shutdown.
  */
 import type { Logger } from '@ottla/base/logging'
 import type { Log } from '@ottla/storage'
@@ -70,7 +70,7 @@ export function lossOf({ log, highWatermark, rules }: TruncatingReplica, truncat
   const firstOffset = Math.max(lackedOffset, log.logStartOffset)
   if (firstOffset >= log.logEndOffset) return null
   const isCommitted = lackedOffset < highWatermark
-  // The batches of a mirror have the epochs of the source cluster, which still has the records.
+  // A mirror's batches carry the leader epochs of the source cluster, and that cluster still has the records.
   const isInDoubt = !rules.isMirror && log.leaderEpochs.epochAt(firstOffset) < recoveredEpoch
   if (!isCommitted && !isInDoubt) return null
   if (rules.mayLoseRecords) return 'unclean-election'

@@ -25,7 +25,7 @@ const BYTES = Buffer.alloc(10, 1)
 type FetchRequest = RequestOf<typeof Fetch>
 type Row = Partial<ResponseInputOf<typeof Fetch>['responses'][number]['partitions'][number]>
 
-/** A fake log for the fetcher, in which every ten appended bytes are one offset. `done` records the calls that it received. */
+/** A fake log for the fetcher, whose end offset advances by one for every ten appended bytes. `done` records the calls that it received. */
 class FollowedLog implements FollowedPartition, FollowingLog {
   readonly followerRole = this
   readonly topicId = TOPIC_ID
@@ -116,7 +116,11 @@ async function fixture() {
       name,
       partitions: partitions.map(({ partitionIndex, timestamp, currentLeaderEpoch }) => {
         if (timestamp === -4)
-          assert.deepEqual([replicaId, currentLeaderEpoch], [1, 3], 'sent as a replica, with its epoch')
+          assert.deepEqual(
+            [replicaId, currentLeaderEpoch],
+            [1, 3],
+            'the request carries the replica id and the leader epoch',
+          )
         return { partitionIndex, errorCode: 0, offset: timestamp === -4 ? 40 : 90 }
       }),
     }))
@@ -187,7 +191,7 @@ function refusal(error: ErrorName): Row {
   return { errorCode: errorCode(error), highWatermark: -1 }
 }
 
-test('fetched records are appended and confirmed by the next fetch, which lists only changed partitions', async () => {
+test('appends fetched records, and confirms them in the next fetch, which lists only the changed partitions', async () => {
   await using w = await fixture()
   const log = new FollowedLog()
   w.answer({ records: BYTES, highWatermark: 6 })
@@ -201,7 +205,7 @@ test('fetched records are appended and confirmed by the next fetch, which lists 
   assert.equal(w.asked().at(-1), '7/2:')
 })
 
-test('a few partitions share the size of a response, unless an operator has set replica.fetch.max.bytes', async () => {
+test('divides the response size limit among the partitions unless replica.fetch.max.bytes is set', async () => {
   for (const [isGiven, count, bytesMax] of [
     [false, 1, 10_000],
     [false, 4, 2500],
@@ -239,7 +243,7 @@ test('a fetch does not examine unchanged partitions', async () => {
   )
 })
 
-test('throttled partitions take turns if the quota allows only one', async () => {
+test('fetches throttled partitions in round-robin order if the quota allows only one per fetch', async () => {
   await using w = await fixture()
   w.quota.configure({ bytesPerSecond: 100, windows: 11, windowMs: 1000 })
   for (const index of [0, 1, 2]) {
@@ -264,7 +268,7 @@ test('a partition is not fetched before its log is fsynced', async () => {
   assert.deepEqual(w.asked(), ['0/0: 0@5'])
 })
 
-test('a slow log leaves the fetch session and does not delay others, and the fetch has a short wait', async () => {
+test('removes a partition with a slow fsync from the fetch session, and fetches the others with a short maximum wait', async () => {
   await using w = await fixture()
   const [slow, quick, gate] = [new FollowedLog(0), new FollowedLog(1), deferred<void>()]
   slow.gate = gate.promise
@@ -294,7 +298,7 @@ test('a busy follower reuses its response buffer, and releases it when the leade
   w.fetcher.add(slow)
   w.fetcher.add(quick)
   await w.time.run(20)
-  assert.ok(w.requests.length > 2, 'A fetch without the slow log returned nothing')
+  assert.ok(w.requests.length > 2, 'A fetch that omitted the slow partition returned no records')
   w.answer({ partitionIndex: 1, records })
   await w.time.run(20)
   assert.equal(quick.memories.length, 2)
@@ -307,7 +311,7 @@ test('a busy follower reuses its response buffer, and releases it when the leade
   assert.ok(quick.memories[2] !== quick.memories[0])
 })
 
-test('a response is ignored if the epoch, the log end or the leader has changed since the request', async () => {
+test('ignores a fetch response if the leader epoch, log end offset or leader has changed since the request', async () => {
   for (const change of ['epoch', 'end', 'leader'] as const) {
     await using w = await fixture()
     const log = new FollowedLog()
@@ -323,7 +327,7 @@ test('a response is ignored if the epoch, the log end or the leader has changed 
   }
 })
 
-test('a diverging log is truncated to the shared end and fetched from there', async () => {
+test('truncates a diverging log to the last offset shared with the leader, and resumes fetching there', async () => {
   await using w = await fixture()
   const log = new FollowedLog()
   w.answer({ divergingEpoch: { epoch: 2, endOffset: 3 } })
@@ -343,7 +347,7 @@ test('a log outside the leader’s range restarts at the leader’s start offset
   assert.equal(w.asked().at(-1), '7/1: 0@40')
 })
 
-test('no long poll is sent while a partition queries the leader’s offsets, because ListOffsets would block its extensions', async () => {
+test('uses a short fetch wait while a partition needs ListOffsets, which would block requests that extend the fetch', async () => {
   await using w = await fixture()
   w.state.listed = w.time.sleep(50)
   const waitsMs: number[] = []
@@ -366,7 +370,7 @@ test('no long poll is sent while a partition queries the leader’s offsets, bec
   assert.deepEqual(waitsMs, [5])
 })
 
-test('a leader’s offsets are ignored if the partition has another leader or epoch by then', async () => {
+test('ignores a ListOffsets response if the partition’s leader or leader epoch has changed since the request', async () => {
   for (const change of ['removed', 'new epoch'] as const) {
     await using w = await fixture()
     const log = new FollowedLog()
@@ -383,7 +387,7 @@ test('a leader’s offsets are ignored if the partition has another leader or ep
   }
 })
 
-test('a partition whose fetch is rejected backs off, and the others continue', async () => {
+test('backs off a partition whose fetch is rejected, and keeps fetching the other partitions', async () => {
   await using w = await fixture()
   const [refused, other] = [new FollowedLog(0), new FollowedLog(1)]
   w.answer(refusal('NOT_LEADER_OR_FOLLOWER'), { partitionIndex: 1, records: BYTES })
@@ -396,7 +400,7 @@ test('a partition whose fetch is rejected backs off, and the others continue', a
       .asked()
       .slice(1)
       .some((one) => one.includes('0@5')),
-    'not before its backoff is over',
+    'the partition is not fetched before its backoff ends',
   )
   await w.time.run(BACKOFF_MS)
   assert.ok(w.asked().at(-1)!.includes('0@5') || w.asked().some((one, i) => i > 1 && one.includes('0@5')))
@@ -420,7 +424,7 @@ test('a partition in backoff is fetched immediately when its leader epoch change
   assert.equal(w.requests[1]!.topics[0]!.partitions[0]!.currentLeaderEpoch, 4)
 })
 
-test('if the leader has evicted the fetch session, a new one starts immediately with all partitions', async () => {
+test('immediately starts a new fetch session with all partitions if the leader has evicted the session', async () => {
   for (const error of ['FETCH_SESSION_ID_NOT_FOUND', 'INVALID_FETCH_SESSION_EPOCH'] as const) {
     await using w = await fixture()
     w.answer({ records: BYTES })
@@ -431,7 +435,7 @@ test('if the leader has evicted the fetch session, a new one starts immediately 
   }
 })
 
-test('a leader that creates no session receives a full fetch each time', async () => {
+test('always sends full fetch requests if the leader creates no fetch session', async () => {
   await using w = await fixture()
   w.state.session = 0
   w.answer({ records: BYTES })
@@ -461,16 +465,16 @@ test('backs off from a leader that keeps closing the connection', async () => {
   assert.ok(w.requests.length >= 5 && w.requests.length <= 20, `${w.requests.length} in five seconds`)
 })
 
-test('reconnects to a leader that treats this broker as a client, so that the broker can prove its identity', async () => {
+test('reconnects to authenticate as a broker if the leader treats the connection as a client connection', async () => {
   await using w = await fixture()
   w.answer(refusal('TOPIC_AUTHORIZATION_FAILED'))
   w.answer(refusal('NOT_LEADER_OR_FOLLOWER'))
   w.fetcher.add(new FollowedLog())
   await w.time.run(5 * BACKOFF_MS)
-  assert.equal(w.leader.count(ApiVersions), 2, 'the first request of each connection')
+  assert.equal(w.leader.count(ApiVersions), 2, 'each connection begins with an ApiVersions request')
 })
 
-test('two refused connections in a row are reported once', async () => {
+test('reports the leader once after two consecutive refused connections', async () => {
   await using w = await fixture()
   w.state.address = { host: 'leader', port: PORT + 1 }
   w.fetcher.add(new FollowedLog())
@@ -481,7 +485,7 @@ test('two refused connections in a row are reported once', async () => {
   assert.ok(w.requests.length > 0)
 })
 
-test('a leader without an address is retried until it has one', async () => {
+test('retries connecting to a leader until its address is known', async () => {
   await using w = await fixture()
   w.state.address = undefined
   w.fetcher.add(new FollowedLog())
@@ -512,7 +516,7 @@ test('a leader still receives fetches while all its partitions are throttled', a
   assert.ok(w.fetcher.answers >= 5, `${w.fetcher.answers} responses in ten seconds`)
   assert.ok(
     w.requests.every(({ topics }) => topics.length === 0),
-    'and for no partition',
+    'the fetches list no partition',
   )
 })
 
@@ -527,6 +531,6 @@ test('a leader still receives fetches while all its partitions wait for a slow d
   assert.ok(w.fetcher.answers >= 5, `${w.fetcher.answers} responses in ten seconds`)
   assert.ok(
     w.requests.slice(1).every(({ topics }) => topics.length === 0),
-    'and for no partition',
+    'the fetches list no partition',
   )
 })

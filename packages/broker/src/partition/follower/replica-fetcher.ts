@@ -2,12 +2,12 @@
  * Fetches all partitions that this broker follows from one leader, in a loop with one fetch session, and appends the records. At most one
  * fetch is in flight.
  *
- * A fetch offset reports to the leader how far the follower has fsynced. So a partition is fetched again only after its last append is
- * fsynced. A partition with a slow fsync leaves the session meanwhile, so that one slow log does not delay the others. Throttled partitions
- * leave it while the quota is exhausted.
+ * The fetch offset reports to the leader how far the follower has fsynced, so a partition is fetched again only after its last append is
+ * fsynced. A partition with a slow fsync is removed from the fetch session in the meantime, so that one slow log does not delay the others.
+ * Throttled partitions are removed from the session while the quota is exhausted.
  *
- * Producers wait for the fetch offset. So a partition that becomes ready while a fetch is waiting at the leader is added to that fetch
- * immediately, by a second request.
+ * Producers with `acks=all` wait until the leader receives the new fetch offset. So if a partition becomes ready while a fetch is waiting
+ * at the leader, a second request adds it to that fetch immediately. This is called extending the fetch.
  */
 
 import { allocateForReads, type Deferred, deferred, type Random } from '@ottla/base'
@@ -52,29 +52,46 @@ type PartitionAnswer = FetchAnswer['responses'][number]['partitions'][number]
 
 /** The first version with topic ids, the broker's epoch, and the follower's high watermark. */
 const FETCH_VERSION_MIN = 17
-/** How long the next fetch waits for the appends of the previous one. A slower partition is omitted from it. */
+/**
+ * How long the next fetch waits for the appends of the previous fetch. A partition whose append takes longer is omitted from the next
+ * fetch.
+ */
 const SYNC_WAIT_MS = 10
-/** The maximum wait of a fetch that omits a partition and cannot be extended. That partition will soon be ready again. */
+/**
+ * The maximum wait of a fetch that omits a partition and cannot be extended. It is short because the omitted partition will soon be ready
+ * again.
+ */
 const INCOMPLETE_WAIT_MS = 5
 /** The minimum interval between two requests that extend a fetch, so that partitions which are fsynced one by one share requests. */
 const EXTENSION_PAUSE_MS = 2
-/** The connect timeout. The kernel retransmits with exponential backoff, so a new attempt is faster than a longer wait. */
+/**
+ * The connect timeout. The kernel retransmits with exponential backoff, so a new connection attempt succeeds sooner than a longer wait
+ * would.
+ */
 const CONNECT_MS_MAX = 5_000
 const RECONNECT_FIRST_MS = 50
 const RECONNECT_MAX_MS = 1000
-/** The maximum interval between two fetches from a leader. The quota is then checked again, because it may have been raised. */
+/**
+ * The maximum interval between two fetches from a leader. The quota is also rechecked at this interval, because it may have been raised.
+ */
 const UNASKED_MS_MAX = 1000
 const NO_MEMORY = Buffer.alloc(0)
-/** Smaller responses, such as empty fetches and other APIs, use newly allocated buffers. */
+/**
+ * The minimum size of a response that uses the reusable buffer. Smaller responses, such as empty fetches and those of other APIs, use newly
+ * allocated buffers.
+ */
 const KEPT_BYTES_MIN = 4096
-/** The start offset of the partition, and of the leader's local log. They differ only with tiered storage. */
+/**
+ * The ListOffsets timestamps for the start offset of the partition, and for that of the leader's local log. The two offsets differ only
+ * with tiered storage.
+ */
 const EARLIEST = -2
 const EARLIEST_LOCAL = -4
 const LATEST = -1
 
 /**
- * The number of consecutive refused connections, tens of milliseconds apart, after which the leader is reported. A starting broker listens
- * before it leads a partition.
+ * The number of consecutive refused connections, tens of milliseconds apart, after which the leader is reported as down. A broker that is
+ * starting is not reported by mistake, because it listens before it leads any partition.
  */
 const REFUSALS_SUSPICIOUS = 2
 
@@ -97,7 +114,10 @@ export class ReplicaFetcher implements AsyncDisposable {
   #connection: BrokerConnection | null = null
   #failures = 0
   #refusals = 0
-  /** Counts evidence that the leader is responsive: complete responses, and checks that found new bytes of a partial one. */
+  /**
+   * The number of times that the leader has proved responsive: each complete response counts, and so does each check that finds new bytes
+   * of a partial response.
+   */
   answers = 0
   /** Bytes that the connection had received at the last `notePart`. */
   #receivedBytes = 0
@@ -110,8 +130,8 @@ export class ReplicaFetcher implements AsyncDisposable {
   /** Whether a fetch is in flight to which partitions can be added. */
   #isExtensible = false
   /**
-   * The number of partitions that are querying the leader's offsets. Queued after a waiting fetch, their requests would block its
-   * extensions.
+   * The number of partitions that are querying the leader's offsets. Their ListOffsets requests would be queued behind a waiting fetch, and
+   * would block the requests that extend that fetch.
    */
   #resetCount = 0
   /** Whether a call of `#extendFetches` is scheduled. */
@@ -131,7 +151,7 @@ export class ReplicaFetcher implements AsyncDisposable {
     return this.#followed.count
   }
 
-  /** Follows the partition from its current position. A partition that is already followed is fetched again immediately. */
+  /** Starts to fetch the partition from its current position. If the partition is already followed, it is fetched again immediately. */
   add(partition: FollowedPartition): void {
     this.#followed.add(partition)
     this.#noteReady()
@@ -141,20 +161,26 @@ export class ReplicaFetcher implements AsyncDisposable {
     if (this.#followed.get(partition)?.partition === partition) this.#followed.remove(partition)
   }
 
-  /** The next fetch reports the partition's new state to the leader. */
+  /** Marks the partition as changed, so that the next fetch reports its new state to the leader. */
   changed(partition: FollowedPartition): void {
     const followed = this.#followed.get(partition)
     if (followed?.partition === partition) this.#followed.changed(followed)
   }
 
-  /** Called periodically, so that a leader that sends a large response over a slow network is not considered unresponsive. */
+  /**
+   * Checks whether part of a response has arrived. Called periodically, so that a leader that sends a large response over a slow network is
+   * not considered unresponsive.
+   */
   notePart(): void {
     const { receivedBytes = 0 } = this.#connection ?? {}
     if (receivedBytes > this.#receivedBytes) this.answers++
     this.#receivedBytes = receivedBytes
   }
 
-  /** Called for an unresponsive leader. A new connection may take another route, or be refused. */
+  /**
+   * Called when the leader is unresponsive. A new connection may take another network route, or be refused, which shows that the leader is
+   * down.
+   */
   reconnect(): void {
     this.#connection?.giveUp('the leader is unresponsive')
   }
@@ -192,8 +218,8 @@ export class ReplicaFetcher implements AsyncDisposable {
   }
 
   /**
-   * Waits until a partition may be ready. Returns true if an empty fetch is due: a throttle or a slow local disk has prevented fetches for
-   * so long that the leader would be considered unresponsive.
+   * Waits until a partition may be ready. Returns true if an empty fetch is due as a heartbeat, because a throttle or a slow local disk has
+   * prevented fetches for so long that the leader would be considered unresponsive.
    */
   async #waitUntilReady(): Promise<boolean> {
     const { quota, clock, timers } = this.#options
@@ -213,8 +239,8 @@ export class ReplicaFetcher implements AsyncDisposable {
 
   async #fetch(wasAnyReady: boolean): Promise<void> {
     const connection = await this.#connected()
-    // Connecting takes time, so the partitions may have another leader by now, possibly this broker. If no partition was ready before, this
-    // fetch only probes the leader (`#waitUntilReady`).
+    // Connecting takes time, so the partitions may have another leader by now, possibly this broker. If no partition was ready before
+    // connecting either, this fetch is only a heartbeat (see `#waitUntilReady`).
     if (!this.#prepareFetch() && wasAnyReady) return
     const { session, isAnyWorking, isAnyReady } = this.#followed
     // The leader closes a fetch session that has no partitions.
@@ -232,8 +258,8 @@ export class ReplicaFetcher implements AsyncDisposable {
       return
     }
     session.answered(answer.sessionId)
-    // The leader had no records during the whole wait, so release the buffer. A short wait proves nothing: the omitted partitions may have
-    // records.
+    // Release the buffer if the leader had no records during a full-length wait. An empty response after a short wait does not show that
+    // the leader is idle, because the omitted partitions may have records.
     if (answer.responses.length === 0 && !isShort) this.#memory = NO_MEMORY
     await this.#handleResponse(answer)
   }
@@ -249,8 +275,8 @@ export class ReplicaFetcher implements AsyncDisposable {
   }
 
   /**
-   * Returns the buffer for a response. It can be reused, because at most one fetch is in flight, and its records are appended before the
-   * next one is sent.
+   * Returns the buffer for a response. The buffer can be reused because at most one fetch is in flight, and the records of a response are
+   * appended before the next fetch is sent.
    */
   #memoryFor(bytes: number): Buffer {
     if (bytes < KEPT_BYTES_MIN) return Buffer.allocUnsafe(bytes)
@@ -316,7 +342,8 @@ export class ReplicaFetcher implements AsyncDisposable {
       )
       return this.#resetToLeader(partition, recoveredEpoch)
     }
-    // The connection was opened before this broker knew that the leader has an authorizer, so it carried no proof (peer-network.ts).
+    // The connection was opened before this broker knew that the leader has an authorizer, so this broker did not prove its identity on it
+    // (peer-network.ts).
     if (name === 'TOPIC_AUTHORIZATION_FAILED') this.#connection?.giveUp('the leader treats this broker as a client')
     this.#options.logger.debug('The leader rejected a fetch; retrying later', {
       event: 'replica.fetch-rejected',
@@ -336,7 +363,8 @@ export class ReplicaFetcher implements AsyncDisposable {
   }
 
   async #leaderOffsets(partition: FollowedPartition): Promise<LeaderRange> {
-    // This broker's metadata may not show the tiering yet. It would then mistake its log start offset for the partition's.
+    // Request the local log start offset only if this broker's metadata shows that the topic is tiered. Otherwise this broker would mistake
+    // its own log start offset for the partition's start offset.
     const earliest = partition.isTiered ? EARLIEST_LOCAL : EARLIEST
     const startOffset = await this.#listOffset(partition, earliest)
     const tieredStartOffset = earliest === EARLIEST_LOCAL ? await this.#listOffset(partition, EARLIEST) : null
@@ -387,7 +415,8 @@ export class ReplicaFetcher implements AsyncDisposable {
     this.#prepareFetch()
     const extension = this.#followed.session.extension()
     if (extension === null) return false
-    // The response is empty, and follows the response to the waiting fetch. If the request fails, so does the next fetch.
+    // The response to an extension is empty, and arrives after the response to the waiting fetch. Its errors can be ignored: if this
+    // request fails, the next fetch fails too.
     const request = { ...extension, extendsLast: true, maxWaitMs: 0 }
     this.#request(this.#connection!, request).catch(() => {})
     return true
@@ -432,7 +461,7 @@ export class ReplicaFetcher implements AsyncDisposable {
     return this.#connection
   }
 
-  /** Closes the connection. The next one fetches again whatever was in flight. */
+  /** Closes the connection and backs off. Any fetch that was in flight is retried on the next connection. */
   async #reconnectLater(error: unknown): Promise<void> {
     await this.#connection?.[Symbol.asyncDispose]()
     this.#connection = null

@@ -29,7 +29,7 @@ function asked(session: ReplicaSession, ...entries: readonly SessionEntry[]) {
   }
 }
 
-test('the first request lists all partitions, later ones only changes, and omitted partitions are forgotten', () => {
+test('the first request lists all partitions, and later requests list only changed and forgotten partitions', () => {
   const session = new ReplicaSession()
   assert.deepEqual(asked(session, entry(0, 5), entry(1, 7)), { epoch: 0, named: [[0, 5], [1, 7]], forgotten: [] }) // biome-ignore format: a table
   session.answered(9)
@@ -44,7 +44,7 @@ test('the first request lists all partitions, later ones only changes, and omitt
   assert.deepEqual(
     asked(session, entry(1, 7)),
     { epoch: 4, named: [], forgotten: [] },
-    'and returns before the next request',
+    'the partition is added again before the next request',
   )
 })
 
@@ -58,7 +58,7 @@ test('after a lost session, or if the leader creates none, the next request is a
   assert.deepEqual(asked(session), { epoch: 0, named: [[0, 5]], forgotten: [] })
 })
 
-test('an extension lists only partitions that are new to the leader, and the next request lists the rest', () => {
+test('a request that extends a fetch lists only newly added partitions, and the next request lists the other changes', () => {
   const session = new ReplicaSession()
   asked(session, entry(0, 5), entry(1, 7))
   session.answered(9)

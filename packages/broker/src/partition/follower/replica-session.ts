@@ -1,7 +1,7 @@
 /**
- * The follower's side of a fetch session (KIP-227): tracks the leader's cached state of each partition, and so which partitions the next
- * request must list. Pure. A partition that temporarily cannot be fetched is removed from the session, and added again later. The cost of a
- * request depends on the changes since the last one, not on the number of partitions.
+ * The follower's side of a fetch session (KIP-227). Tracks the state that the leader has cached for each partition, which determines the
+ * partitions that the next request must list. Performs no I/O. A partition that temporarily cannot be fetched is removed from the session,
+ * and added again later. The cost of a request depends on the changes since the previous request, not on the number of partitions.
  */
 
 import { assert } from '@ottla/base'
@@ -35,7 +35,7 @@ export class ReplicaSession {
   #told = new Map<string, SessionEntry>()
   /** Keys of partitions for which `#asked` and `#told` may differ. */
   #changed = new Set<string>()
-  /** Keys of partitions that the next request removes from the session, even if they are fetched. */
+  /** The keys of the partitions that the next request removes from the session although they are still being fetched: see `rejoin`. */
   readonly #rejoining = new Set<string>()
 
   /** The number of partitions that are fetched. */
@@ -61,8 +61,8 @@ export class ReplicaSession {
   }
 
   /**
-   * Makes the leader send the partition's offsets again, which it otherwise does only when they or the leader epoch change. The next
-   * request removes the partition from the session, and a later one adds it.
+   * Makes the leader send the partition's offsets again. The leader otherwise sends them only when they or the leader epoch change. The
+   * next request removes the partition from the session, and a later request adds it back.
    */
   rejoin(partition: NamedPartition): void {
     const key = keyOf(partition)
@@ -82,8 +82,9 @@ export class ReplicaSession {
   }
 
   /**
-   * Returns the session fields of a request that extends the one in flight, or null if there is nothing to add. It lists only partitions
-   * that are new to the leader, because the response to the request in flight is checked against `told`.
+   * Returns the session fields of a request that extends the fetch in flight, or null if there is nothing to add. The request lists only
+   * partitions that are not in the leader's session yet: the other entries must not change, because the response to the fetch in flight is
+   * validated against them (`told`).
    */
   extension(): SessionRequest | null {
     assert(this.isOpen, 'Only an open session is extended')
@@ -130,7 +131,7 @@ export class ReplicaSession {
     this.#epoch = sessionId === 0 ? 0 : Math.max(1, this.#epoch)
   }
 
-  /** Called if the response was lost or the leader has evicted the session. The next request is a full one. */
+  /** Called if the response was lost or the leader has evicted the session. The next request is a full fetch. */
   reset(): void {
     this.#id = 0
     this.#epoch = 0

@@ -53,7 +53,8 @@ export class Acknowledgements {
 
   /**
    * Called for a duplicate of the batch that ends at `lastOffset`. The original may have had different `acks`, so it can be visible before
-   * it is durable. A duplicate waits for the end of the log instead of the end of the batch, because waiters need ascending offsets.
+   * it is durable. The duplicate waits for the log end offset instead of its own last offset, because waiters must be added in ascending
+   * offset order.
    */
   duplicate(request: AckRequest, { lastOffset, highWatermark }: { lastOffset: number; highWatermark: number }): void {
     const { acks, waiter } = request
@@ -68,7 +69,7 @@ export class Acknowledgements {
     this.#awaitCommit(request)
   }
 
-  /** Starts an fsync for an `acks=all` batch that begins at `baseOffset`. One fsync serves all such batches of an event loop turn. */
+  /** Starts an fsync for an `acks=all` batch that begins at `baseOffset`. One fsync covers all such batches of an event loop iteration. */
   #startSync(baseOffset: number): void {
     const log = this.#log
     if (!log.isCaching && this.#unsynced.add(baseOffset, log)) log.startSync()
@@ -121,14 +122,14 @@ export class Acknowledgements {
 }
 
 /**
- * The `acks=all` batches of a leader's log that are not fsynced yet. From the first of them on, no record is committed before it is
- * fsynced.
+ * Tracks the `acks=all` batches of a leader's log that are not fsynced yet. No record at or after the first of these batches is committed
+ * before it is fsynced.
  */
 class UnsyncedBatches {
-  /** Base offset of the first batch of each turn of the event loop, ascending. */
+  /** The base offset of the first unsynced batch of each event loop iteration, in ascending order. */
   readonly #firsts: number[] = []
 
-  /** Base offset of the first such batch; Infinity if there is none. */
+  /** The base offset of the first unsynced `acks=all` batch; Infinity if there is none. */
   get from(): number {
     return this.#firsts[0] ?? Infinity
   }
@@ -140,10 +141,11 @@ class UnsyncedBatches {
   add(baseOffset: number, log: Log): boolean {
     const { syncedOffset, logEndOffset } = log
     assert(baseOffset < logEndOffset, 'The batch is in the log')
-    // A duplicate batch may already be fsynced, and wait only for followers. No further fsync would remove it from the list.
+    // A duplicate batch may already be fsynced, and be waiting only for followers. It must not be added, because no further fsync would
+    // remove it from the list.
     if (syncedOffset >= logEndOffset) return false
     const last = this.#firsts.at(-1)
-    // The batches of one turn are written and fsynced together.
+    // The batches of one event loop iteration are written and fsynced together.
     if (last !== undefined && last >= log.writtenOffset) return false
     const first = Math.max(baseOffset, syncedOffset)
     assert(last === undefined || last <= first, 'Unsynced batches are in the order of the log')

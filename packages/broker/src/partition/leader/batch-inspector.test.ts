@@ -45,16 +45,16 @@ function zeros(codec: Codec, bytes: number) {
 }
 
 function later(inspection: unknown): Promise<InspectedCopy> {
-  assert.ok(inspection instanceof Promise, 'The batch goes to the thread')
+  assert.ok(inspection instanceof Promise, 'The batch is passed to the worker thread')
   return inspection
 }
 
-test('an uncompressed batch is left to its leader, regardless of size', () => {
+test('leaves the inspection of an uncompressed batch to the partition leader, regardless of its size', () => {
   assert.equal(open().begin().inspect(zeros('none', 1_000_000), { rules: RULES }), null)
 })
 
 for (const codec of CODECS.slice(1)) {
-  test(`${codec}: a small batch is inspected inline, and one that decompresses to megabytes in the worker`, async () => {
+  test(`${codec}: inspects a small batch inline, and a batch that decompresses to megabytes in the worker thread`, async () => {
     const { time, begin, payer } = open()
     const inspected = { kind: 'inspected', rewritten: null, maxTimestamp: NOW_MS }
     assert.deepEqual(begin().inspect(zeros(codec, 10_000), { rules: RULES }), inspected)
@@ -91,14 +91,14 @@ test('the worker returns the same result as the event loop, for valid and invali
   assert.equal(kinds.size, 5, [...kinds].join())
 })
 
-test('a batch that the topic compresses goes to the worker unless it is tiny', () => {
+test('passes a batch that the topic must compress to the worker thread, unless the batch is tiny', () => {
   const leader = { rules: { ...RULES, compression: 'gzip' as const } }
   const { begin } = open()
   assert.ok(!(begin().inspect(zeros('none', 1000), leader) instanceof Promise))
   assert.ok(begin().inspect(zeros('none', 100_000), leader) instanceof Promise)
 })
 
-test('small batches go to the worker once the budget of a turn is used, and the next turn has a new budget', async () => {
+test('passes small batches to the worker once the codec time budget of an event loop iteration is spent, until the next', async () => {
   const { time, begin } = open()
   const batch = zeros('gzip', 100_000)
   const answers = Array.from({ length: 100 }, () => begin().inspect(batch, { rules: RULES }))
@@ -108,7 +108,7 @@ test('small batches go to the worker once the budget of a turn is used, and the 
   assert.ok(!(begin().inspect(batch, { rules: RULES }) instanceof Promise))
 })
 
-test('a later batch of the request for the same partition waits too, and one for another partition does not', async () => {
+test('a batch in the worker delays later batches of the request for the same partition, but not for other partitions', async () => {
   const { time, begin } = open()
   const [request, leader] = [begin(), { rules: RULES }]
   const order: string[] = []
@@ -119,7 +119,7 @@ test('a later batch of the request for the same partition waits too, and one for
   assert.deepEqual(order, ['first', 'second'])
 })
 
-test('requests share the worker fairly, and their copies are charged to the request memory', async () => {
+test('requests share the worker fairly, and their copied batches are charged to the request memory', async () => {
   const { time, begin, frames } = open()
   const [long, short] = [zeros('zstd', 12_000_000), zeros('zstd', 5_000_000)]
   const order: string[] = []
@@ -131,7 +131,7 @@ test('requests share the worker fairly, and their copies are charged to the requ
   assert.deepEqual([order, frames.usedBytes], [['long', 'short', 'long', 'long'], 0])
 })
 
-test('the decompression limit of a request applies across all its jobs', async () => {
+test('the decompression limit of a request applies across all its worker jobs', async () => {
   const { time, begin } = open()
   const [request, batch] = [begin(), zeros('zstd', 60 * 1024 * 1024)]
   const waiting = Array.from({ length: 10 }, () => later(request.inspect(batch, { rules: RULES })))
@@ -139,7 +139,7 @@ test('the decompression limit of a request applies across all its jobs', async (
   assert.deepEqual(kinds, [...Array(8).fill('inspected'), 'refused', 'refused'])
 })
 
-test('batches that are corrupt at their end are charged, and yield the worker to other requests', async () => {
+test('batches that are corrupt at their end count against the limits, and do not starve other requests of the worker', async () => {
   const { time, begin, payer } = open()
   const corrupt = zeros('gzip', 5_000_000)
   corrupt.buffer[corrupt.end - 6]! ^= 0xff
@@ -154,7 +154,7 @@ test('batches that are corrupt at their end are charged, and yield the worker to
   assert.ok(payer.chargedMs >= 3 * 15, `${payer.chargedMs} ms`)
 })
 
-test('if the worker fails, the event loop inspects the batches, the failure is logged once, and the worker is retried', async () => {
+test('if the worker fails, inspects batches on the event loop, logs the failure once, and retries the worker later', async () => {
   let runs = 0
   const threads: Threads = {
     run: () => Promise.reject(new JobError(`Thread ${++runs} has ended`, { code: null })),
@@ -174,7 +174,7 @@ test('if the worker fails, the event loop inspects the batches, the failure is l
   assert.equal(runs, 2)
 })
 
-test('when the broker stops, waiting batches fail so that their producers look for another leader', async () => {
+test('fails queued batches when the broker stops, so that their producers look for another leader', async () => {
   const logger = new MemoryLogger()
   const { time, begin, inspector, frames } = open({ logger })
   const waiting = later(begin().inspect(zeros('lz4', 5_000_000), { rules: RULES }))

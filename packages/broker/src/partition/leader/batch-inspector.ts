@@ -2,13 +2,14 @@
  * Decides on which thread producers' batches are decompressed and compressed, and owns the worker thread (inspection-job.ts).
  *
  * Passing a megabyte to the worker costs 2 ms of CPU time. So a batch stays on the event loop if its codecs need at most 2 ms, and codecs
- * have not used much of this turn yet. All other batches are copied, and the copies are charged to the client's request memory. The worker
- * receives part of one request at a time, so that requests are served fairly.
+ * have not yet used much time in this event loop iteration. All other batches are copied to the worker, and the copies are charged to the
+ * client's request memory. The worker receives part of one request at a time, so that requests are served fairly.
  *
- * The leader inspects a batch that needs no codec itself, because copying it to the worker would take longer than the checksum.
+ * A batch that needs no codec is inspected by the leader directly, because copying it to the worker would take longer than computing its
+ * checksum.
  *
- * A batch with a schema id that the registry has not confirmed yet (schema-ids.ts) takes the way through the worker too, and then waits
- * for the registry. So the later batches of its connection cannot overtake it.
+ * A batch with a schema id that the registry has not confirmed yet (schema-ids.ts) also goes through the worker's queue, and then waits for
+ * the registry. This prevents later batches on the same connection from overtaking it.
  */
 import { type ByteBudget, type Deferred, deferred } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -27,18 +28,18 @@ import {
 import type { SchemaIds } from './schema-ids.ts'
 import { NOTHING_UNPACKED } from './unpacked-bytes.ts'
 
-/** The limits on the estimated codec time on the event loop: for one batch, and for all batches of a turn. */
+/** The limits on the estimated codec time on the event loop: for one batch, and for all batches of one event loop iteration. */
 const BATCH_MS_MAX = 2
 const TURN_MS_MAX = 8
 /** No further batch is added to a job once it has reached this size. */
 const JOB_BYTES_MAX = 1024 * 1024
-/** After the worker has failed, its work runs on the event loop for this long. */
+/** How long batches are inspected on the event loop after the worker has failed, before the worker is retried. */
 const THREAD_RETRY_MS = 60_000
 
 const NO_REGISTRY = 'The topic requires schema ids, but this broker runs without the schema registry'
 
 export interface BatchInspectorOptions {
-  /** The inspector disposes the threads. */
+  /** The inspector takes ownership of these threads and disposes them. */
   readonly threads: Threads
   readonly clock: Clock
   readonly timers: Timers
@@ -74,7 +75,7 @@ export class BatchInspector implements AsyncDisposable {
   readonly #options: BatchInspectorOptions
   readonly #scratch = new Scratch()
   readonly #stop = new AbortController()
-  /** The estimated codec time in this turn. */
+  /** The estimated codec time spent in the current event loop iteration. */
   #turnMs = 0
   #threadFailedMs = Number.NEGATIVE_INFINITY
 
@@ -104,7 +105,8 @@ export class BatchInspector implements AsyncDisposable {
     const inspection = inspectBatch(asked, rules)
     if (this.#turnMs === 0) timers.endOfTurn(this.#endTurn)
     this.#turnMs += bytes * byteMs
-    // The batch may exceed only the event loop's limit. The worker applies the real limits.
+    // The batch may exceed only the smaller decompression limit of the event loop, so it is passed to the worker, which applies the real
+    // limits.
     if (inspection.kind === 'refused') return inspection.error === 'MESSAGE_TOO_LARGE' ? null : inspection
     for (const use of inspection.schemaUses ?? []) {
       if (this.#options.schemaIds?.check(use, rules.schemas!) !== null) return null
@@ -122,7 +124,7 @@ export class BatchInspector implements AsyncDisposable {
         const message = await schemaIds.check(use, schemas!)
         if (message !== null) return invalidRecord({ batchIndex: use.batchIndex, message })
       } catch {
-        // The port logs the cause. Producers retry this error.
+        // The `SchemaIds` implementation logs the cause. Producers retry on this error.
         return refuse('KAFKA_STORAGE_ERROR', 'Cannot validate schema ids: the schema registry is unavailable')
       }
     }
@@ -143,13 +145,13 @@ export class BatchInspector implements AsyncDisposable {
       if (result !== null) return result
     }
     if (signal.aborted) return null
-    // Other clients are served between two jobs.
+    // Yield to the event loop between two jobs, so that other clients are served.
     await timers.sleep(0)
     const steps = inspect(input)
     for (let step = steps.next(); ; step = steps.next()) if (step.done) return step.value
   }
 
-  /** This happens, for example, in an application whose bundler has omitted the worker's file. */
+  /** Handles a failure of the worker thread, for example in an application whose bundler has omitted the worker's file. */
   #threadFailed(error: unknown): null {
     const { clock, logger } = this.#options
     const nowMs = clock.monotonicMs()
@@ -179,7 +181,10 @@ export class RequestInspections {
   readonly #payer: Payer
   readonly #options: BatchInspectorOptions
   readonly #waiting: WaitingBatch[] = []
-  /** The leaders with a batch that was passed to the worker; null if there are none. Their later batches must not overtake it. */
+  /**
+   * The partition leaders that have a batch in the worker; null if there are none. Later batches for these partitions must not overtake
+   * that batch.
+   */
   #delayed: Set<Leader> | null = null
   #unpacked = NOTHING_UNPACKED
 
@@ -256,11 +261,11 @@ export class RequestInspections {
 /** Estimates the decompressed size. It is only a hint, which avoids a futile attempt on the event loop. */
 function expectedBytes({ buffer, at, end }: Batch): number {
   const isGzip = codecOf(compressionOf(batchAttributes(buffer, at))) === 'gzip'
-  // gzip ends with the uncompressed size.
+  // The last four bytes of a gzip stream hold the uncompressed size.
   return Math.max(end - at, isGzip ? buffer.readUInt32LE(end - 4) : 0)
 }
 
-/** A partition's rules have further fields, which need not be copied to the worker. */
+/** Returns only the fields of a partition's rules that the worker needs, so that the others are not copied to it. */
 function onlyAppendRules(rules: AppendRules): AppendRules {
   return {
     maxMessageBytes: rules.maxMessageBytes,

@@ -1,5 +1,6 @@
 /**
- * The two cases in which a leader stores a rewritten batch: the topic has another codec, or the record offsets have gaps.
+ * Rewrites a producer's batch before the leader stores it. This is needed in two cases: the topic has a different codec, or the record
+ * offsets have gaps.
  */
 import { assert } from '@ottla/base'
 import {
@@ -73,7 +74,7 @@ export function renumbered(
     producerEpoch: batchProducerEpoch(buffer, at),
     baseSequence: batchBaseSequence(buffer, at),
     transactional: isTransactional(attributes),
-    // Keeps a forbidden LogAppendTime flag, so that the following checks find it.
+    // Preserve a forbidden LogAppendTime flag, so that the subsequent validation still detects it.
     ...(isLogAppendTime(attributes) ? { logAppendTimeMs: batchMaxTimestamp(buffer, at) } : {}),
   })
   const [header, baseMs] = [headerToRewrite(built, 0), headerToRewrite(buffer, at).baseTimestampMs]

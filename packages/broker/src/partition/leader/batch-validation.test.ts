@@ -68,7 +68,7 @@ const sealed =
     sealCrc(batch, 0)
   }
 
-/** Each makes a valid batch invalid in one way, in the order of Kafka's checks. */
+/** Each entry makes a valid batch invalid in one way. The entries are in the order of Kafka's checks. */
 const REFUSALS: readonly (readonly [name: string, error: string, change: Bad, rules?: Partial<AppendRules>])[] = [
   ['a base offset that is not 0', 'INVALID_RECORD', (batch) => void batch.writeInt32BE(1, 4)],
   ['more bytes than max.message.bytes', 'MESSAGE_TOO_LARGE', () => {}, { maxMessageBytes: 70 }],
@@ -112,7 +112,7 @@ test('an invalid batch is rejected with the same error as in Kafka, and a reason
   }
 })
 
-test('a batch with two faults gets the error that Kafka checks first', () => {
+test('a batch with two faults is rejected with the error of the check that Kafka runs first', () => {
   for (let first = 0; first < REFUSALS.length; first++) {
     for (let second = first + 1; second < REFUSALS.length; second++) {
       const [firstName, firstError, firstChange, firstRules] = REFUSALS[first]!
@@ -131,7 +131,7 @@ test('a batch with two faults gets the error that Kafka checks first', () => {
   }
 })
 
-test('a producer may not write transaction markers', () => {
+test('rejects transaction markers sent by a producer', () => {
   const marker = { commit: true, producerId: 1, producerEpoch: 0, coordinatorEpoch: 0, timestampMs: NOW_MS }
   assert.equal(errorOf(buildEndTransactionBatch(marker)), 'INVALID_RECORD')
 })
@@ -156,7 +156,7 @@ test('a batch that is larger than max.message.bytes after recompression is rejec
   assert.equal(errorOf(packed, { maxMessageBytes: 5000 }), 'valid')
 })
 
-test('a batch is stored byte for byte if the topic changes nothing', () => {
+test('stores a batch byte for byte if the topic’s settings require no change to it', () => {
   for (const codec of CODECS) {
     const batch = batchOf({
       codec,
@@ -208,13 +208,13 @@ test('the topic’s compression level is applied', () => {
   assert.ok(small.length < fast.length)
 })
 
-/** A batch whose offsets are 0, 2, 4 …, as old clients compressed them, or have the given spacing. */
+/** Returns a batch whose record offsets are 0, 2, 4 … or have the given spacing, as in compressed batches from old clients. */
 function gapped(codec: Codec, fields: Omit<TestBatch, 'codec'> = {}, step = 2): Buffer {
   const plain = batchOf(fields)
   const section = Buffer.from(plain.subarray(BATCH_OVERHEAD))
   let at = 0
   for (let index = 0; at < section.length; index++) {
-    assert.ok(section[at]! < 0x80 && section[at + 2]! < 0x80, 'A small record with small deltas')
+    assert.ok(section[at]! < 0x80 && section[at + 2]! < 0x80, 'The record length and its deltas each fit into one byte')
     section.writeUInt8(2 * step * index, at + 3)
     at += 1 + section[at]! / 2
   }
@@ -254,7 +254,7 @@ test('records that all have the first offset, as kafka_ex sends them, are renumb
   assert.deepEqual(readRecords(stored(gapped('none', { records }, 0))), readRecords(batchOf({ records })))
 })
 
-test('a renumbered batch is validated too', () => {
+test('validates the records of a batch whose offsets were renumbered', () => {
   const records = [{ key: 'k' }, { key: null }]
   assert.equal(errorOf(gapped('gzip', { records }), { compacted: true }), 'INVALID_RECORD')
   const old = gapped('lz4', { records: [{ timestampMs: NOW_MS - HOUR_MS - 1 }, { timestampMs: NOW_MS - HOUR_MS - 1 }] })
@@ -299,7 +299,7 @@ test('a batch that is too large after decompression gets MESSAGE_TOO_LARGE', () 
   }
 })
 
-test('the batches of a request share a limit that grows with their size', () => {
+test('the batches of a request share a decompression limit that grows with their compressed size', () => {
   const large = batchOf({ codec: 'zstd', records: [{ value: Buffer.alloc(40 * 1024 * 1024).toString() }] })
   const small = batchOf({ codec: 'zstd', records: [{ value: 'x'.repeat(100_000) }] })
   const unpacking = new UnpackedBytes(NOTHING_UNPACKED, 64 * 1024 * 1024)
@@ -319,7 +319,7 @@ test('a large record that is accepted uncompressed is accepted compressed too', 
   assert.equal(errorOf(batchOf({ codec: 'zstd', records })), 'MESSAGE_TOO_LARGE')
 })
 
-test('a compacted topic rejects records without a key, and lists each', () => {
+test('a compacted topic rejects records without a key, and lists each of them in the error', () => {
   const batch = batchOf({ records: [{ key: 'k' }, { key: null }, { key: '' }, { key: null }] })
   const verdict = validate(batch, { compacted: true })
   assert.equal(verdict.kind, 'refused')
@@ -337,7 +337,7 @@ test('an error lists at most 100 invalid records', () => {
   assert.equal(verdict.kind === 'refused' && verdict.recordErrors.length, 100)
 })
 
-test('timestamps are accepted up to the allowed distance from now', () => {
+test('accepts timestamps up to the configured maximum difference from the broker’s time', () => {
   const cases: [timestampMs: number, expected: string][] = [
     [NOW_MS, 'valid'],
     [NOW_MS - HOUR_MS, 'valid'],
@@ -358,7 +358,7 @@ test('timestamps are accepted up to the allowed distance from now', () => {
   for (const [timestampMs] of cases) assert.equal(errorOf(batchOf({ records: [{ timestampMs }] }), unlimited), 'valid')
 })
 
-test('a record without a timestamp does not hide one that is too old', () => {
+test('rejects a timestamp that is too old even if another record in the batch has no timestamp', () => {
   const batch = batchOf({ records: [{ timestampMs: -1 }, { timestampMs: 5 }, {}] })
   const verdict = validate(batch)
   assert.equal(verdict.kind, 'refused')
@@ -369,7 +369,7 @@ test('a record without a timestamp does not hide one that is too old', () => {
   )
 })
 
-test('an invalid timestamp takes precedence over a missing key', () => {
+test('reports INVALID_TIMESTAMP if a batch has both an invalid timestamp and a missing key', () => {
   const batch = batchOf({ records: [{ key: null }, { timestampMs: 5 }] })
   const verdict = validate(batch, { compacted: true })
   assert.equal(verdict.kind, 'refused')
@@ -395,7 +395,7 @@ test('a LogAppendTime topic sets the broker’s time on every batch', () => {
   }
 })
 
-test('a producer’s LogAppendTime flag is rejected where Kafka rejects it, and cleared elsewhere', () => {
+test('rejects a LogAppendTime flag set by a producer in the same cases as Kafka, and clears it otherwise', () => {
   const flagged = batchOf({ logAppendTimeMs: NOW_MS })
   assert.equal(errorOf(flagged, { timestampType: 'LogAppendTime' }), 'INVALID_TIMESTAMP')
   assert.equal(errorOf(batchOf({ records: [{ timestampMs: -1 }], logAppendTimeMs: -1 })), 'INVALID_TIMESTAMP')

@@ -1,6 +1,6 @@
 /**
- * Validates a producer's batch before it is assigned offsets, in Kafka's order, and applies the leader's timestamps and compression. Pure.
- * The log checks sequence numbers, and the partition checks leadership.
+ * Validates a producer's batch before it is assigned offsets, with the checks in Kafka's order, and applies the topic's timestamp type and
+ * compression. Performs no I/O. Sequence numbers are checked by the log, and leadership by the partition.
  *
  * `inspectBatch` does all codec work and does not modify the batch, so it can run in another thread (inspection-job.ts). `validateBatch`
  * sets the timestamps when the batch is appended.
@@ -56,14 +56,14 @@ export interface AppendRules {
   /** The size limit for each record of a compressed batch. */
   readonly maxDecompressedMessageBytes: number
   readonly segmentBytes: number
-  /** `cleanup.policy` contains compact: every record needs a key. */
+  /** Whether `cleanup.policy` contains compact, in which case every record needs a key. */
   readonly compacted: boolean
   readonly timestampType: 'CreateTime' | 'LogAppendTime'
   readonly timestampBeforeMaxMs: number
   readonly timestampAfterMaxMs: number
   /** Codec of stored batches; `producer` keeps the producer's codec. */
   readonly compression: Codec | 'producer'
-  /** Undefined for the codec's default. */
+  /** The compression level; undefined for the codec's default. */
   readonly compressionLevel: number | undefined
   /** Undefined unless the topic requires schema ids. */
   readonly schemas?: SchemaRules | undefined
@@ -74,7 +74,7 @@ export interface RecordError {
   readonly message: string
 }
 
-/** Plain data that holds no reference to the inspected batch's memory. */
+/** The result of inspecting a batch. It is plain data, and holds no reference to the batch's memory. */
 export type Inspection = InspectedBatch | BatchRefusal
 
 interface InspectedBatch {
@@ -113,14 +113,11 @@ export interface BatchToValidate {
   readonly at: number
   readonly end: number
   readonly nowMs: number
-  /** A buffer for decompressed records. All validations can share it, because it is not needed afterwards. */
+  /** A buffer for decompressed records. All validations can share it, because its content is not needed after a validation returns. */
   readonly scratch?: Scratch | undefined
-  /**
-   * Whether a coordinator of this broker wrote the batch. Offsets that a transaction commits have a producer id, but no
-   * sequence number.
-   */
+  /** Whether a coordinator of this broker wrote the batch. A transactional offset commit has a producer id, but no sequence number. */
   readonly isInternal?: boolean
-  /** If omitted, only the per-batch limit applies. */
+  /** The decompression limit of the whole request. If omitted, only the per-batch limit applies. */
   readonly unpacking?: UnpackingLimit | undefined
 }
 
@@ -207,7 +204,10 @@ interface Section {
   readonly end: number
 }
 
-/** A record set that is accepted uncompressed is also accepted compressed, up to the size that consumers can decompress. */
+/**
+ * Returns the limit for the decompressed size of a batch. Records that would be accepted uncompressed are also accepted compressed, up to
+ * the size that consumers can decompress.
+ */
 function decompressedBytesMax({ maxMessageBytes }: AppendRules): number {
   return Math.min(Math.max(DECOMPRESSED_BATCH_BYTES_MAX, maxMessageBytes), DECOMPRESSED_BYTES_MAX)
 }
@@ -229,7 +229,7 @@ function inflate(
     return { buffer: inflated, start: 0, end: inflated.length }
   } catch (error) {
     if (!(error instanceof DecompressionError)) throw error
-    // Corrupt data may fail only at its end, so charge the whole allowance.
+    // Decompression of corrupt data may fail only at the end, so the whole allowance is charged to the request.
     unpacking?.unpacked(allowed)
     return refuse(error.kind === 'too-large' ? 'MESSAGE_TOO_LARGE' : 'INVALID_RECORD', error.message)
   }
@@ -273,7 +273,7 @@ function checkRecords(
   const times = timeRules(batch, rules)
   const base = batchBaseTimestamp(batch.buffer, batch.at)
   const lacksKey = rules.compacted && scan.nullKeyIndex >= 0
-  // A record without a timestamp (−1) hides the minimum of the other records, so such a batch is also scanned again.
+  // A record without a timestamp (−1) masks the minimum timestamp of the other records, so such a batch is also scanned again.
   const oldestIsOutside = base + scan.minTimestampDelta < times.earliestMs
   const timeIsSuspect = times.flagged || oldestIsOutside || isOutside(base + scan.maxTimestampDelta, times)
   return lacksKey || timeIsSuspect ? checkEachRecord(batch, rules, section) : null
@@ -317,8 +317,8 @@ interface TimeRules {
 }
 
 /**
- * On a CreateTime topic each timestamp except −1 must be near the current time. The producer's LogAppendTime bit is rejected on a
- * LogAppendTime topic, and in a batch without timestamps.
+ * Returns the timestamp rules for the batch. On a CreateTime topic, each timestamp except −1 must be close to the current time. A
+ * LogAppendTime bit set by the producer is rejected on a LogAppendTime topic, and in a batch without timestamps.
  */
 function timeRules({ buffer, at, nowMs }: BatchToValidate, rules: AppendRules): TimeRules {
   const flag = isLogAppendTime(batchAttributes(buffer, at))

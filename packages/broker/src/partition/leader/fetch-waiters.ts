@@ -1,7 +1,8 @@
 /**
- * The listeners that are notified when a partition changes: fetch session entries, which wake the waiting fetch
- * (handlers/fetch-session/session-partitions.ts), share partitions, and coordinators, which wait for the high watermark
- * (coordinator/runtime/machine-runner.ts).
+ * The listeners that are notified when a partition changes. They are:
+ * - fetch session entries, which wake the waiting fetch (handlers/fetch-session/session-partitions.ts);
+ * - share partitions;
+ * - coordinators, which wait for the high watermark (coordinator/runtime/machine-runner.ts).
  */
 import type { PartitionListener } from './partition-requests.ts'
 
@@ -27,7 +28,7 @@ export class FetchWaiters {
     for (const waiter of this.#waiters ?? []) waiter.wake()
   }
 
-  /** Followers also read records that are not committed yet. */
+  /** Wakes only the followers' fetches, because followers also read records that are not committed yet. */
   wakeFollowers(): void {
     for (const waiter of this.#waiters ?? []) if (waiter.isFollower === true) waiter.wake()
   }

@@ -4,7 +4,7 @@ import { buildEndTransactionBatch } from '@ottla/protocol/records'
 import { LogFixture } from '@ottla/storage/testing/log-fixture.ts'
 import { HighWatermark } from './high-watermark.ts'
 
-test('a replica without consumers forgets a transaction as soon as its marker is committed', async () => {
+test('discards the state of a transaction once its marker is committed, even if no consumer reads the partition', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   const highWatermark = new HighWatermark(log, 0)

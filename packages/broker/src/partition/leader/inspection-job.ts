@@ -8,9 +8,12 @@ import { batchAttributes, type Codec, codecOf, compressionOf, Scratch } from '@o
 import { type AppendRules, type Inspection, inspectBatch } from './batch-validation.ts'
 import { UnpackedBytes, type UnpackedSoFar } from './unpacked-bytes.ts'
 
-/** The job ends after this much estimated time, so that the requests of other connections can use the worker. */
+/** The estimated codec time after which a job ends, so that the requests of other connections can use the worker. */
 const JOB_MS_MAX = 10
-/** Approximate times per million uncompressed bytes. The work is estimated, not measured, so that simulations are deterministic. */
+/**
+ * The approximate codec time per million uncompressed bytes. The time is estimated rather than measured, so that simulations are
+ * deterministic.
+ */
 const UNPACK_MS: Readonly<Record<Codec, number>> = { none: 0, lz4: 0.5, snappy: 0.5, zstd: 1, gzip: 3 }
 const PACK_MS: Readonly<Record<Codec, number>> = { none: 0.5, lz4: 2, snappy: 2, zstd: 5, gzip: 25 }
 
@@ -22,7 +25,10 @@ export interface InspectionInput {
 }
 
 export interface InspectionResult {
-  /** The job may end early, but it inspects at least the first batch. A Buffer arrives as a Uint8Array in another thread. */
+  /**
+   * The results for the leading batches: the job may end early, but inspects at least the first batch. A Buffer in a result arrives as a
+   * Uint8Array in another thread.
+   */
   readonly inspections: readonly Inspection[]
   readonly unpacked: UnpackedSoFar
   readonly estimatedMs: number

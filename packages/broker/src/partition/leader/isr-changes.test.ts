@@ -55,7 +55,7 @@ const each =
   ({ partitions }) =>
     partitions.map(() => answer)
 
-test('proposals of one turn share a request', async () => {
+test('sends ISR proposals from the same event loop iteration in one request', async () => {
   const w = fixture(each(WRITTEN))
   w.propose(0)
   w.propose(1)
@@ -76,7 +76,7 @@ test('proposals of one turn share a request', async () => {
   assert.equal(w.asked.length, 1, 'the image reports the committed change')
 })
 
-test('proposals made while a request is in flight go into the next one', async () => {
+test('sends proposals made while a request is in flight in the next request', async () => {
   const w = fixture(async (request) => {
     await w.time.sleep(30)
     return each(WRITTEN)(request)
@@ -91,7 +91,7 @@ test('proposals made while a request is in flight go into the next one', async (
   assert.deepEqual(w.indexesAsked(), [[0], [1, 2]])
 })
 
-test('a proposal without a response is retried until the image resolves it', async () => {
+test('retries a proposal whose response was lost until the metadata image shows its outcome', async () => {
   for (const lost of [
     () => new ProtocolError('REQUEST_TIMED_OUT'),
     () => Promise.reject(new Error('The connection was lost')),
@@ -126,7 +126,7 @@ test('a proposal is withdrawn immediately if a replica is ineligible', async () 
   assert.deepEqual(w.indexesAsked().slice(1), [[0], [2]], 'resolved proposals are not retried')
 })
 
-test('a proposal stays pending after any other error, because it may have been committed', async () => {
+test('keeps a proposal pending after errors other than INELIGIBLE_REPLICA, because it may have been committed', async () => {
   const errors: ErrorName[] = ['INVALID_UPDATE_VERSION', 'NOT_CONTROLLER', 'FENCED_LEADER_EPOCH', 'UNKNOWN_TOPIC_ID']
   for (const error of errors) {
     const w = fixture(each(error), each(WRITTEN))
@@ -136,7 +136,7 @@ test('a proposal stays pending after any other error, because it may have been c
   }
 })
 
-test('a request holds a bounded number of partitions, and the rest go into the next', async () => {
+test('limits the number of partitions per request, and sends the remainder in the next request', async () => {
   const w = fixture(each(WRITTEN))
   for (let index = 0; index < 5001; index++) w.propose(index)
   await w.time.settle()

@@ -1,10 +1,10 @@
 /**
- * Sends the ISR changes that this broker proposes as a leader to the controller (Kafka's AlterPartition). All proposals of one turn share a
- * request, and only one request is in flight.
+ * Sends the ISR changes that this broker proposes as a leader to the controller (Kafka's AlterPartition). All proposals of one event loop
+ * iteration share a request, and only one request is in flight.
  *
- * A proposal may have been committed although its response was lost. So it is retried until the image contains a newer state of the
- * partition; the partition epoch makes retries safe. Only a response that proves that nothing was committed ends it earlier. For a retried
- * proposal, the controller ensures that no earlier attempt is committed later (isr-plans.ts).
+ * A proposal may have been committed although its response was lost. It is therefore retried until the image contains a newer state of the
+ * partition; the partition epoch makes retries safe. The retries stop earlier only if a response proves that nothing was committed. For a
+ * retried proposal, the controller ensures that no earlier attempt is committed later (isr-plans.ts).
  */
 
 import { assert } from '@ottla/base'
@@ -40,12 +40,18 @@ interface WaitingIsr extends ProposedIsr {
   readonly isRepeated: boolean
 }
 
-/** More than the number of partitions that a broker can lead, each of which has one proposal at a time. */
+/**
+ * An upper bound on the number of queued proposals. It exceeds the number of partitions that a broker can lead, and each partition has at
+ * most one proposal at a time.
+ */
 const WAITING_MAX = 100_000
-/** The maximum number of partitions in one request. A commit holds at most 127 partitions documents, each with a few dozen partitions. */
+/**
+ * The maximum number of partitions in one request. One metadata commit holds at most 127 partitions documents, each with a few dozen
+ * partitions.
+ */
 const REQUEST_PARTITIONS_MAX = 5000
 const RETRY_MS = 100
-/** Long enough for a follower to restart, or to leave the ISR again. */
+/** The injected delay of a request, which is long enough for a follower to restart, or to leave the ISR again. */
 const BUGGIFY_DELAY_MS = 2_000
 
 export class IsrChanges {
@@ -81,7 +87,7 @@ export class IsrChanges {
     const { controller, timers, probes } = this.#options
     if (probes?.buggify('isr.request-delayed')) await timers.sleep(BUGGIFY_DELAY_MS)
     if (!probes?.buggify('isr.request-timed-out')) return await controller.alterPartitions(request)
-    // A request that has timed out may still take effect.
+    // Simulates a request that has timed out but still takes effect later.
     timers.after(BUGGIFY_DELAY_MS, () => void controller.alterPartitions(request).catch(() => undefined))
     throw new ProtocolError('REQUEST_TIMED_OUT')
   }

@@ -2,8 +2,8 @@
  * Appends producers' batches and coordinators' transaction markers to a leader's log. Validates each against the topic's rules and the
  * producer state. leader-role.ts decides when they are committed.
  *
- * `append` is check-then-act without an `await`: leadership, sequence and offset are decided atomically, the bytes are written at the end
- * of the turn, and one fsync then serves all batches that need one.
+ * `append` contains no `await` between its checks and the append, so leadership, sequence number and offset are decided atomically. The
+ * bytes are written at the end of the event loop iteration, and one fsync then covers all batches that need it.
  */
 import { assert, deferred } from '@ottla/base'
 import type { WithProbes } from '@ottla/base/probes'
@@ -30,7 +30,7 @@ export interface LeaderRules extends AppendRules {
   readonly minInSyncReplicas: number
 }
 
-/** What appends need from `LeaderRole`. */
+/** The part of `LeaderRole` that the append path needs. */
 interface AppendingLeader {
   readonly rules: LeaderRules
   readonly leaderEpoch: number
@@ -50,7 +50,7 @@ export interface LeaderAppendsOptions {
   readonly diskless: DisklessRecords | null
   /** The error that currently prevents appends, or null. */
   readonly refusal: () => ErrorName | null
-  /** Called when a batch is rejected after waiting for the object store. The partition may have a later leader role by then. */
+  /** Called when a batch is rejected after waiting for the object store. The partition may have a newer `LeaderRole` by then. */
   readonly onRejected: (batch: BatchSequence, error: ErrorName) => void
   /** Called when an abort marker was appended because a transaction's own marker is missing: see `forgottenTransaction`. */
   readonly onLostMarker: (producerId: number) => void
@@ -60,7 +60,7 @@ const IS_MIRROR = 'The topic is a mirror of another cluster and read-only until 
 
 export class LeaderAppends {
   readonly guards = new TransactionGuards()
-  /** The rejections are forgotten when the role ends, because another leader may accept the retries. */
+  /** The rejected batches. They are discarded when the role ends, because another leader may accept the retries. */
   readonly rejected: RejectedBatches
   readonly #leader: AppendingLeader
   readonly #log: Log
@@ -106,7 +106,7 @@ export class LeaderAppends {
     return isUnderMinIsr ? refuse('NOT_ENOUGH_REPLICAS') : null
   }
 
-  /** Appends a batch, or the reference to it. */
+  /** Appends a batch or, for a diskless partition, the reference to it. */
   #appendValid(request: AppendRequest, batch: ValidBatch, nowMs: number): AppendResult {
     try {
       return this.#appendInSequence(request, batch, nowMs)
@@ -131,7 +131,8 @@ export class LeaderAppends {
       const refusal = this.guards.check(batch, at, { producers: log.producers, guard })
       if (refusal !== null) return refuse(refusal)
     }
-    // After the guards: Kafka checks the transaction before the sequence, and a duplicate before both.
+    // This check follows the guard check, to match Kafka's order: duplicate detection first, then the transaction, then the sequence
+    // number.
     if (sequence.kind === 'error') return refuse(sequence.error)
     if (producerId >= 0 && this.rejected.isOvertakenBy(batch, at, log.producers))
       return refuse('OUT_OF_ORDER_SEQUENCE_NUMBER')
@@ -142,7 +143,7 @@ export class LeaderAppends {
     }
     const { leaderEpoch } = this.#leader
     const baseOffset = log.append(batch, at, { leaderEpoch, appendTimeMs: nowMs })
-    // A full segment or a long turn makes the log write to the disk immediately, which may fail.
+    // If the segment is full or many bytes are buffered, the log writes to the disk immediately, and that write may have failed.
     if (log.isOffline) return refuse('KAFKA_STORAGE_ERROR')
     if (baseOffset === this.#leader.epochStartOffset) this.#probes?.reach('leader.first-append')
     if (request.guard !== undefined) this.guards.begun(producerId, batchProducerEpoch(batch, at))
@@ -183,13 +184,13 @@ export class LeaderAppends {
   }
 
   /**
-   * Appends the marker that ends a producer's transaction in this partition. A producer that has written nothing here also gets one, which
-   * records its epoch and fences its predecessor.
+   * Appends the marker that ends a producer's transaction in this partition. A marker is appended even if the producer has written nothing
+   * here, because it records the producer's epoch and so fences earlier epochs.
    */
   appendMarker(marker: TransactionMarker, request: AckRequest): AppendResult {
     const { acks, timeoutMs } = request
     const log = this.#log
-    // The producer's batches were rejected, so there is no transaction to end.
+    // A mirror rejects all batches from producers, so there is no transaction to end.
     if (this.#leader.rules.isMirror) return { kind: 'appended', baseOffset: log.logEndOffset, logAppendTimeMs: -1 }
     if (acks === -1 && this.#leader.isUnderMinIsr) return refuse('NOT_ENOUGH_REPLICAS')
     const refusal = unlessFailing(() => markerError(log.producers, marker))
@@ -210,7 +211,7 @@ export class LeaderAppends {
     if (baseOffset === null || log.isOffline) return refuse('KAFKA_STORAGE_ERROR')
     this.guards.ended(producerId, producerEpoch)
     this.#probes?.reach('transaction.marker-appended')
-    // Simulates a retry whose original was followed by a newer epoch.
+    // Simulates a retried marker that is rejected because a newer epoch was written after the original marker.
     const isRejected = acks === -1 && this.#probes?.buggify('transaction.marker-rejected')
     this.#leader.appended(isRejected ? { acks, timeoutMs } : request, baseOffset)
     if (marker.replacesLost === true) this.#onLostMarker(producerId)
@@ -229,9 +230,10 @@ export class LeaderAppends {
 }
 
 /**
- * Returns the marker that must precede the first batch of the producer's transaction with this epoch, or null. No coordinator begins a
- * transaction before all markers of the previous one are written. So a transaction that is still open has lost its marker, for example in
- * an unclean election. Its outcome is unknown here, and the next transaction's marker must not decide it.
+ * Returns the abort marker that must precede the first batch of the producer's transaction with this epoch, or null if none is needed. A
+ * coordinator never begins a transaction before all markers of the previous one are written. So if the previous transaction is still open
+ * in this log, its marker was lost, for example in an unclean election. Its outcome is unknown here, and must not be decided by the marker
+ * of the next transaction.
  */
 export function forgottenTransaction(
   producers: ProducerStates,
@@ -242,7 +244,7 @@ export function forgottenTransaction(
   return isForgotten ? { ...known, producerId, outcome: 'abort', version: 0, replacesLost: true } : null
 }
 
-/** Kafka's rules for markers. See KIP-890 for transaction version 2, in which a marker has its own epoch. */
+/** Validates a marker according to Kafka's rules. See KIP-890 for transaction version 2, in which a marker has its own epoch. */
 function markerError(
   producers: ProducerStates,
   { producerId, epoch, coordinatorEpoch, version }: TransactionMarker,

@@ -23,7 +23,7 @@ function fetched(
   return of.observeFetch({ replicaId, brokerEpoch, fetchOffset, logStartOffset: 0, leaderEndOffset, nowMs })
 }
 
-test('written batches with acks 0 and 1 are committed immediately, but not after an unsynced acks=all batch', () => {
+test('commits batches with acks 0 or 1 once they are written, unless an unsynced acks=all batch precedes them', () => {
   const rows: [writtenOffset: number, syncedOffset: number, firstUnsyncedAcksAll: number, expected: number][] = [
     [0, 0, Infinity, 0],
     [10, 0, Infinity, 10],
@@ -87,17 +87,17 @@ test('the high watermark waits for a joining follower that is alive and keeps up
     leader.endOfJoiners({ brokers, nowMs, lagMaxMs: 1000 })
   assert.equal(leader.isAnyOutOfSync, true)
   fetched(leader, 3, 60, 100, 0)
-  assert.equal(joined(0), Infinity, 'it has a large backlog')
+  assert.equal(joined(0), Infinity, 'the follower has a large backlog')
   fetched(leader, 3, 99, 110, 10)
-  assert.equal(joined(10), Infinity, 'it is behind the log end at its previous fetch')
+  assert.equal(joined(10), Infinity, 'the follower has not reached the log end offset as of its previous fetch')
   fetched(leader, 3, 110, 120, 20)
-  assert.equal(joined(20), 110, 'it was caught up 10 ms ago')
+  assert.equal(joined(20), 110, 'the follower was caught up 10 ms ago')
   assert.equal(joined(1010), 110)
-  assert.equal(joined(1011), Infinity, 'it has lagged for too long')
+  assert.equal(joined(1011), Infinity, 'the follower has lagged for too long')
   assert.equal(joined(20, { eligibleEpoch: () => null }), Infinity, 'fenced')
-  assert.equal(joined(20, { eligibleEpoch: () => 99 }), Infinity, 'it has restarted')
+  assert.equal(joined(20, { eligibleEpoch: () => 99 }), Infinity, 'the follower has restarted')
   leader.update(set([1, 2, 3], 1), 30)
-  assert.equal(joined(30), Infinity, 'it is in the ISR')
+  assert.equal(joined(30), Infinity, 'the follower is already in the ISR')
 })
 
 test('the high watermark does not wait for a follower that has lost its log and fetches it again', () => {
@@ -116,7 +116,7 @@ test('the high watermark does not wait for a restarted or removed follower befor
   leader.update(set([1, 2], 1), 10)
   assert.equal(joined(10), Infinity)
   fetched(leader, 3, 100, 500, 20)
-  assert.equal(joined(20), Infinity, 'its earlier progress is ignored')
+  assert.equal(joined(20), Infinity, 'the follower’s earlier progress is ignored')
   fetched(leader, 3, 500, 510, 30)
   assert.equal(joined(30), 500)
   const fresh = { replicaId: 3, brokerEpoch: 20, logStartOffset: 0, nowMs: 40 }
@@ -140,7 +140,7 @@ test('nothing is committed while the ELR is not empty, even if this broker’s m
   assert.deepEqual([leader.isUnderMinIsr(1), leader.highWatermark(written(100), 1)], [false, 100])
 })
 
-test('a follower may join if it is alive, and has reached the high watermark and the start of this epoch', () => {
+test('a live follower may join the ISR once it reaches the high watermark and the start offset of the leader epoch', () => {
   const leader = term([1, 2], { epochStartOffset: 80 })
   fetched(leader, 3, 70)
   assert.equal(leader.mayJoin(3, own(60), alive), false, 'the epoch begins at 80')
@@ -148,13 +148,17 @@ test('a follower may join if it is alive, and has reached the high watermark and
   assert.equal(leader.mayJoin(3, own(90), alive), false, '90 is committed')
   fetched(leader, 3, 95)
   assert.equal(leader.mayJoin(3, own(90), { eligibleEpoch: () => null }), false, 'fenced')
-  assert.equal(leader.mayJoin(3, own(90), { eligibleEpoch: () => 99 }), false, 'it has restarted')
+  assert.equal(leader.mayJoin(3, own(90), { eligibleEpoch: () => 99 }), false, 'the follower has restarted')
   assert.equal(leader.mayJoin(3, own(90), alive), true)
-  assert.equal(leader.mayJoin(2, own(0), alive), false, 'it is in the ISR')
-  assert.equal(leader.mayJoin(3, own(90, 40), alive), false, 'it still has records that are deleted on the leader')
+  assert.equal(leader.mayJoin(2, own(0), alive), false, 'the follower is already in the ISR')
+  assert.equal(
+    leader.mayJoin(3, own(90, 40), alive),
+    false,
+    'the follower still has records that the leader has deleted',
+  )
 })
 
-test('the high watermark waits for a joining follower from its proposal on, and for a leaving one until the controller has removed it', () => {
+test('the high watermark waits for both the old and the proposed ISR until the controller confirms the change', () => {
   const joining = term([1, 2])
   fetched(joining, 2, 100)
   fetched(joining, 3, 60)
@@ -192,20 +196,20 @@ test('a newer partition epoch clears the pending proposal', () => {
   assert.equal(leader.mayJoin(3, own(0), alive), false)
   assert.equal(leader.proposeWithoutLagging({ leaderEndOffset: 500, nowMs: 1e9, lagMaxMs: 1 }), null)
   leader.update(set([1], 0), 0)
-  assert.equal(leader.hasProposal, true, 'the same epoch does not clear it')
+  assert.equal(leader.hasProposal, true, 'the same partition epoch does not clear the proposal')
   leader.update(set([1, 2], 1), 0)
   assert.equal(leader.hasProposal, false)
   assert.equal(leader.mayJoin(3, own(0), alive), true)
 })
 
-test('a follower lags if it has not caught up for too long, but not if it keeps up with a growing log', () => {
+test('a follower is lagging if it has not caught up within the lag limit, but not if it keeps up with a growing log', () => {
   const leader = term([1, 2, 3])
   fetched(leader, 2, 100, 100, 1000)
   fetched(leader, 2, 100, 150, 2000)
   fetched(leader, 2, 150, 200, 3000)
   fetched(leader, 3, 10, 200, 3000)
   const at = (nowMs: number) => ({ leaderEndOffset: 200, nowMs, lagMaxMs: 2500 })
-  // At 3000 it had reached the log end of 2000, so it was caught up at 2000.
+  // At 3000 ms the follower reached the offset at which the log ended at 2000 ms, so it was caught up as of 2000 ms.
   assert.deepEqual(
     leader.proposeWithoutLagging(at(4000))?.isr.map(({ id }) => id),
     [1, 2],
@@ -231,7 +235,7 @@ test('a follower stays caught up through incremental fetches that omit the parti
   const proposal = leader.proposeWithoutLagging({ ...appended, nowMs: 1e9 + 1000 })
   assert.deepEqual(proposal!.isr.map(({ id }) => id), [1, 2]) // biome-ignore format: short
   leader.withdraw(proposal!)
-  // That caught-up time still applies after it has listed the partition with an offset below the log end.
+  // The follower keeps that caught-up time after a fetch lists the partition with an offset below the log end.
   leader.observeFetch({ ...fetch, replicaId: 2, leaderEndOffset: 201, nowMs: 1e9 + 1000 })
   const later = leader.proposeWithoutLagging({ ...appended, nowMs: 1e9 + 1000 })
   assert.deepEqual(later!.isr.map(({ id }) => id), [1, 2]) // biome-ignore format: short
@@ -255,7 +259,7 @@ test('followers are added and removed with the assignment', () => {
   assert.equal(fetched(leader, 4, 20), 'as before', 'no waiter has to be woken')
 })
 
-test('in-sync followers that have an offset are listed, the most advanced first', () => {
+test('lists the in-sync followers whose logs contain a given offset, the most advanced first', () => {
   const leader = term([1, 2, 3])
   assert.deepEqual(leader.followersWith(0), [], 'no follower has fetched in this epoch')
   fetched(leader, 2, 70)
@@ -273,7 +277,7 @@ test('in-sync followers that have an offset are listed, the most advanced first'
   assert.deepEqual(leader.followersWith(50), [2], 'an out-of-sync follower may lag indefinitely')
 })
 
-test('the low watermark is the lowest log start of all live or electable replicas, and unknown until each has fetched', () => {
+test('the low watermark is the lowest log start offset of all live or electable replicas, and unknown until all fetch', () => {
   const leader = term([1, 2, 3])
   const start = (replicaId: number, logStartOffset: number) =>
     leader.observeFetch({ replicaId, brokerEpoch: 20, fetchOffset: 70, logStartOffset, leaderEndOffset: 100, nowMs: 0 })
@@ -284,19 +288,19 @@ test('the low watermark is the lowest log start of all live or electable replica
   const without3 = { eligibleEpoch: (id: number) => (id === 3 ? null : 10) }
   assert.equal(leader.lowWatermark(50, without3), 30, 'replica 3 is in sync')
   leader.update({ ...set([1, 2], 1), elr: [3] }, 0)
-  assert.equal(leader.lowWatermark(50, without3), 30, 'replica 3 can be elected when it is back')
+  assert.equal(leader.lowWatermark(50, without3), 30, 'replica 3 can be elected when it returns')
   leader.update({ ...set([1, 2], 2), lastKnownElr: [3] }, 0)
-  assert.equal(leader.lowWatermark(50, without3), 30, 'even if it is in doubt')
+  assert.equal(leader.lowWatermark(50, without3), 30, 'replica 3 is in the last known ELR')
   leader.update(set([1, 2], 3), 0)
   assert.equal(leader.lowWatermark(50, without3), 40)
 })
 
-test('a leader is followed while all other in-sync replicas fetch, even if their fetches omit the partition', () => {
+test('isFollowed is true while all in-sync followers are fetching, even if their fetches omit the partition', () => {
   const leader = term([1, 2, 3])
   const fetch = { brokerEpoch: 13, fetchOffset: 200, logStartOffset: 0, leaderEndOffset: 200, nowMs: 5_000 }
   const rests = { caughtUpMs: 0, sentAfterMs: 0 }
   leader.observeFetch({ ...fetch, replicaId: 2, claim: rests })
-  assert.equal(leader.isFollowed(5_500), false, 'only one has fetched')
+  assert.equal(leader.isFollowed(5_500), false, 'only one follower has fetched')
   leader.observeFetch({ ...fetch, replicaId: 3 })
   assert.equal(leader.isFollowed(5_500), true)
   leader.observeFetch({ ...fetch, replicaId: 3, nowMs: 9_000 })
@@ -307,7 +311,7 @@ test('a leader is followed while all other in-sync replicas fetch, even if their
   assert.equal(alone.isFollowed(0), false)
 })
 
-test('only fetches that follow a later response confirm that the broker was the leader', () => {
+test('wasLeaderAt confirms a time only if each follower has fetched again after a response sent later than that time', () => {
   const leader = term([1, 2, 3])
   assert.equal(leader.wasLeaderAt(0), false, 'no follower has fetched in this epoch')
   const fetch = { brokerEpoch: 13, fetchOffset: 200, logStartOffset: 0, leaderEndOffset: 200, nowMs: 5_000 }
@@ -319,7 +323,7 @@ test('only fetches that follow a later response confirm that the broker was the 
   assert.deepEqual([leader.wasLeaderAt(299), leader.wasLeaderAt(300)], [true, false])
 })
 
-test('an out-of-sync follower is catching up until it has made no progress for an hour', () => {
+test('an out-of-sync follower is considered to be catching up until it has made no progress for an hour', () => {
   const leader = term([1, 2])
   const hourMs = 60 * 60 * 1000
   fetched(leader, 3, 0)
@@ -328,5 +332,5 @@ test('an out-of-sync follower is catching up until it has made no progress for a
   assert.ok(leader.isAnyCatchingUp(hourMs))
   assert.ok(!leader.isAnyCatchingUp(hourMs + 1000))
   fetched(leader, 2, 100, 100, hourMs + 1000)
-  assert.ok(!leader.isAnyCatchingUp(hourMs + 1000), 'the other one is in sync')
+  assert.ok(!leader.isAnyCatchingUp(hourMs + 1000), 'the other follower is in sync')
 })

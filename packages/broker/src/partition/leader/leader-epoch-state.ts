@@ -1,13 +1,13 @@
 /**
- * The leader's view of a partition's replicas, from which it derives the high watermark and ISR changes. Pure: no clock, no disk, no
- * network. There is one object for each leader epoch, so a follower's progress in an earlier epoch is ignored.
+ * The leader's view of a partition's replicas, from which it derives the high watermark and ISR changes. Uses no clock, disk or network.
+ * Each leader epoch has its own instance, so a follower's progress in an earlier epoch is ignored.
  *
- * Acknowledged means durable (ARCHITECTURE.md, decision 5): the high watermark passes a batch once it is fsynced on each replica in the
- * ISR. A follower's fetch offset is its fsynced offset. On the leader, a written but unsynced batch also qualifies if it has acks 0 or 1,
- * or the topic has `write.caching=true`, provided that no unsynced `acks=all` batch or unsynced record of an earlier epoch precedes it.
+ * Acknowledged records are durable (ARCHITECTURE.md, decision 5): the high watermark passes a batch once it is fsynced on each replica in
+ * the ISR. A follower's fetch offset is its fsynced offset. On the leader, a written but unsynced batch also qualifies if it has acks 0 or
+ * 1, or the topic has `write.caching=true`, provided that no unsynced `acks=all` batch or unsynced record of an earlier epoch precedes it.
  *
  * Until the controller has confirmed an ISR change, a record must be on all replicas of both the old and the proposed ISR (Kafka's maximal
- * ISR). So the high watermark waits for a joining follower from the proposal on, and for a leaving follower until the controller has
+ * ISR). So the high watermark waits for a joining follower as soon as it is proposed, and for a leaving follower until the controller has
  * removed it.
  */
 import { assert } from '@ottla/base'
@@ -36,20 +36,21 @@ export interface FollowerFetch {
   readonly nowMs: number
   /** See `StandingClaim`. Missing if no response preceded the fetch. */
   readonly sentAfterMs?: number
-  /** Missing if every fetch lists the partition. */
+  /** See `StandingClaim`. Absent if every fetch lists the partition. */
   readonly claim?: StandingClaim
 }
 
 /**
- * Once a follower has caught up, its incremental fetches omit the partition. Each of them still confirms that the follower is caught up.
- * Otherwise the follower of a long idle partition would be considered lagging at the next append.
+ * What a follower's incremental fetches confirm about a partition that they omit. Once a follower has caught up, its fetches omit the
+ * partition, but each of them still confirms that the follower is caught up. Otherwise the follower of a partition that has long been idle
+ * would be considered lagging at the next append.
  */
 export interface StandingClaim {
-  /** Time of the last such fetch; −Infinity if there was none. */
+  /** The time of the last fetch that confirmed this; −Infinity if there was none. */
   readonly caughtUpMs: number
   /**
-   * The time at which this broker completed the response that the follower had received before it sent the last such fetch; −Infinity if
-   * there was none. The arrival time of a fetch proves nothing, because the network may have delayed it.
+   * A lower bound on when the follower sent that fetch: the time at which this broker completed the preceding response. −Infinity if there
+   * was none. The arrival time of the fetch cannot be used, because the network may have delayed it.
    */
   readonly sentAfterMs: number
 }
@@ -59,7 +60,7 @@ export interface ReplicaSet {
   readonly isr: readonly number[]
   /** Eligible leader replicas; missing if there are none. */
   readonly elr?: readonly number[]
-  /** Replicas in doubt, which are also electable; missing if there are none. */
+  /** The last known ELR, whose members are also electable; absent if there are none. */
   readonly lastKnownElr?: readonly number[]
   /** Members of `replicas` that a reassignment adds; missing if there are none. */
   readonly addingReplicas?: readonly number[]
@@ -113,8 +114,8 @@ export interface KnownBrokers {
 }
 
 /**
- * A follower that has not fetched for this long is considered unresponsive. Followers fetch at least twice in this time, even without new
- * records.
+ * A follower that has not fetched for this long is considered unresponsive. Followers fetch at least twice in this time, even if there are
+ * no new records.
  */
 export const UNRESPONSIVE_FOLLOWER_MS = 1000
 /** An out-of-sync follower that has made no progress for this long is considered absent. */
@@ -151,7 +152,7 @@ export class LeaderEpochState {
   get hasProposal(): boolean {
     return this.#proposal !== null
   }
-  /** Whether the partition has a single replica, which never waits for others. */
+  /** Whether the partition has a single replica, in which case the leader never waits for followers. */
   get isAlone(): boolean {
     return this.#set.replicas.length === 1
   }
@@ -166,8 +167,9 @@ export class LeaderEpochState {
   }
 
   /**
-   * Whether `acks=all` is rejected. This also holds while there are candidates outside the ISR: they are electable only because nothing is
-   * committed without them. The controller's `min.insync.replicas` can differ from this broker's during a rolling change.
+   * Whether `acks=all` is rejected. This is also true while there are election candidates outside the ISR, because they remain electable
+   * only as long as nothing is committed without them. Comparing the ISR size is not enough: the controller's `min.insync.replicas` can
+   * differ from this broker's during a rolling change.
    */
   isUnderMinIsr(minInSyncReplicas: number): boolean {
     const { isr, elr = NO_BROKERS, lastKnownElr = NO_BROKERS } = this.#set
@@ -207,7 +209,10 @@ export class LeaderEpochState {
     return isMoved ? 'moved' : 'as before'
   }
 
-  /** Whether the ISR has followers, and all of them are fetching. A follower that knows of a newer leader fetches from that one instead. */
+  /**
+   * Whether the ISR has followers, and all of them are fetching. A follower that knows of a newer leader would fetch from that leader
+   * instead.
+   */
   isFollowed(nowMs: number): boolean {
     return !this.isAloneInSync && this.unresponsiveFollowers(nowMs).length === 0
   }
@@ -218,14 +223,15 @@ export class LeaderEpochState {
   }
 
   /**
-   * Whether no other broker can have led before the given time, barring an unclean election: each electable replica has received a later
-   * response, and has then fetched from this leader again. The clock only orders two events of this process.
+   * Whether this broker was certainly still the leader at the given time, barring an unclean election. That is proven if each electable
+   * replica has received a response sent after that time, and has then fetched from this leader again. The clock is used only to order two
+   * events of this process, so clock drift does not matter.
    */
   wasLeaderAt(ms: number): boolean {
     return this.#possibleLeaders.every((id) => id === this.#localId || sentAfterMsOf(this.#followers.get(id)) > ms)
   }
 
-  /** The replicas that the controller could elect, including in a state that this broker has not received yet. */
+  /** The replicas that the controller could elect, including after a partition change that this broker has not received yet. */
   get #possibleLeaders(): readonly number[] {
     const { isr, elr = [], lastKnownElr = [] } = this.#set
     return [...isr, ...elr, ...lastKnownElr, ...(this.#proposal?.isr.map(({ id }) => id) ?? [])]
@@ -247,8 +253,8 @@ export class LeaderEpochState {
   }
 
   /**
-   * In-sync followers whose logs contain the offset or end there, the most advanced first. Other followers may lag without
-   * limit, and a consumer that reads from them would lag too.
+   * Returns the in-sync followers whose logs contain the offset or end at it, the most advanced first. Out-of-sync followers are excluded:
+   * they may lag without limit, and so would a consumer that reads from them.
    */
   followersWith(offset: number): number[] {
     const holders = this.#set.isr.flatMap((id) => {
@@ -277,10 +283,10 @@ export class LeaderEpochState {
   }
 
   /**
-   * The lowest log end offset of the out-of-sync followers that need one more fetch to join; Infinity if there are none. The high watermark
-   * waits for these followers. Otherwise a follower whose fetch takes longer than the interval between two batches would never reach the
-   * high watermark, and never join. Unlike in Kafka, a follower must have caught up since it last fell out of sync. So a follower that
-   * returns with a large backlog does not block producers.
+   * Returns the lowest log end offset of the out-of-sync followers that need only one more fetch to join the ISR; Infinity if there are
+   * none. The high watermark waits for these followers. Otherwise a follower whose fetch takes longer than the interval between two batches
+   * would never reach the high watermark, and never join. Unlike in Kafka, a follower qualifies only if it has caught up at least once
+   * since it fell out of sync, so that a follower that returns with a large backlog does not block producers.
    */
   endOfJoiners(rules: JoiningRules): number {
     let end = Number.POSITIVE_INFINITY
@@ -298,8 +304,8 @@ export class LeaderEpochState {
   }
 
   /**
-   * The offset below which records are permanently deleted: no live replica has them, nor any replica that is electable when its broker
-   * returns. −1 if one of these has not fetched in this leader epoch.
+   * Returns the offset below which records are permanently deleted: neither a live replica nor an electable offline replica still has them.
+   * Returns −1 if one of these replicas has not fetched in this leader epoch.
    */
   lowWatermark(ownStartOffset: number, brokers: KnownBrokers): number {
     const possibleLeaders = this.#possibleLeaders
@@ -320,9 +326,9 @@ export class LeaderEpochState {
   }
 
   /**
-   * Whether this replica may be proposed for the ISR: it is not a member, no proposal is pending, it is alive, and it has all committed
-   * records and has reached this epoch. It must also have applied the leader's log start offset. Otherwise records that were deleted while
-   * it was offline would reappear when it leads.
+   * Whether this replica may be proposed for the ISR. It must be alive and not yet a member, no proposal may be pending, and the replica
+   * must have all committed records and have reached the start offset of this leader epoch. It must also have applied the leader's log
+   * start offset. Otherwise records that were deleted while it was offline would reappear when it becomes the leader.
    */
   mayJoin(
     replicaId: number,
@@ -370,12 +376,12 @@ export class LeaderEpochState {
     return this.#proposal
   }
 
-  /** Returns −1 if the epoch is unknown. The controller then uses the registered epoch. */
+  /** Returns −1 if the broker epoch is unknown. The controller then uses the broker's registered epoch. */
   #brokerEpochOf(id: number): number {
     return id === this.#localId ? this.#localBrokerEpoch : (this.#followers.get(id)?.brokerEpoch ?? -1)
   }
 
-  /** The leader's own limit comes from `countedEnd`. */
+  /** Returns the offset that a replica has confirmed. The leader's own offset is limited separately, by `countedEnd`. */
   #confirmedEndOf(id: number): number {
     return id === this.#localId ? Number.POSITIVE_INFINITY : (this.#followers.get(id)?.syncedOffset ?? -1)
   }
@@ -402,7 +408,7 @@ export class LeaderEpochState {
     }
   }
 
-  /** A new follower starts with the current time, so that it is considered lagging only after it has had time to fetch. */
+  /** A new follower's caught-up time starts at the current time, so that it is considered lagging only after it has had time to fetch. */
   #makeFollowers(nowMs: number): void {
     const ids = this.#set.replicas.filter((id) => id !== this.#localId)
     if (ids.length === 0) this.#followers = NO_FOLLOWERS
@@ -424,7 +430,7 @@ function caughtUpMsOf({ caughtUpMs, claim }: Follower): number {
   return claim === undefined ? caughtUpMs : Math.max(caughtUpMs, claim.caughtUpMs)
 }
 
-/** The latest time at which this fetch proves that the follower was caught up; −Infinity if it proves none. */
+/** Returns the latest time at which the follower was caught up, as far as this fetch proves; −Infinity if it proves no such time. */
 function metMsOf(follower: Follower, { fetchOffset, leaderEndOffset, nowMs }: FollowerFetch): number {
   if (fetchOffset >= leaderEndOffset) return nowMs
   return fetchOffset >= follower.lastLeaderEndOffset ? follower.lastFetchMs : Number.NEGATIVE_INFINITY

@@ -22,7 +22,7 @@ import { LeaderAppends, type LeaderAppendsOptions, type LeaderRules } from './le
 import { type IsrProposal, type JoiningRules, type KnownBrokers, LeaderEpochState } from './leader-epoch-state.ts'
 import type { AckRequest, FollowerProgress } from './partition-requests.ts'
 
-/** What the leader of a partition needs from the cluster. */
+/** The cluster services that the leader of a partition depends on. */
 export interface LeaderCluster extends WithProbes {
   readonly session: BrokerSession
   readonly brokers: KnownBrokers
@@ -62,7 +62,7 @@ export class LeaderRole {
   #image: PartitionImage
   #rules: LeaderRules
   #term: LeaderEpochState
-  /** This broker no longer hosts the partition. */
+  /** Called when this broker no longer hosts the partition. */
   #isResigned = false
   #isOver = false
 
@@ -96,7 +96,7 @@ export class LeaderRole {
 
   #newTerm(): LeaderEpochState {
     const log = this.#log
-    // The batches of a mirror keep the epochs that they have in the source cluster, which are lower.
+    // A mirror assigns no leader epoch, because its batches keep the lower epochs that they have in the source cluster.
     if (!this.#rules.isMirror) log.leaderEpochs.assign(this.#image.leaderEpoch, log.logEndOffset)
     // Records of earlier epochs can be committed only once they are fsynced, regardless of their `acks`.
     const isAllSynced = log.syncedOffset === log.logEndOffset
@@ -130,16 +130,16 @@ export class LeaderRole {
   }
 
   /**
-   * Whether there may be a new leader, and an in-sync follower has stopped fetching from this one. Followers keep fetching until they learn
-   * of a new leader, so clients are then made to refresh their metadata.
+   * Whether a new leader may have been elected, and an in-sync follower has stopped fetching from this broker. Followers keep fetching
+   * until they learn of a new leader, so in this state the broker makes clients refresh their metadata.
    */
   get isAbandoned(): boolean {
     return this.mayHaveNewLeader && !this.#term.isFollowed(this.#clock.monotonicMs())
   }
 
   /**
-   * Whether this broker led the partition at a time of the monotonic clock. Without a session it knows this only once all
-   * replicas that could lead have confirmed it: see `LeaderEpochState.wasLeaderAt`.
+   * Whether this broker led the partition at the given monotonic time. Without a live session, the broker knows this only once all
+   * electable replicas have confirmed it: see `LeaderEpochState.wasLeaderAt`.
    */
   wasLeaderAt(ms: number): boolean {
     return this.#term.isAlone || this.#cluster.session.isLive || this.#term.wasLeaderAt(ms)
@@ -156,7 +156,7 @@ export class LeaderRole {
     return this.#highWatermark.offset < this.#term.epochStartOffset
   }
 
-  /** A follower that has fetched up to this offset may join the ISR. */
+  /** The offset that a follower must reach before it may join the ISR. */
   get joinOffset(): number {
     return Math.max(this.#highWatermark.offset, this.#term.epochStartOffset)
   }
@@ -195,7 +195,7 @@ export class LeaderRole {
 
   /** Must be called for each appended batch. Notifies the request's waiter when the batch satisfies its `acks`. */
   appended(request: AckRequest, baseOffset: number): void {
-    // Without followers, a batch that is committed by its fsync needs no action when it is written.
+    // Without followers, a batch that is committed only by its fsync needs no callback when it is written.
     const isCommittedBySync = request.acks === -1 && !this.#log.isCaching
     if (!isCommittedBySync || !this.#term.isAlone) this.#log.reportWrite()
     this.#acknowledgements.appended(request, baseOffset)
@@ -206,9 +206,9 @@ export class LeaderRole {
     this.#acknowledgements.duplicate(request, { lastOffset, highWatermark: this.#highWatermark.offset })
   }
 
-  /** Called when the log has written the batches of a turn. */
+  /** Called when the log has written the batches of one event loop iteration. */
   written(): void {
-    // This comes before the acknowledgement, so that an acknowledged record is readable.
+    // Advance the high watermark before acknowledging, so that an acknowledged record is already readable.
     this.advance()
     this.#acknowledgements.written()
   }
@@ -234,13 +234,13 @@ export class LeaderRole {
    * and by `lookAgainLater`, in case an awaited follower has died.
    */
   readonly advance = (): void => {
-    // A truncation that this replica began as a follower may still remove records. The epoch state is reset after it.
+    // A truncation that this replica began as a follower may still remove records. The leader epoch state is reset when it completes.
     if (this.#isOver || this.#log.changes.isTruncating) return
     const term = this.#term
     if (!term.isAlone) {
       this.#fetches.wakeFollowers()
-      // Records that other in-sync replicas have confirmed survive any election. But a leader that is alone in the ISR and has no session
-      // could commit records that a new leader does not have.
+      // Without a live session, committing is safe only if other in-sync replicas have confirmed the records, which then survive any
+      // election. A leader that is alone in the ISR could commit records that a new leader does not have.
       if (!this.#cluster.session.isLive && term.isAloneInSync) return
     }
     const { writtenOffset, isCaching } = this.#log
@@ -256,7 +256,7 @@ export class LeaderRole {
   #withoutLosingJoiners(next: number): number {
     if (next <= this.#highWatermark.offset || !this.#term.isAnyOutOfSync) return next
     const joined = this.#term.endOfJoiners(this.#joiningRules)
-    // If the follower dies or stops fetching, no fetch will call `advance`.
+    // Schedule a recheck, because no fetch will call `advance` if the follower dies or stops fetching.
     if (joined < next) this.#cluster.lookAgainLater(this.advance)
     return Math.min(next, joined)
   }
@@ -306,21 +306,21 @@ export class LeaderRole {
   }
 
   /**
-   * Whether the follower must fetch this log from its start: it may have records whose tombstones were removed here before it fetched them.
-   * ISR and ELR members have all committed records, and so all tombstones. They must not restart their logs, because they may be elected at
-   * any time.
+   * Whether the follower must fetch this log from its start, because it may have records whose tombstones the leader removed before the
+   * follower fetched them. This is never true for ISR and ELR members: they have all committed records, including all tombstones, and must
+   * not restart their logs because they may be elected at any time.
    */
   hasRemovedTombstonesOf(replica: ReplicaProcess, position: CopiedRange): boolean {
     const { lastKnownElr = [] } = this.#image
     if (isTrusted(this.#image, replica.replicaId)) return false
-    // The same holds for a replica in doubt that has lost nothing.
+    // The same applies to a member of the last known ELR that has all committed records.
     if (lastKnownElr.includes(replica.replicaId) && position.fetchOffset >= this.#highWatermark.offset) return false
     return this.#removedTombstones.areMissedBy(replica, position) || this.#hasMissedMarker(position)
   }
 
   /**
-   * Whether a follower that is about to join the ISR has an open transaction that has ended in this log. Only then does the leader know
-   * which transactions are open at the follower's offset.
+   * Whether a follower that is about to join the ISR has an open transaction that has already ended in this log. Only such a follower is
+   * checked, because only then does the leader know which transactions are open at the follower's offset.
    */
   #hasMissedMarker({ fetchOffset, firstOpenOffset = -1 }: CopiedRange): boolean {
     if (firstOpenOffset < 0 || firstOpenOffset >= this.#removedTombstones.endOffset) return false
@@ -328,7 +328,7 @@ export class LeaderRole {
     return firstOpenOffset < (unlessFailing(() => this.#log.producers.firstOpenOffsetAt(fetchOffset)) ?? -1)
   }
 
-  /** The in-sync followers that can serve a consumer from this offset, the best first. */
+  /** Returns the in-sync followers that can serve a consumer from this offset, the most advanced first. */
   followersWith(offset: number): number[] {
     return this.#term.followersWith(offset)
   }
@@ -353,7 +353,7 @@ export class LeaderRole {
       index,
       leaderEpoch,
       proposal,
-      // No image will ever show the outcome for a partition that has since been deleted or reassigned.
+      // Stop retrying if the partition has since been deleted or reassigned, because no image will ever show the outcome.
       isCurrent: () => !this.#isResigned && isSameTerm() && term.isCurrent(proposal),
       withdraw: () => {
         term.withdraw(proposal)
@@ -374,7 +374,7 @@ export class LeaderRole {
     this.#acknowledgements.fail(error)
   }
 
-  /** This broker no longer hosts the partition. */
+  /** Called when this broker no longer hosts the partition. */
   resign(): void {
     this.#isResigned = true
     this.failProducers(new ProtocolError('NOT_LEADER_OR_FOLLOWER'))

@@ -16,7 +16,7 @@ function fixture() {
   return { time, waiters, outcomes, wait }
 }
 
-test('a waiter resolves when its offset has passed, in order, and not before', async () => {
+test('resolves waiters in order, and only once their offsets have been reached', async () => {
   const { time, waiters, outcomes, wait } = fixture()
   wait('a', 5, 1000)
   wait('b', 7, 1000)
@@ -33,7 +33,7 @@ test('a waiter resolves when its offset has passed, in order, and not before', a
   assert.equal(waiters.count, 0)
 })
 
-test('each wait ends at its own deadline, with one timer for all', async () => {
+test('times out each waiter at its own deadline, using a single timer', async () => {
   const { time, waiters, outcomes, wait } = fixture()
   wait('long', 1, 500)
   wait('short', 2, 100)
@@ -52,7 +52,7 @@ test('each wait ends at its own deadline, with one timer for all', async () => {
   assert.equal(waiters.count, 0)
 })
 
-test('a wait with a timeout of 0 fails soon, unless the offset passes first', async () => {
+test('a waiter with a timeout of 0 times out promptly, unless its offset is reached first', async () => {
   const { time, waiters, outcomes, wait } = fixture()
   wait('none', 1, 0)
   wait('lucky', 2, 0)
@@ -77,7 +77,7 @@ test('a failure rejects all waiters and leaves no timer', async () => {
   assert.equal(outcomes.at(-1), 'later REQUEST_TIMED_OUT')
 })
 
-test('waiters need ascending offsets', () => {
+test('rejects a waiter that is added out of offset order', () => {
   const { wait } = fixture()
   wait('a', 5, 1000)
   assert.throws(() => wait('b', 4, 1000), /ascending offset order/)

@@ -1,14 +1,17 @@
 /**
- * The batches that wait until an offset of one partition, such as the high watermark, has passed them.
+ * A queue of batches that wait until an offset of one partition, such as the high watermark, has passed them.
  *
- * Waiters arrive in ascending offset order, so the queue is sorted. One timer, for the earliest deadline, serves all of them. A waiter is a
- * callback instead of a promise, so that a request with a thousand batches needs only one promise.
+ * Waiters arrive in ascending offset order, so the queue is sorted. A single timer, set for the earliest deadline, serves all waiters. A
+ * waiter is a callback instead of a promise, so that a request with a thousand batches needs only one promise.
  */
 import { assert, type Deferred, deferred } from '@ottla/base'
 import type { Clock, Timer, Timers } from '@ottla/base/time'
 import { ProtocolError } from '@ottla/protocol'
 
-/** Waits until one batch satisfies its `acks`. The leader calls these methods in the middle of its work, so they must not use a partition's log. */
+/**
+ * Waits until one batch satisfies its `acks`. The leader calls these methods while it is updating its state, so they must not access any
+ * partition's log.
+ */
 export interface BatchWaiter {
   /** Called when the batch is appended, unless it already satisfies its `acks`. Exactly one call of `settle` follows. */
   expect(): void
@@ -16,11 +19,11 @@ export interface BatchWaiter {
   settle(error: Error | null): void
 }
 
-/** For a caller that awaits a single batch. */
+/** A waiter that exposes a promise, for callers that await a single batch. */
 export class PromisedWaiter implements BatchWaiter {
   #done: Deferred<void> | null = null
 
-  /** Settles when the batch satisfies its `acks`; null if it did when it was appended. */
+  /** A promise that settles when the batch satisfies its `acks`; null if the batch already satisfied them when it was appended. */
   get whenSafe(): Promise<void> | null {
     return this.#done?.promise ?? null
   }
@@ -76,7 +79,7 @@ export class OffsetWaiters {
     for (let entry = this.#first; entry !== null && entry.offset <= offset; entry = this.#first) {
       this.#first = entry.next
       if (entry.next === null) this.#last = null
-      // Otherwise an entry in V8's old generation would keep all later entries alive until the next full collection.
+      // Unlink the entry. Otherwise an entry in V8's old generation would keep all later entries alive until the next full collection.
       entry.next = null
       this.#count--
       entry.waiter.settle(null)
@@ -128,7 +131,10 @@ export class OffsetWaiters {
     this.#timer = this.#timers.after(Math.max(0, deadlineMs - this.#clock.monotonicMs()), this.#expire.bind(this))
   }
 
-  /** The timer is not cancelled when waiters complete. If it fires for a completed waiter, it is set again here. */
+  /**
+   * Fails the waiters that have timed out. The timer is not cancelled when waiters complete, so it may fire for a completed waiter; it is
+   * then rescheduled here.
+   */
   #expire(): void {
     const nowMs = this.#clock.monotonicMs()
     const entries = this.#takeAll()

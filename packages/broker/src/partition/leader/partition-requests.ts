@@ -7,12 +7,12 @@ import type { BatchWaiter } from './offset-waiters.ts'
 import type { TransactionGuard } from './transaction-guards.ts'
 
 /**
- * `internal` is for a coordinator's records. As with −1, they are committed only once they are fsynced. But they are appended regardless of
- * the ISR size, and have no waiter: the coordinator watches the high watermark.
+ * `internal` is for a coordinator's records. As with −1, these records are committed only once they are fsynced. Unlike with −1, they are
+ * appended regardless of the ISR size, and have no waiter, because the coordinator watches the high watermark itself.
  */
 export type Acks = -1 | 0 | 1 | 'internal'
 
-/** What the sender of a batch waits for. */
+/** The acknowledgement that the sender of a batch requires. */
 export interface AckRequest {
   readonly acks: Acks
   readonly timeoutMs: number
@@ -39,7 +39,7 @@ export interface TransactionMarker {
   readonly epoch: number
   readonly coordinatorEpoch: number
   readonly outcome: 'commit' | 'abort'
-  /** With version 2 each transaction has its own epoch, and its marker has the next epoch. */
+  /** The transaction version. With version 2, each transaction has its own producer epoch, and its marker has the next epoch. */
   readonly version: number
   /** Whether this marker aborts a transaction whose own marker is missing: see `forgottenTransaction`. */
   readonly replacesLost?: true
@@ -61,7 +61,7 @@ export type AppendAnswer =
 export interface Appended {
   readonly kind: 'appended'
   readonly baseOffset: number
-  /** −1 if the topic keeps the producer's timestamps. */
+  /** The append time; −1 if the topic keeps the producer's timestamps. */
   readonly logAppendTimeMs: number
 }
 
@@ -80,7 +80,7 @@ export interface ReadRequest {
  * call one of these methods.
  */
 export interface PartitionListener {
-  /** A follower also reads uncommitted records, so appends wake it. */
+  /** Whether the listener is a follower. A follower also reads uncommitted records, so every append wakes it. */
   readonly isFollower?: boolean
   /** Called when there may be more to read, or the partition has changed. */
   wake(): void

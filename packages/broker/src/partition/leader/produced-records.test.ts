@@ -21,7 +21,7 @@ function withLength(length: number): Buffer {
   return batch
 }
 
-test('only exactly one complete batch of magic 2 is accepted', () => {
+test('accepts records only if they consist of exactly one complete batch with magic 2', () => {
   const batch = batchOf()
   const rows: [name: string, records: Buffer, expected: string][] = [
     ['one batch', batch, `0..${batch.length}`],
@@ -42,7 +42,7 @@ test('only exactly one complete batch of magic 2 is accepted', () => {
   for (const [name, records, expected] of rows) assert.equal(outcome(records), expected, name)
 })
 
-test('zstd is accepted from the request version that allows it, and this is checked first', () => {
+test('accepts zstd only in Produce versions that support it, and checks this first', () => {
   const batch = batchOf({ codec: 'zstd' })
   assert.equal(outcome(batch), `0..${batch.length}`)
   assert.equal(outcome(batch, false), 'UNSUPPORTED_COMPRESSION_TYPE')

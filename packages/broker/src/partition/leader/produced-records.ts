@@ -15,9 +15,9 @@ import {
   MAGIC_V2,
 } from '@ottla/protocol/records'
 
-/** The bytes up to and including the magic. Kafka does not treat fewer bytes as a batch. */
+/** The number of header bytes up to and including the magic byte. Kafka does not treat anything shorter as a batch. */
 const HEADER_BYTES_TO_MAGIC = 17
-/** The size of Kafka's smallest record of any version. A smaller length is an error, not an older version. */
+/** The size of Kafka's smallest record in any format version. A smaller length indicates corruption rather than an older format. */
 const LENGTH_MIN = 14
 const ZSTD = compressionNumber('zstd')
 

@@ -11,7 +11,7 @@ function batch(baseSequence: number, { producerId = 5, producerEpoch = 0 } = {})
   return batchOf({ producerId, producerEpoch, baseSequence })
 }
 
-test('later batches are blocked only by the first rejected batch', () => {
+test('blocks a producer’s later batches only until its earliest rejected batch is retried', () => {
   const rejected = new RejectedBatches(CLOCK)
   for (const sequence of [1, 0, 2]) rejected.add(sequenceOf(batch(sequence), 0), 'KAFKA_STORAGE_ERROR')
   assert.equal(rejected.isOvertakenBy(batch(1), 0, UNKNOWN), true)
@@ -20,13 +20,13 @@ test('later batches are blocked only by the first rejected batch', () => {
   assert.equal(rejected.isOvertakenBy(batch(1), 0, UNKNOWN), false)
 })
 
-test('a producer that has abandoned the batch continues with its next epoch', () => {
+test('accepts batches with a newer epoch from a producer that has abandoned its rejected batch', () => {
   const rejected = new RejectedBatches(CLOCK)
   rejected.add(sequenceOf(batch(0), 0), 'KAFKA_STORAGE_ERROR')
   assert.equal(rejected.isOvertakenBy(batch(4, { producerEpoch: 1 }), 0, UNKNOWN), false)
 })
 
-test('the log itself checks the sequences of a known producer', () => {
+test('does not block batches of a producer that the log knows, because the log checks their sequence numbers', () => {
   const rejected = new RejectedBatches(CLOCK)
   rejected.add(sequenceOf(batch(7), 0), 'KAFKA_STORAGE_ERROR')
   assert.equal(rejected.isOvertakenBy(batch(8), 0, KNOWN), false)
@@ -38,7 +38,7 @@ test('batches without a producer id are never blocked', () => {
   assert.equal(rejected.isOvertakenBy(batchOf(), 0, UNKNOWN), false)
 })
 
-test('a batch that is rejected for its content blocks no other', () => {
+test('a batch that is rejected for invalid content does not block later batches', () => {
   const rejected = new RejectedBatches(CLOCK)
   rejected.add(sequenceOf(batch(0), 0), 'INVALID_RECORD')
   assert.equal(rejected.isOvertakenBy(batch(1), 0, UNKNOWN), false)

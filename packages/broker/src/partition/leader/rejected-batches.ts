@@ -1,7 +1,7 @@
 /**
- * Tracks producers whose batch was rejected with a transient error, while their next batches may be in flight. A log
- * accepts any sequence from an unknown producer, so a later batch would overtake the rejected one. It is rejected too, and the producer
- * retries both.
+ * Tracks producers whose batch was rejected with a transient error while their next batches may be in flight. A log accepts any sequence
+ * number from an unknown producer, so a later batch would overtake the rejected one. The later batch is therefore rejected too, and the
+ * producer retries both.
  *
  * Only partitions that depend on the object store or the schema registry record rejections. Other partitions behave as in Kafka.
  */
@@ -10,11 +10,11 @@ import type { ErrorName } from '@ottla/protocol'
 import { batchBaseSequence, batchProducerEpoch, batchProducerId } from '@ottla/protocol/records'
 import type { ProducerStates } from '@ottla/storage'
 
-/** The oldest entries are evicted: their producers have retried or failed by then. */
+/** The maximum number of tracked producers. The oldest entries are evicted, because their producers have retried or failed by then. */
 const PRODUCERS_MAX = 10_000
 /**
- * After this time no later batch is still in flight. The rejected batch may never be resent: it may have been a retry of one that is in the
- * log.
+ * How long a rejection is retained. After this time no later batch is still in flight. The entry must expire because the rejected batch may
+ * never be resent: it may itself have been a retry of a batch that is already in the log.
  */
 const KEPT_MS_MAX = 300_000
 const TRANSIENT: readonly ErrorName[] = ['NOT_LEADER_OR_FOLLOWER', 'KAFKA_STORAGE_ERROR', 'NOT_ENOUGH_REPLICAS']
@@ -50,12 +50,12 @@ export class RejectedBatches {
     if (this.#first.size > PRODUCERS_MAX) this.#first.delete(this.#first.keys().next().value!)
   }
 
-  /** Whether appending this batch would overtake a rejected one that is still missing. */
+  /** Whether appending this batch would overtake a rejected batch that has not been retried yet. */
   isOvertakenBy(batch: Buffer, at: number, producers: Pick<ProducerStates, 'remembersBatchesOf'>): boolean {
     const known = this.#firstOf(batchProducerId(batch, at))
     if (known === undefined) return false
     const isMissing = known.epoch === batchProducerEpoch(batch, at) && batchBaseSequence(batch, at) > known.sequence
-    // The log checks the sequences of producers that it knows.
+    // If the log knows the producer, the log's own sequence check prevents reordering.
     if (isMissing && !producers.remembersBatchesOf(known.producerId)) return true
     this.#first!.delete(known.producerId)
     return false

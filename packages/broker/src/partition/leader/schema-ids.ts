@@ -1,13 +1,13 @@
 /**
  * Schema id validation (`confluent.key.schema.validation`, `confluent.value.schema.validation`): finds the schema ids in a batch, and
- * declares the port that verifies them. The broker knows nothing else about schemas, and does not decode the records.
+ * declares the interface that verifies them. The broker knows nothing else about schemas, and does not decode the records.
  *
- * An id is the byte 0 and an int32, or the byte 1 and a GUID. It is in the header `__key_schema_id` or `__value_schema_id`, or else at the
- * start of the key or value. A null key or value needs no id.
+ * An id is encoded as the byte 0 followed by an int32, or as the byte 1 followed by a GUID. It is in the header `__key_schema_id` or
+ * `__value_schema_id`, or else at the start of the key or value. A null key or value needs no id.
  */
 import type { RecordCursor } from '@ottla/protocol/records'
 
-/** Each distinct id of a batch may cost a request to the registry. */
+/** The maximum number of distinct schema ids in a batch. It is limited because each id may require a request to the registry. */
 const BATCH_IDS_MAX = 256
 const ID_BYTES = 5
 const GUID_BYTES = 17
@@ -16,12 +16,12 @@ const PARTS = ['key', 'value'] as const
 export type RecordPart = (typeof PARTS)[number]
 export type SubjectNameStrategy = 'TopicNameStrategy' | 'RecordNameStrategy' | 'TopicRecordNameStrategy'
 
-/** The strategy is null for a part that is not validated. */
+/** The subject name strategies for the key and the value. A strategy is null if that part of the record is not validated. */
 export interface SchemaRules extends Readonly<Record<RecordPart, SubjectNameStrategy | null>> {
   readonly topic: string
 }
 
-/** The first record of a batch that has this id in this part. */
+/** The first record of a batch that uses a given schema id in its key or value. */
 export interface SchemaUse {
   readonly batchIndex: number
   readonly part: RecordPart
@@ -29,7 +29,7 @@ export interface SchemaUse {
   readonly id: number | string
 }
 
-/** The host of the broker supplies this port. */
+/** Verifies schema ids. The application that hosts the broker supplies the implementation. */
 export interface SchemaIds {
   /**
    * Returns null if the id is valid for the topic, and otherwise the reason. Returns a promise if it has to query the registry. The

@@ -6,7 +6,7 @@ import { TransactionGuards } from './transaction-guards.ts'
 
 const PRODUCER = { producerId: 7, raisesEpoch: true, lowestSequence: 0 }
 
-test('a producer keeps its guard until its transaction ends, despite late requests from its predecessors', async () => {
+test('a producer’s verification guard stays valid until its transaction ends, despite late requests from fenced epochs', async () => {
   await eachSeed({ file: import.meta.url, count: 100 }, (seed) => {
     const random = seededRandom(seed)
     const guards = new TransactionGuards()
@@ -21,7 +21,7 @@ test('a producer keeps its guard until its transaction ends, despite late reques
           guards.ended(PRODUCER.producerId, epoch - random.below(2))
           break
         case 2:
-          assert.equal(guards.take({ ...PRODUCER, epoch }), guard, 'its batches share a guard')
+          assert.equal(guards.take({ ...PRODUCER, epoch }), guard, 'batches of the same producer epoch share a guard')
           break
         default:
           guards.ended(PRODUCER.producerId, epoch + 1)

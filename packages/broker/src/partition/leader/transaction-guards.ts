@@ -1,8 +1,8 @@
 /**
- * Admits the first batch of a transaction to a partition only after the coordinator has verified the transaction (KIP-890). Before it sends
- * the verification request, the leader takes a guard for the producer; the batch is appended only while that guard is valid. A marker,
- * which may arrive while the request is in flight, invalidates the guard. So a late response cannot reopen a completed transaction, which
- * would block read_committed consumers indefinitely.
+ * Admits the first batch of a transaction to a partition only after the coordinator has verified the transaction (KIP-890). Before the
+ * leader sends the verification request, it acquires a guard for the producer, and the batch is appended only while that guard is valid. A
+ * transaction marker, which may arrive while the request is in flight, invalidates the guard. So a delayed response cannot reopen a
+ * completed transaction, which would block read_committed consumers indefinitely.
  */
 import {
   batchAttributes,
@@ -26,13 +26,13 @@ export type TransactionError = 'INVALID_PRODUCER_EPOCH' | 'INVALID_TXN_STATE' | 
 
 /** The maximum number of producer ids with guards. A producer whose guard was evicted aborts its transaction and begins another. */
 const PRODUCERS_MAX = 10_000
-/** The guards of one producer id: one for the current producer, and one for its fenced predecessor. */
+/** The maximum number of guards per producer id: one for the current epoch, and one for the fenced epoch before it. */
 const GUARDS_OF_PRODUCER_MAX = 2
 
 export class TransactionGuards {
   /**
-   * The guards by producer id, the oldest first. Each epoch has its own guard, the highest epoch first, so that a late batch of a fenced
-   * producer does not affect its successor's guard.
+   * The guards by producer id, oldest entry first. Each producer epoch has its own guard, highest epoch first, so that a delayed batch of a
+   * fenced producer does not affect its successor's guard.
    */
   readonly #guards = new Map<number, readonly TransactionGuard[]>()
 
@@ -41,7 +41,7 @@ export class TransactionGuards {
     const guards = this.#guards.get(asked.producerId) ?? []
     const known = guards.find(({ epoch }) => epoch === asked.epoch)
     if (known?.raisesEpoch === asked.raisesEpoch) {
-      // A lower sequence is written into the same guard, so that batches which hold it stay valid.
+      // Update the existing guard in place with the lower sequence number, so that the batches that hold this guard stay valid.
       return Object.assign(known, { lowestSequence: Math.min(known.lowestSequence, asked.lowestSequence) })
     }
     const guard = { ...asked }
@@ -60,7 +60,9 @@ export class TransactionGuards {
     this.#keep(producerId, (guard) => guard.epoch > epoch)
   }
 
-  /** Called when a marker is in the log. If each transaction has its own epoch, the marker ends only those with lower epochs. */
+  /**
+   * Called when a marker has been appended. If each transaction has its own epoch, the marker invalidates only the guards of lower epochs.
+   */
   ended(producerId: number, markerEpoch: number): void {
     this.#keep(producerId, (guard) => guard.raisesEpoch && guard.epoch >= markerEpoch)
   }
@@ -94,7 +96,7 @@ export class TransactionGuards {
     const sequence = batchBaseSequence(batch, at)
     // A group's offset commits have no sequence numbers.
     if (sequence < 0) return null
-    // No other check would reject a second batch while the first is still in flight.
+    // Without this check, the second batch of a transaction could be appended while the first is still in flight.
     const isFirst = guard.raisesEpoch && !producers.remembersBatchesOf(producerId)
     const isLate = sequence > (isFirst ? 0 : guard.lowestSequence)
     return isLate ? 'OUT_OF_ORDER_SEQUENCE_NUMBER' : null

@@ -11,11 +11,14 @@ const BYTES_FOR_EACH = 100
 export interface UnpackingLimit {
   /** The maximum decompressed size of the next batch, given its compressed size. At least 1. */
   allowedFor(batchBytes: number): number
-  /** For an oversized or corrupt batch, this is called with the whole allowance. */
+  /** Charges decompressed bytes to the request. An oversized or corrupt batch is charged the whole allowance. */
   unpacked(bytes: number): void
 }
 
-/** The sizes of the batches so far, before and after decompression. Plain data, so that another thread can continue. */
+/**
+ * The total size of the request's batches so far, before and after decompression. It is plain data, so that it can be passed to another
+ * thread.
+ */
 export interface UnpackedSoFar {
   readonly packedBytes: number
   readonly unpackedBytes: number

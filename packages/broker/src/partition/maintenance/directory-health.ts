@@ -11,7 +11,8 @@ import type { LogDirectory } from '../storage/log-directories.ts'
 export interface DirectoryHealthOptions {
   readonly directories: readonly LogDirectory[]
   /**
-   * The directory that also holds the cluster's metadata. If its files are removed, metadata changes would be lost when the process exits.
+   * The log directory that also holds the cluster's metadata. If its files are removed, metadata changes would be lost when the process
+   * exits.
    */
   readonly metadataDirectory?: LogDirectory | undefined
   readonly held: () => Iterable<Held>
@@ -45,8 +46,8 @@ export class DirectoryHealth implements Disposable {
   }
 
   /**
-   * A stale checkpoint only lengthens the next recovery, but a failed write may indicate a failed directory. Resolves when all writes have
-   * completed; a slow directory delays no other.
+   * Writes the checkpoints without rejecting. A stale checkpoint only lengthens the next recovery, but a failed write may indicate a failed
+   * directory. Resolves when all writes have completed. A slow directory does not delay the writes to the others.
    */
   async tryCheckpoint(): Promise<void> {
     this.#noteOffsets()
@@ -59,7 +60,7 @@ export class DirectoryHealth implements Disposable {
     } catch (error) {
       this.#failed(directory, error)
     }
-    // The flush writes nothing if nothing has changed. So a probe decides whether the directory has really failed.
+    // The flush writes nothing if no offset has changed, so only a probe can determine whether the directory has really failed.
     if (directory.isOffline && !this.#isOver) void this.probe(directory)
   }
 

@@ -39,7 +39,7 @@ class Fixture {
   readonly disk = new MemoryDisk({ random: seededRandom(1), clock: this.time })
   readonly logger = new MemoryLogger()
   readonly settings: { readonly [name: string]: string }
-  /** The test changes this while the cleaner runs. */
+  /** The test changes this field while the cleaner is running. */
   dynamic: { readonly [name: string]: string } = {}
   directory!: LogDirectory
   partitions!: Partitions
@@ -95,7 +95,7 @@ class Fixture {
     this.partitions.publish({ ...emptyImage, topicsById, topicsByName }, brokerConfig(this.settings))
   }
 
-  /** With `isClean`, the next start opens no log before it is used. */
+  /** With `isClean`, the broker shuts down cleanly, so the next start opens each log only when it is first used. */
   async stop({ isClean = false } = {}): Promise<void> {
     await this.until(this.cleaner[Symbol.asyncDispose]())
     await this.until(this.partitions[Symbol.asyncDispose]())
@@ -111,7 +111,7 @@ class Fixture {
     return this.partitions.find(name.padEnd(22, 'x'), 0)!
   }
 
-  /** Each record is a separate batch, about four to a segment. */
+  /** Writes each record as a separate batch. About four batches fill a segment. */
   async write(name: string, texts: readonly string[], timestampMs = this.time.wallMs()): Promise<void> {
     const { log } = this.find(name)
     for (const text of texts) {
@@ -151,7 +151,7 @@ function times(count: number, text: string): string[] {
   return Array.from({ length: count }, (_, index) => `${text}${index}`)
 }
 
-test('a log that is dirty enough is compacted, and the checkpoint records the offset in Kafka’s format', async () => {
+test('compacts a log above the minimum dirty ratio, and checkpoints the cleaner offset in Kafka’s format', async () => {
   const fixture = new Fixture()
   await fixture.start([topic('t', {})])
   await fixture.write('t', times(20, 'a='))
@@ -165,7 +165,7 @@ test('a log that is dirty enough is compacted, and the checkpoint records the of
   await fixture.stop()
 })
 
-test('a log that is not dirty enough waits, and the next compaction continues at the checkpoint, even after a restart', async () => {
+test('skips a log below the minimum dirty ratio, and later resumes compaction at the checkpoint, even after a restart', async () => {
   const fixture = new Fixture()
   const topics = [topic('t', { 'min.cleanable.dirty.ratio': '0.5' })]
   await fixture.start(topics)
@@ -179,7 +179,7 @@ test('a log that is not dirty enough waits, and the next compaction continues at
   await fixture.start(topics)
   await fixture.write('t', ['k0=new'])
   await fixture.round()
-  assert.equal(fixture.cleaner.runs.value, 0, 'one twentieth is dirty')
+  assert.equal(fixture.cleaner.runs.value, 0, 'only one twentieth of the log is dirty')
   assert.ok(fixture.cleaner.dirtyRatioMax.value > 0 && fixture.cleaner.dirtyRatioMax.value < 0.1)
   await fixture.write('t', times(30, 'k1='))
   await fixture.round()
@@ -218,7 +218,7 @@ test('records younger than min.compaction.lag.ms are not compacted', async () =>
   await fixture.stop()
 })
 
-test('records without a timestamp use their segment’s modification time', async () => {
+test('uses the segment’s modification time as the age of records without a timestamp', async () => {
   const fixture = new Fixture()
   await fixture.start([topic('t', { 'min.compaction.lag.ms': '60000', 'max.compaction.lag.ms': '70000000' })])
   await fixture.write('t', times(8, 'a='), -1)
@@ -265,7 +265,7 @@ function replicated(isr: number[], partitionEpoch: number): TopicImage {
   return topic('t', KEEPING, { ...ALONE, replicas: [1, 2], isr, partitionEpoch })
 }
 
-test('an expired tombstone is removed only while all replicas are in sync, including one that is being added', async () => {
+test('removes an expired tombstone only while all replicas are in sync, including a replica that is being added', async () => {
   const fixture = new Fixture()
   await fixture.start([topic('t', KEEPING)])
   await fixture.write('t', ['a=1', 'a='])
@@ -284,7 +284,7 @@ test('an expired tombstone is removed only while all replicas are in sync, inclu
   await fixture.stop()
 })
 
-test('a tombstone is retained for an absent replica for at most three days, and its removal is recorded first', async () => {
+test('retains a tombstone for an offline replica for at most three days, and checkpoints the removal beforehand', async () => {
   const fixture = new Fixture({ 'log.cleaner.backoff.ms': '7200000' })
   await fixture.start([topic('t', KEEPING)])
   const cleanBehind = async (record: string) => {
@@ -320,7 +320,7 @@ test('an uncleanable log is reported and skipped, and others are still compacted
   await fixture.round()
   await fixture.round()
   assert.equal(fixture.cleaner.uncleanableCount, 1)
-  assert.equal(fixture.cleaner.failures.value, 1, 'it is not retried')
+  assert.equal(fixture.cleaner.failures.value, 1, 'the compaction is not retried')
   assert.equal(fixture.checkpoint(), '0\n1\nwhole 0 8\n')
   assert.ok(fixture.logger.lines.some(({ level, fields }) => level === 'error' && fields['topic'] === 'broken'))
   await fixture.stop()
@@ -340,7 +340,7 @@ test('a compaction that failed on a full disk is retried', async () => {
   await fixture.stop()
 })
 
-test('a topic can be deleted while it is compacted, and a new topic of the same name is not touched', async () => {
+test('deleting a topic during its compaction succeeds, and does not affect a new topic with the same name', async () => {
   const fixture = new Fixture()
   await fixture.start([topic('t', {})])
   await fixture.write('t', times(40, 'a='))
@@ -357,7 +357,7 @@ test('a topic can be deleted while it is compacted, and a new topic of the same 
   await fixture.stop()
 })
 
-test('a topic that is no longer compacted keeps all records, even if its compaction is in progress', async () => {
+test('retains all records if compaction is disabled for a topic while its log is being compacted', async () => {
   const fixture = new Fixture({ 'log.cleaner.io.max.bytes.per.second': '1000' })
   await fixture.start([topic('t', {})])
   await fixture.write('t', times(40, 'a='))
@@ -371,7 +371,7 @@ test('a topic that is no longer compacted keeps all records, even if its compact
   await fixture.stop()
 })
 
-test('a disabled cleaner cleans nothing, and a stopped one leaves no files or timers', async () => {
+test('a disabled cleaner compacts nothing, and a stopped cleaner leaves no files or timers behind', async () => {
   const off = new Fixture({ 'log.cleaner.enable': 'false' })
   await off.start([topic('t', {})])
   await off.write('t', times(8, 'a='))
@@ -395,7 +395,7 @@ test('compaction reads no faster than log.cleaner.io.max.bytes.per.second', asyn
   const bytes = fixture.bytes('t')
   const cleaning = fixture.cleaner.clean()
   await fixture.time.run(bytes - 500)
-  assert.equal(fixture.cleaner.runs.value, 0, 'the map alone takes a second for each thousand bytes')
+  assert.equal(fixture.cleaner.runs.value, 0, 'building the key map alone takes one second per thousand bytes')
   await fixture.time.run(bytes * 2)
   await fixture.until(cleaning)
   assert.equal(fixture.cleaner.runs.value, 1)
@@ -422,7 +422,7 @@ test('log.cleaner.io.max.bytes.per.second=0 means no limit', async () => {
   await fixture.stop()
 })
 
-test('log.cleaner.threads=0 pauses a running cleaner, and 1 lets it continue', async () => {
+test('log.cleaner.threads=0 pauses a running cleaner, and log.cleaner.threads=1 resumes it', async () => {
   const fixture = new Fixture({ 'log.cleaner.threads': '0' })
   await fixture.start([topic('t', {})])
   for (const [threads, runs] of [
@@ -469,7 +469,7 @@ test('a log that is truncated while the cleaner examines others is not compacted
   await fixture.stop()
 })
 
-test('producer state is read only for logs with a sealed segment, and the cleaner yields in between', async () => {
+test('reads producer state only for logs with a sealed segment, and yields to the event loop between reads', async () => {
   const fixture = new Fixture()
   const names = times(4, 'long').concat(times(4, 'short'))
   const topics = names.map((name) => topic(name, { 'min.cleanable.dirty.ratio': '1' }))
@@ -490,7 +490,7 @@ test('producer state is read only for logs with a sealed segment, and the cleane
   disk.readFile = (path) => {
     if (path.endsWith('.snapshot')) {
       reads.push(path)
-      assert.ok(++readInTurn <= 2, 'two slow reads in one turn')
+      assert.ok(++readInTurn <= 2, 'at most two slow reads run in one event loop iteration')
       time.endOfTurn(() => {
         readInTurn = 0
       })

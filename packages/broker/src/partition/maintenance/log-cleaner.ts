@@ -26,15 +26,15 @@ import type { Partition } from '../partition.ts'
 import { type CleanableLog, cleanableLog, isDue, mustRoll } from '../storage/cleanable-log.ts'
 
 const LOAD_FACTOR = 'log.cleaner.io.buffer.load.factor'
-/** The minimum read size of one step; below it the overhead would exceed the work. */
+/** The minimum read size of one compaction step. With smaller reads, the overhead would exceed the useful work. */
 const READ_BYTES_MIN = 16 * 1024
-/** The maximum staleness of the image on a broker with a session. */
+/** The maximum age of the metadata image on a broker with a live session. */
 const IMAGE_AGE_MS_MAX = 10_000
 /** The cleaner yields after examining logs for this long, because producer state that is not in memory is read from disk. */
 const TURN_MS_MAX = 10
-/** How much longer than `delete.retention.ms` tombstones are retained for absent replicas: a long weekend. */
+/** How much longer than `delete.retention.ms` tombstones are retained for offline replicas. Three days cover a long weekend. */
 const KEPT_FOR_ABSENT_MS = 3 * 24 * 60 * 60 * 1000
-/** Transient errors. */
+/** The error codes that are considered transient. */
 const PASSING_CODES = new Set(['ENOSPC', 'EDQUOT', 'EMFILE', 'ENFILE', 'ENOMEM'])
 
 export interface LogCleanerOptions extends WithProbes {
@@ -53,7 +53,7 @@ export interface LogCleanerOptions extends WithProbes {
 
 interface Candidate {
   readonly partition: Partition
-  /** The log that was examined. After a failure the partition gets a new log. */
+  /** The log that was examined. The partition's current log may differ, because a failed log is replaced. */
   readonly log: Log
   readonly cleanable: CleanableLog
 }
@@ -230,10 +230,11 @@ export class LogCleaner implements AsyncDisposable {
     })
     this.#logRetainedTombstones(partition, stats.deletionsKept)
     const { removedTombstones, cleanerOffsets } = this.#options.partitions.checkpointsOf(partition)
-    // A compacted log without an entry would be attributed to an earlier version, and assumed to lack any tombstone.
+    // Checkpoint the offset before compacting. A compacted log without an entry would be assumed to come from an earlier version, and so to
+    // possibly lack any tombstone.
     removedTombstones.set(topic, index, partition.removedTombstones.endOffset)
     cleanerOffsets.set(topic, index, nextDirtyOffset)
-    // The partition may be deleted meanwhile. If the second checkpoint is lost, the log is compacted once more.
+    // The partition may be deleted during these writes. If the cleaner offset checkpoint is lost, the log is just compacted again.
     await removedTombstones.flush()
     await cleanerOffsets.flush()
     return true
@@ -248,7 +249,7 @@ export class LogCleaner implements AsyncDisposable {
     await removedTombstones.flush()
   }
 
-  /** Logs the first partition that retains tombstones for absent replicas; the metrics count all of them. */
+  /** Logs only the first partition that retains tombstones for out-of-sync replicas. The metrics count all such partitions. */
   #logRetainedTombstones(partition: Partition, deletions: number): void {
     const replicas = outOfSync(partition)
     if (deletions === 0 || replicas.length === 0) {
@@ -299,16 +300,16 @@ function outOfSync({ image: { replicas, isr } }: Partition): number[] {
 }
 
 /**
- * The latest delete horizon whose tombstones and markers may be removed. Each replica compacts its own log, and a replica that has missed a
- * tombstone never receives it later. So tombstones are retained while a replica is out of sync. In-sync replicas have all committed
- * records, and so everything that is compacted.
+ * Returns the latest delete horizon whose tombstones and markers may be removed. Each replica compacts its own log, and a replica that has
+ * missed a tombstone never receives it later. So tombstones are retained while a replica is out of sync. In-sync replicas have all
+ * committed records, which include every record that is compacted.
  *
- * This broker may learn late that a replica has left the ISR. Records committed since then have a later horizon than the ISR change, so
- * they are not due before the image reflects the change.
+ * This broker may learn with a delay that a replica has left the ISR. That is safe: records committed since then have a delete horizon
+ * later than the ISR change, so they do not expire before the image reflects the change.
  *
- * Tombstones are not retained indefinitely for an absent replica. If it returns after some that it needs were removed, its leader makes it
- * fetch the partition from the start (`LeaderRole.hasRemovedTombstonesOf`). They are retained for a replica that is catching up, which would
- * otherwise restart repeatedly.
+ * Tombstones are not retained indefinitely for an offline replica. If the replica returns after tombstones that it needs were removed, its
+ * leader makes it fetch the partition from the start (`LeaderRole.hasRemovedTombstonesOf`). Tombstones are retained while a replica is
+ * catching up, because it would otherwise restart its log repeatedly.
  */
 function tombstonesDueMs(partition: Partition, nowMs: number, { probes }: WithProbes): number {
   if (partition.image.replicas.length === 1) return nowMs
@@ -333,8 +334,8 @@ function limitsOf({ rules, log }: Partition, config: BrokerConfig, mapBytesMax: 
 }
 
 /**
- * Kafka's documentation calls it a percentage, but the default is 0.9. So both 0.9 and 90 are accepted. With 0 or less no key would fit
- * into the map, so the default applies.
+ * Kafka's documentation calls the load factor a percentage, but its default is 0.9, so both 0.9 and 90 are accepted. With 0 or less no key
+ * would fit into the map, so the default is used instead.
  */
 function loadFactorOf(config: BrokerConfig): number {
   const written = Number(config.text(LOAD_FACTOR))
@@ -342,7 +343,7 @@ function loadFactorOf(config: BrokerConfig): number {
   return factor > 0 && factor <= 1 ? factor : Number(BROKER_KEYS.get(LOAD_FACTOR)!.defaultValue)
 }
 
-/** 0 is treated as unlimited. Taken literally, it would prevent all compaction. */
+/** Returns the cleaner's I/O rate limit. A setting of 0 is treated as unlimited, because a rate of 0 would prevent all compaction. */
 function paceOf(config: BrokerConfig): number {
   const bytesPerSecond = Number(config.text('log.cleaner.io.max.bytes.per.second'))
   return bytesPerSecond > 0 ? bytesPerSecond : Number.POSITIVE_INFINITY

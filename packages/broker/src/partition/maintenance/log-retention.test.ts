@@ -61,7 +61,7 @@ test('segments older than retention.ms are renamed at the next check, and delete
   partition.log.verify()
 })
 
-test('a future timestamp that blocks retention is logged once', async () => {
+test('logs once that a future timestamp blocks retention', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T', configs: ONE_HOUR }])
   one.partitions.keepRetention(one.config)
@@ -76,7 +76,7 @@ test('a future timestamp that blocks retention is logged once', async () => {
   assert.equal(one.find('T').logStartOffset, 0)
 })
 
-test('producers that have written nothing for a day expire', async () => {
+test('expires the state of producers that have written nothing for a day', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }])
   one.partitions.keepRetention(one.config)
@@ -95,13 +95,17 @@ test('the oldest segments are deleted if a log has more than retention.bytes', a
   const partition = one.find('T')
   const segmentBytes = partition.log.bytes / 6
   await one.time.run(30_000)
-  assert.equal(partition.log.bytes, 3 * segmentBytes, 'the shortest suffix with at least 400 bytes')
+  assert.equal(
+    partition.log.bytes,
+    3 * segmentBytes,
+    'the log retains the fewest newest segments that total at least 400 bytes',
+  )
   assert.equal(partition.logStartOffset, 3)
   assert.equal(one.partitions.retention.deletedSegments.size.value, 3)
   assert.equal(one.partitions.retention.deletedBytes.value, 3 * segmentBytes)
 })
 
-test('the next check applies changed topic and broker settings', async () => {
+test('the next retention check applies changed topic and broker settings', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T', configs: SMALL_SEGMENTS }])
   one.partitions.keepRetention(one.config)
@@ -118,7 +122,7 @@ test('the next check applies changed topic and broker settings', async () => {
   assert.equal(one.find('T').logStartOffset, 5)
 })
 
-test('reverting a limit stops the deletions that it has started', async () => {
+test('reverting a retention limit stops the segment deletions that are in progress', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T', configs: { ...SMALL_SEGMENTS, 'retention.ms': '1' } }])
   await fill(one, 6, { ageMs: 1000 })
@@ -153,13 +157,13 @@ test('DeleteRecords advances the log start immediately, and the segments below i
   await fill(one, 60)
   assert.equal(await one.until(one.partitions.deleteRecords(one.find('T'), 55)), 55)
   await one.time.settle()
-  assert.equal(one.find('T').log.segmentCount, 5, 'however many there are')
+  assert.equal(one.find('T').log.segmentCount, 5, 'the segments are not deleted immediately, however many there are')
   assert.deepEqual(deletionLines(one), [['Deleted segments below the log start offset', 55, 0, 55]])
   await one.time.run(DELAY_MS)
   assert.deepEqual(segmentsOf(one), ['55.log', '56.log', '57.log', '58.log', '59.log'])
 })
 
-test('the highest offset of several DeleteRecords in one turn wins, even after a crash', async () => {
+test('applies the highest offset among concurrent DeleteRecords requests, and retains it after a crash', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }])
   for (let batch = 0; batch < 10; batch++) await one.append(one.find('T'))
@@ -200,7 +204,7 @@ test('retention deletes no uncommitted records', async () => {
   assert.equal(partition.logStartOffset, 3)
 })
 
-test('records without timestamps use the modification time of their file', async () => {
+test('uses the segment file’s modification time for records without timestamps', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T', configs: ONE_HOUR }])
   const partition = one.find('T')
@@ -215,7 +219,7 @@ test('records without timestamps use the modification time of their file', async
   assert.deepEqual([partition.logStartOffset, partition.logEndOffset], [4, 4])
 })
 
-test('after a start the newest timestamp of a segment is read from its index, or from its batches if the index is lost', async () => {
+test('after a restart, reads a segment’s newest timestamp from its index, or from its batches if the index is lost', async () => {
   const one = new PartitionsFixture()
   const topics = [{ id: 'T', configs: ONE_HOUR }]
   await one.open(topics)
@@ -234,7 +238,7 @@ test('after a start the newest timestamp of a segment is read from its index, or
   assert.deepEqual([one.find('T').logStartOffset, one.find('T').log.segmentCount], [2, 2])
 })
 
-test('a partly written index does not make a segment older than it is', async () => {
+test('a partially written index does not cause a segment to expire early', async () => {
   const one = new PartitionsFixture()
   const topics = [{ id: 'T', configs: { 'retention.ms': '3600000', 'index.interval.bytes': '0' } }]
   await one.open(topics)
@@ -273,7 +277,7 @@ test('files that could not be removed are removed at the next start, even after 
   await one.stop()
 })
 
-test('a check of many logs handles a few of them in a turn, and writes a bounded number of log lines', async () => {
+test('a retention check examines only a few logs per event loop iteration, and limits the number of log lines', async () => {
   const one = new PartitionsFixture({ paths: ['/one', '/two'] })
   const partitions = 220
   await one.open([{ id: 'T', partitions, configs: { ...SMALL_SEGMENTS, 'retention.ms': '0' } }])
@@ -307,7 +311,7 @@ test('a check of many logs handles a few of them in a turn, and writes a bounded
   await one.stop()
 })
 
-test('on a full disk old segments are deleted and the log stays online; the active segment waits for free space', async () => {
+test('on a full disk, deletes old segments and keeps the log online, but deletes the active segment only once space is free', async () => {
   const one = new PartitionsFixture()
   const topics = [{ id: 'T', configs: { ...SMALL_SEGMENTS, 'retention.ms': '0' } }]
   await one.open(topics)
@@ -319,7 +323,7 @@ test('on a full disk old segments are deleted and the log stays online; the acti
   assert.deepEqual([partition.isOffline, partition.logStartOffset, segmentsOf(one)], [false, 3, ['3.log']])
   one.disk.crash()
   await one.open(topics)
-  assert.equal(one.find('T').logStartOffset, 3, 'although no checkpoint records it')
+  assert.equal(one.find('T').logStartOffset, 3, 'the log start offset has advanced although no checkpoint records it')
   one.partitions.keepRetention(one.config)
   one.disk.capacityBytes = Number.MAX_SAFE_INTEGER
   await one.time.run(30_000)
@@ -346,7 +350,7 @@ test('retention deletes old segments of a log that is offline on a full disk, wh
   opened.log.verify()
 })
 
-test('DeleteRecords on a full disk deletes whole segments, and the rest when there is free space', async () => {
+test('on a full disk, DeleteRecords deletes whole segments, and deletes the remaining records once space is free', async () => {
   const one = new PartitionsFixture()
   const configs = { 'internal.segment.bytes': '1000' }
   await one.open([{ id: 'T', configs }])
@@ -354,14 +358,18 @@ test('DeleteRecords on a full disk deletes whole segments, and the rest when the
   const partition = one.find('T')
   const [, second, third] = partition.log.retainedSegments.map(({ baseOffset }) => baseOffset)
   one.disk.capacityBytes = 0
-  assert.equal(await one.until(one.partitions.deleteRecords(partition, second!)), second, 'needs no checkpoint')
+  assert.equal(
+    await one.until(one.partitions.deleteRecords(partition, second!)),
+    second,
+    'deleting whole segments needs no checkpoint',
+  )
   await assert.rejects(one.until(one.partitions.deleteRecords(partition, third! + 1)), { error: 'KAFKA_STORAGE_ERROR' })
   assert.deepEqual([partition.isOffline, partition.logStartOffset], [false, third])
   one.disk.capacityBytes = Number.MAX_SAFE_INTEGER
   assert.equal(await one.until(one.partitions.deleteRecords(partition, third! + 1)), third! + 1)
 })
 
-test('a log start that DeleteRecords has moved into a segment survives a crash, whatever retention deletes', async () => {
+test('a mid-segment log start offset set by DeleteRecords survives a crash, regardless of what retention deletes', async () => {
   for (let seed = 0; seed < 20; seed++) {
     const one = new PartitionsFixture({ seed: `${seed}` })
     const topics = [{ id: 'T', configs: { 'internal.segment.bytes': '1000', 'retention.bytes': '2000' } }]
@@ -378,7 +386,7 @@ test('a log start that DeleteRecords has moved into a segment survives a crash, 
   }
 })
 
-test('a start offset that is requested during a truncation is not applied after a checkpoint that lacks it', async () => {
+test('rejects a log start offset change requested during a truncation, because the checkpoint does not contain it', async () => {
   const one = new PartitionsFixture({ syncDelaysMs: [] })
   const U = { id: 'U', name: 'u' }
   await one.open([{ id: 'T', replicas: [2, 1], isr: [2] }, U])
@@ -416,14 +424,14 @@ test('a check skips logs that are offline or cannot delete a segment, and checks
   for (const index of [1, 2]) {
     const { isOffline, logStartOffset, log } = one.find('T', index)
     assert.deepEqual([isOffline, logStartOffset, log.segmentCount], [false, 0, 3])
-    assert.equal((await readBatches(log)).length, 2, 'all can be read')
+    assert.equal((await readBatches(log)).length, 2, 'all batches are still readable')
   }
   assert.deepEqual([one.find('T', 3).logStartOffset, one.find('T', 3).log.segmentCount], [2, 1])
   await one.time.run(INTERVAL_MS)
   for (const index of [1, 2]) assert.equal(one.find('T', index).logStartOffset, 2)
 })
 
-test('a topic that is deleted while its old segments wait for removal leaves no files, and its successor is not touched', async () => {
+test('deleting a topic with segments pending removal leaves no files, and does not affect a new topic of the same name', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T', configs: SMALL_SEGMENTS }])
   await fill(one, 4)
@@ -437,14 +445,18 @@ test('a topic that is deleted while its old segments wait for removal leaves no 
   await one.until(one.partitions.deleteRecords(successor, 2))
   assert.deepEqual(one.names(), ['t-0', 't-0.#-delete'])
   await one.time.run(50_000)
-  assert.deepEqual(segmentsOf(one), ['0.log.deleted', '1.log.deleted', '2.log', '3.log'], 'its own delay is not over')
+  assert.deepEqual(
+    segmentsOf(one),
+    ['0.log.deleted', '1.log.deleted', '2.log', '3.log'],
+    'the deletion delay of the new topic’s segments has not elapsed',
+  )
   await one.time.run(10_000)
   assert.deepEqual(one.names(), ['t-0'])
   assert.deepEqual(segmentsOf(one), ['2.log', '3.log'])
   assert.equal(one.partitions.removalCount, 0)
 })
 
-test('segments that wait for their delay are removed when the broker stops', async () => {
+test('removes segments whose deletion delay has not elapsed when the broker stops', async () => {
   const one = new PartitionsFixture()
   const topics = [{ id: 'T', configs: SMALL_SEGMENTS }]
   await one.open([...topics, { id: 'U', name: 'u' }])
@@ -470,11 +482,11 @@ test('the segment jitter of a log stays the same when other settings change', as
   one.publish([{ id: 'T', partitions: 2, configs: { ...jitter, 'segment.ms': '1000' } }])
   assert.ok(
     drawn().every((ms) => ms < 1000),
-    'never more than a segment covers',
+    'the jitter never exceeds the time span of a segment',
   )
 })
 
-test('after a crash at any point, a log starts at its reported start and has all records from there on', async () => {
+test('after a crash at any point, the log start offset is at least the reported one, and no later record is missing', async () => {
   await eachSeed({ file: import.meta.url, count: 120 }, async (seed) => {
     const random = seededRandom(`retention ${seed}`)
     const one = new PartitionsFixture({ seed: `retention ${seed}` })
@@ -494,6 +506,6 @@ test('after a crash at any point, a log starts at its reported start and has all
     assert.ok(partition.logStartOffset >= told, `starts at ${partition.logStartOffset}, was ${told}`)
     assert.equal(partition.logEndOffset, batches)
     const epoch = partition.log.leaderEpochs.epochAt(partition.logStartOffset)
-    assert.equal(epoch, 0, 'the epoch of the start is known')
+    assert.equal(epoch, 0, 'the leader epoch of the log start offset is known')
   })
 })

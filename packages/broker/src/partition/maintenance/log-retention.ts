@@ -38,9 +38,9 @@ import type { PartitionRules } from '../topic-rules.ts'
 
 /** The number of logs in one directory that are checked concurrently. */
 const CHECKING_MAX = 4
-/** The number of logs that each concurrent check examines in one turn of the event loop. */
+/** The number of logs that each concurrent check examines per event loop iteration. */
 const LOGS_PER_TURN_MAX = 25
-/** The maximum number of log lines for one check. One more line counts the rest. */
+/** The maximum number of log messages per retention check. One additional message reports how many were suppressed. */
 const LINES_PER_CHECK_MAX = 100
 
 const ONLY_BELOW_START: RetentionRules = { deletes: false, retentionMs: -1, retentionBytes: -1 }
@@ -51,7 +51,7 @@ const MESSAGES: Readonly<Record<RetentionReason, string>> = {
   time: 'Deleted segments due to retention.ms',
 }
 
-/** The messages for records that remain in the object store. */
+/** The log messages for deleted segments whose records remain in the object store. */
 const TIERED_MESSAGES: Readonly<Record<RetentionReason, string>> = {
   ...MESSAGES,
   size: 'Deleted the local copies of uploaded segments due to local.retention.bytes',
@@ -93,17 +93,17 @@ interface Move extends RetainedPartition {
   readonly moved: Deferred<void>
 }
 
-/** What one check deletes from a log. */
+/** The segments that one check deletes from a log. */
 interface Decision {
   readonly deletions: readonly Deletion[]
   /** Whether the active segment is deleted as well. */
   readonly rolls: boolean
   /**
-   * The topic's rules on which the decision is based. If they change meanwhile, the next check decides again: an operator may have reverted
-   * a mistaken limit, or the segments may have to be uploaded first.
+   * The topic's rules on which the decision is based. If they change before the deletion, the decision is discarded and the next check
+   * decides again: an operator may have reverted a mistaken limit, or the segments may have to be uploaded first.
    */
   readonly rules: Pick<PartitionRules, 'retention' | 'remote'>
-  /** `Log.truncations`. After another truncation, the same offsets may hold different records. */
+  /** The value of `Log.truncations` at the time of the decision. After another truncation, the same offsets may hold different records. */
   readonly truncations: number
 }
 
@@ -116,10 +116,10 @@ export class LogRetention implements AsyncDisposable {
   }
   readonly deletedBytes = new Counter()
   readonly #timers = new Map<Queue, Timer>()
-  /** Settles when the queue's last check has completed, which is when its next check may begin. */
+  /** For each queue, a promise that settles when its latest check has completed. The next check in that queue waits for it. */
   readonly #checking: Record<Queue, Promise<void>> = { local: Promise.resolve(), tiered: Promise.resolve() }
   #isStopped = false
-  /** The logs for which a future timestamp was logged, with the base offset of the segment. */
+  /** The partitions for which a future timestamp has been logged, with the base offset of the affected segment. */
   readonly #told = new WeakMap<Partition, number>()
   #moves: Move[] = []
   #storelessToldMs = Number.NEGATIVE_INFINITY
@@ -156,9 +156,9 @@ export class LogRetention implements AsyncDisposable {
   }
 
   /**
-   * Advances the log start offset to `offset`. When the promise resolves, the new start is durable; the old segments are deleted later. All
-   * calls of one turn share one checkpoint write. Rejects with DiskError or LogOfflineError, or with ProtocolError if the log is truncated
-   * meanwhile.
+   * Advances the log start offset to `offset`. When the promise resolves, the new start offset is durable; the old segments are deleted
+   * later. All calls in one event loop iteration share one checkpoint write. Rejects with DiskError or LogOfflineError, or with
+   * ProtocolError if the log is truncated in the meantime.
    */
   deleteBelow(held: RetainedPartition, offset: number): Promise<void> {
     const moved = deferred<void>()
@@ -167,7 +167,7 @@ export class LogRetention implements AsyncDisposable {
   }
 
   #moveStarts(): void {
-    // A log may have several moves. The largest offset comes last.
+    // A log may have several pending start offset changes. They are sorted so that the largest offset is applied last.
     const moves = this.#moves.toSorted((left, right) => left.offset - right.offset)
     this.#moves = []
     for (const [directory, own] of Map.groupBy(moves, (move) => move.directory)) void this.#moveStartsIn(directory, own)
@@ -175,7 +175,8 @@ export class LogRetention implements AsyncDisposable {
 
   async #moveStartsIn(directory: LogDirectory, moves: readonly Move[]): Promise<void> {
     const { movable = [], late = [] } = Object.groupBy(moves, (move) => (isMovable(move) ? 'movable' : 'late'))
-    // The truncation may be complete when the checkpoint is written, but the checkpoint does not contain this start.
+    // Reject the changes for logs that are being truncated. The truncation may complete before the checkpoint is written, but the
+    // checkpoint would not contain their start offset.
     for (const { moved } of late) moved.reject(new ProtocolError('NOT_LEADER_OR_FOLLOWER'))
     try {
       await directory.checkpoints.raiseStarts(
@@ -190,7 +191,10 @@ export class LogRetention implements AsyncDisposable {
     await this.#removeBelow(movable)
   }
 
-  /** A checkpoint cannot be written to a full disk. But whole segments can be deleted, which frees space shortly afterwards. */
+  /**
+   * Advances start offsets when the disk is too full to write a checkpoint. Whole segments can still be deleted, which frees space shortly
+   * afterwards.
+   */
   async #moveWithoutCheckpoint(moves: readonly Move[], error: unknown): Promise<void> {
     await this.#removeBelow(moves)
     for (const { partition, offset, moved } of moves) {
@@ -199,7 +203,7 @@ export class LogRetention implements AsyncDisposable {
     }
   }
 
-  /** The other retention rules are left to the periodic check. */
+  /** Deletes only the segments below the new start offsets. The periodic check applies the other retention rules. */
   #removeBelow(moves: readonly Move[]): Promise<void> {
     const last = new Map(moves.map((move) => [move.partition, move]))
     const checks = Array.from(last.values(), (move) => ({ ...move, belowOffset: move.offset }))
@@ -244,7 +248,7 @@ export class LogRetention implements AsyncDisposable {
       const next = own.values()
       return Array.from({ length: CHECKING_MAX }, () => this.#checkEach(next, lines))
     })
-    // The next check begins when all of these have ended.
+    // The next check begins only after all of these checks have completed.
     const outcomes = await Promise.allSettled(checking.flat())
     lines.end()
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason
@@ -274,19 +278,25 @@ export class LogRetention implements AsyncDisposable {
     }
   }
 
-  /** This also advances the partition's start offset in the object store. Followers learn it from their leader. */
+  /**
+   * Deleting these records also advances the partition's start offset in the object store. Followers learn the new offset from their
+   * leader.
+   */
   #expireStoreless(check: Check, endOffset: number): void {
     const { partition } = check
     if (!partition.isLeader || endOffset <= partition.logStartOffset) return
-    // The deletion completes after this check.
+    // The check does not wait for the deletion to complete.
     void this.#unlessDiskFails(check, () => this.deleteBelow(check, endOffset))
   }
 
-  /** With tiered storage, only uploaded segments are deleted from the log. remote-writer.ts applies the partition's total retention. */
+  /**
+   * Returns the offset below which local segments may be deleted. With tiered storage, only uploaded segments are deleted from the log.
+   * remote-writer.ts applies the partition's total retention.
+   */
   async #copiedEnd({ partition, directory }: Check): Promise<number> {
     try {
       const endOffset = (await partition.remote?.copiedEndOffset()) ?? 0
-      // The partition's start offset would advance with the log's.
+      // Delete nothing while the partition's start offset is unknown, because it would advance together with the local log start offset.
       if (partition.knownStartOffset === null) return 0
       const place = { topic: partition.topicName, partition: partition.index }
       const { checkpoints } = directory
@@ -294,7 +304,8 @@ export class LogRetention implements AsyncDisposable {
         endOffset > partition.log.logStartOffset &&
         checkpoints.remoteStarts.get(place.topic, place.partition) === undefined
       ) {
-        // Otherwise the partition would appear to start with the local log after a crash.
+        // Checkpoint the partition's start offset first. Otherwise, after a crash, the partition would appear to start where the local log
+        // starts.
         checkpoints.noteRemoteStart(place, partition.logStartOffset)
         await checkpoints.remoteStarts.flush()
       }
@@ -341,7 +352,7 @@ export class LogRetention implements AsyncDisposable {
           ? null
           : { ...verdict, rules: limitsOf(partition), truncations: log.truncations }
       }
-      // The segment was written to while its newest timestamp was read.
+      // Records were appended to the segment while its newest timestamp was being read.
       if (verdict.segment === asked) return null
       asked = verdict.segment
       await log.learnRetentionTime(asked)
@@ -391,7 +402,7 @@ export class LogRetention implements AsyncDisposable {
     })
   }
 
-  /** A disk error in one log does not stop the retention of the others. */
+  /** Runs one log's retention and handles its disk errors, so that they do not stop the retention of other logs. */
   async #unlessDiskFails({ partition }: RetainedPartition, run: () => Promise<void>): Promise<void> {
     try {
       await run()
@@ -414,8 +425,9 @@ export class LogRetention implements AsyncDisposable {
 }
 
 /**
- * Persists the start offset that an untiered log will have without its oldest segment. Tiering may be enabled before the next checkpoint,
- * or while this broker is down, and the removed offsets would then be treated as a gap. Resolves to false if the segment must stay.
+ * Persists the start offset that a non-tiered log will have once its oldest segment is deleted. Tiering may be enabled before the next
+ * checkpoint, or while this broker is down, and the deleted offsets would then be treated as a gap. Resolves to false if the segment must
+ * not be deleted.
  */
 async function saveNextStart(
   { partition, directory: { checkpoints } }: RetainedPartition,
@@ -429,7 +441,7 @@ async function saveNextStart(
   try {
     await remoteStarts.flush()
   } catch (error) {
-    // Retention must work on a full disk. The periodic checkpoint retries, and logs the error.
+    // Ignore disk errors, because retention must work on a full disk. The periodic checkpoint retries the write, and logs the error.
     if (!(error instanceof DiskError)) throw error
   }
   if (mayRemove()) return true
@@ -450,7 +462,8 @@ function rulesOf(partition: Partition): RetentionRules {
   const { remote, retention } = partition.rules
   if (remote === null) return retention
   if (partition.remote !== null) return remote.local
-  // Older records that exist only in the object store may have newer timestamps. The size limit is measured from the newest record.
+  // Time-based retention needs all records, because older records that exist only in the object store may have newer timestamps. Size-based
+  // retention does not, because the size is measured from the newest record.
   const hasAll = (partition.knownStartOffset ?? 0) >= partition.log.logStartOffset
   return hasAll ? retention : { ...retention, retentionMs: -1 }
 }
@@ -459,7 +472,10 @@ function limitsOf({ rules: { retention, remote } }: Partition): Decision['rules'
   return { retention, remote }
 }
 
-/** The log may be truncated at any time between the request and the moment when the new start is durable. */
+/**
+ * Whether the start offset change can still be applied. The log may be truncated at any time between the request and the moment when the
+ * new start offset is durable.
+ */
 function isMovable({ partition, offset }: Move): boolean {
   return !partition.log.changes.isTruncating && offset <= partition.logEndOffset
 }

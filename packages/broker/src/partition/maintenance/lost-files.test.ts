@@ -1,4 +1,4 @@
-/** Files that are removed while a broker is running, and its behaviour at the next start. */
+/** Tests how a broker handles files that are removed while it is running, both immediately and at its next start. */
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -45,7 +45,7 @@ function errors(one: PartitionsFixture): string[] {
 }
 
 for (const [what, take] of Object.entries(LOSSES)) {
-  test(`a partition that has lost ${what} fails within seconds, reports it once, and does not continue with an empty log`, async () => {
+  test(`a partition that has lost ${what} goes offline within seconds, is reported once, and does not restart empty`, async () => {
     const one = await open([{ id: 'T' }, { id: 'U', name: 'u' }])
     for (const id of ['T', 'U']) await one.append(one.find(id), { count: 3 })
     await take(one)
@@ -63,7 +63,7 @@ for (const [what, take] of Object.entries(LOSSES)) {
   })
 }
 
-test('the loss of an idle partition’s files is also detected', async () => {
+test('detects the loss of an idle partition’s files', async () => {
   const one = await open([{ id: 'T' }])
   await one.time.run(10 * SOON_MS)
   await one.disk.removeTree('/data/t-0')
@@ -104,7 +104,7 @@ test('a replica that lost its files starts with an empty log once it is no longe
   const one = await open([{ id: 'T', replicas: [2, 1] }], told)
   await one.disk.removeTree('/data/t-0')
   await one.time.run(2 * RETRY_MS_MAX)
-  assert.equal(one.partitions.isOffline(idOf('T'), 0), true, 'it may be elected')
+  assert.equal(one.partitions.isOffline(idOf('T'), 0), true, 'the replica may be elected')
   assert.deepEqual(told[0], { topicId: idOf('T'), index: 0, failedEpoch: 0, isLost: true, knownEpoch: 0 })
   one.publish([{ id: 'T', replicas: [2, 1], isr: [2] }])
   await one.time.run(2 * RETRY_MS_MAX)
@@ -123,13 +123,13 @@ test('an in-sync replica whose files are missing at startup does not continue wi
   assert.equal(one.partitions.find(idOf('T'), 0), undefined)
   await one.time.run(RETRY_MS_MAX)
   assert.deepEqual(told[0], { topicId: idOf('T'), index: 0, failedEpoch: -1, isLost: true, knownEpoch: 0 })
-  assert.equal(errors(one).length, 1, 'it is logged once')
+  assert.equal(errors(one).length, 1, 'the error is logged once')
   one.publish([{ id: 'T', replicas: [2, 1], isr: [2], leaderEpoch: 1 }])
   await one.time.run(RETRY_MS_MAX)
   assert.equal(one.find('T').logEndOffset, 0)
 })
 
-test('a replica that lacks durable records at startup stays offline while it could be elected instead of others', async () => {
+test('a replica that lacks durable records at startup stays offline while it could be elected over other replicas', async () => {
   const path = `/data/t-0/${SEGMENT}`
   for (const isEmpty of [true, false]) {
     const told: FailedLog[] = []
@@ -149,7 +149,7 @@ test('a replica that lacks durable records at startup stays offline while it cou
   }
 })
 
-test('the remainder of a corrupt log goes online immediately if no other replica has more', async () => {
+test('a log truncated by corruption goes online immediately if no other replica has more records', async () => {
   const one = await open([{ id: 'T' }])
   for (let i = 0; i < 2; i++) await one.append(one.find('T'), { count: 2 })
   await one.until(one.partitions.health.checkpoint())
@@ -160,7 +160,7 @@ test('the remainder of a corrupt log goes online immediately if no other replica
   assert.equal(one.find('T').logEndOffset, 2)
 })
 
-test('a recreated topic has lost nothing, although a full disk has kept the checkpoints of the deleted one', async () => {
+test('does not report data loss for a recreated topic if a full disk has preserved the deleted topic’s checkpoints', async () => {
   const told: FailedLog[] = []
   const one = await open([{ id: 'T' }], told)
   await one.append(one.find('T'), { count: 3 })

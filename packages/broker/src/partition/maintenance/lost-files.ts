@@ -15,7 +15,7 @@ import type { Held } from '../held-partitions.ts'
 import type { LogDirectory } from '../storage/log-directories.ts'
 
 const INTERVAL_MS = 1000
-/** The maximum number of logs that are checked in one interval, and in one turn of the event loop. */
+/** The maximum number of logs that are checked per interval, and per event loop iteration. */
 const LOGS_MAX = 500
 const LOGS_PER_TURN_MAX = 50
 
@@ -86,16 +86,16 @@ export function lostFileOf(log: Log, disk: Disk): string | null {
     const isThere = file !== null && (file.size > 0 || log.writtenOffset <= log.activeBaseOffset)
     return isThere ? null : path
   } catch (error) {
-    // The disk has another problem. The next write reports it.
+    // Other disk errors are ignored here, because the next write reports them.
     if (error instanceof DiskError) return null
     throw error
   }
 }
 
 /**
- * Whether a replica whose files are lost may continue with an empty log. It may not while it is electable, because the followers would
- * truncate their logs to its end. Nor may it before the controller knows of the loss (`isTold`): the leader may already have proposed
- * adding it to the ISR.
+ * Whether a replica whose files are lost may continue with an empty log. This is not allowed while the replica is electable, because the
+ * followers would truncate their logs to match it. It is also not allowed before the controller knows of the loss (`isTold`), because the
+ * leader may already have proposed adding the replica to the ISR.
  */
 export function mayStartEmpty(
   partition: PartitionImage,

@@ -1,9 +1,9 @@
 /**
  * Deletes the objects of topics that no longer exist in the cluster.
  *
- * If this broker saw a topic disappear, it was deleted by a request. Any other topic may be missing because the metadata was restored from
- * an older backup: its objects are retained for three days, during which an operator can restore the topic. The logs on disk are also
- * retained in this case. The three days restart with each controller.
+ * If this broker saw a topic disappear from the image, the topic was deleted by a request. Any other topic may be missing because the
+ * metadata was restored from an older backup. Its objects are retained for three days, during which an operator can restore the topic. The
+ * logs on disk are also retained in this case. The three-day period restarts whenever the controller changes.
  */
 import { LayeredMap } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -22,15 +22,18 @@ export interface DeletedTopicsOptions extends WithProbes {
 }
 
 const MISSING_MS_MAX = 3 * 24 * 3_600_000
-/** Beyond this number, the oldest deleted topics are treated as missing. */
+/** The maximum number of observed deletions that are tracked. Beyond this number, the oldest deleted topics are treated as missing. */
 const SEEN_MAX = 100_000
 
 export class DeletedTopics {
   readonly #options: DeletedTopicsOptions
   #topics: MetadataImage['topicsById'] | null = null
-  /** Topics that were deleted while this broker was running. They remain after their sweep, because an upload may still be in flight. */
+  /**
+   * The topics that were deleted while this broker was running. They stay in this set after their objects were swept, because an upload may
+   * still be in flight.
+   */
   readonly #seen = new Set<Uuid>()
-  /** When this broker first found each topic missing whose deletion it did not observe. */
+  /** For each missing topic whose deletion this broker did not observe, the time when it was first found to be missing. */
   readonly #missing = new Map<Uuid, number>()
 
   constructor(options: DeletedTopicsOptions) {
@@ -54,7 +57,8 @@ export class DeletedTopics {
     const { store, image, hasTopic } = this.#options
     const prefix = `${image().clusterId}/`
     for await (const topicId of foldersIn(store, prefix)) {
-      // Topic ids are never reused, and a topic exists before its objects. But the image may lack a new topic.
+      // Topic ids are never reused, and a topic is created before its objects. But the image may not contain a new topic yet, so `hasTopic`
+      // is checked too.
       const isThere = image().topicsById.has(topicId) || (await hasTopic(topicId))
       if (isThere) this.#missing.delete(topicId)
       else if (this.#isDue(topicId)) await this.#deleteAll(topicId, `${prefix}${topicId}/`)
@@ -79,10 +83,10 @@ export class DeletedTopics {
   async #deleteAll(topicId: Uuid, prefix: string): Promise<void> {
     const { store, logger, probes, hasTopic } = this.#options
     probes?.reach('remote.topic-cleanup-begun')
-    // An attach may still be copying into this folder, and must notice that its copy is incomplete.
+    // `ottla bucket attach` may still be copying into this folder, and must be able to detect that its copy is now incomplete.
     if (!this.#seen.has(topicId)) {
       await store.delete([prefix + ORIGIN_NAME])
-      // The attach may have created the topic before that deletion took effect.
+      // `ottla bucket attach` may have created the topic before the deletion above took effect.
       if (await hasTopic(topicId)) return
     }
     let count = 0

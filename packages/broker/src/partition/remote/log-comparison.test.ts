@@ -24,16 +24,16 @@ async function compare(epochs: readonly number[], uploaded = UPLOADED) {
   return comparison.compare([uploaded])
 }
 
-test('records that a later leader has replaced yield to the manifest', async () => {
+test('prefers the manifest over local records that a later leader has replaced', async () => {
   assert.deepEqual(await compare([0, 0, 0]), { kind: 'manifest ahead' })
 })
 
-test('records of a later leader are kept, even if they follow records of an earlier one', async () => {
+test('retains local records of a later leader epoch, even if they follow records of an earlier epoch', async () => {
   assert.deepEqual(await compare([0, 2]), { kind: 'conflict', offset: 1 })
   assert.deepEqual(await compare([0, 0, 0, 2]), { kind: 'conflict', offset: 1 })
 })
 
-test('a log that ends below the start of the manifest is kept only if it has records of a later leader', async () => {
+test('retains a log that ends below the manifest’s start offset only if it has records of a later leader epoch', async () => {
   const uploaded = { ...UPLOADED, startOffset: 5, endOffset: 7, epochs: [{ epoch: 1, startOffset: 5 }] }
   assert.deepEqual(await compare([], uploaded), { kind: 'manifest ahead' })
   assert.deepEqual(await compare([0, 1], uploaded), { kind: 'manifest ahead' })

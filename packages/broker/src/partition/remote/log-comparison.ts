@@ -10,7 +10,9 @@ import type { LogDoubt, TieredPartition } from './remote-records.ts'
 
 /** How long producers wait for the first comparison. After that, an outage of the object store does not block them. */
 const WAIT_MS_MAX = 5000
-/** Measured from the election. It includes the timeout of a comparison that starts immediately. */
+/**
+ * How long a comparison is considered recent, measured from the election. It covers the timeout of a comparison that starts immediately.
+ */
 const HOLD_MS_MAX = WAIT_MS_MAX + 1000
 
 export type Comparison =
@@ -23,10 +25,13 @@ export type Comparison =
 export class LogComparison implements LogDoubt {
   readonly #partition: TieredPartition
   readonly #parts: RemoteParts
-  /** `unverified`: the log may be older than the manifest. `behind`: it is known to be older. */
+  /** `unverified` means that the log may be older than the manifest, and `behind` that it is known to be older. */
   #state: 'unverified' | 'timed out' | 'behind' | 'verified' = 'verified'
   #firstAttemptMs: number | null = null
-  /** When the log was last doubted, or a leader epoch began: an empty log is compared in each one (tiers.ts). */
+  /**
+   * When the log was last marked as possibly stale, or the current leader epoch began. An empty log is compared in each leader epoch
+   * (tiers.ts).
+   */
   #dueSinceMs: number
   /** The log's offsets when this replica became the leader; null once it has taken over the manifest. */
   #elected: { readonly logEndOffset: number; readonly highWatermark: number } | null = null
@@ -81,7 +86,7 @@ export class LogComparison implements LogDoubt {
     if (this.#state !== 'verified') this.#parts.runSoon(this.#partition)
   }
 
-  /** The leader needs the manifest. A read may be in flight already. */
+  /** Called when the leader needs the manifest. A read of the manifest may already be in flight. */
   attempt(): void {
     this.#firstAttemptMs ??= this.#parts.clock.monotonicMs()
   }
@@ -91,19 +96,28 @@ export class LogComparison implements LogDoubt {
     this.#isUnproven = false
   }
 
-  /** A follower that has all records of its leader's manifest does not have to wait when it is elected. */
+  /**
+   * Compares a follower's log with its leader's manifest. If the log has all records of the manifest, appends do not have to wait when this
+   * replica is elected.
+   */
   follow(segments: readonly RemoteSegment[]): void {
     if (this.#state === 'verified') return
     const endOffset = segments.at(-1)?.endOffset ?? 0
     if (this.#sharedEndOffset(segments, this.#partition.log.logEndOffset) >= endOffset) this.#state = 'verified'
   }
 
-  /** Below this offset, a new leader's log has the same leader epochs as the segments. 0 once the leader has taken over the manifest. */
+  /**
+   * Returns the offset below which a new leader's log has the same leader epochs as the segments. Returns 0 once the leader has taken over
+   * the manifest.
+   */
   sameEpochsEndOffset(segments: readonly RemoteSegment[]): number {
     return this.#elected === null ? 0 : this.#sharedEndOffset(segments, this.#elected.logEndOffset)
   }
 
-  /** Called only on the leader. From `differentOffset` on, the records differ although their epochs are equal (record-comparison.ts). */
+  /**
+   * Compares the log with the segments. Called only on the leader. `differentOffset` is the offset from which the records differ although
+   * their leader epochs are equal (record-comparison.ts).
+   */
   compare(segments: readonly RemoteSegment[], differentOffset: number | null = null): Comparison {
     const isRepeatedEpoch = differentOffset !== null && differentOffset < this.#partition.log.logEndOffset
     const comparison: Comparison = isRepeatedEpoch
@@ -117,15 +131,16 @@ export class LogComparison implements LogDoubt {
   #compareEpochs(segments: readonly RemoteSegment[]): Comparison {
     const { log } = this.#partition
     const elected = this.#elected
-    // The records that this leader has appended are not in the manifest, even if restored metadata gave it an epoch that the manifest
-    // contains.
+    // The records that this leader has appended cannot be in the manifest, even if restored metadata has given the leader an epoch that the
+    // manifest contains.
     const offset = this.#sharedEndOffset(segments, (elected ?? log).logEndOffset)
     const differing = segmentFrom(segments, offset)
     if (differing === undefined) return { kind: 'contained' }
-    // This broker has led ever since the two agreed, so the difference did not originate in this cluster.
+    // This broker has been the leader ever since the log and the manifest last agreed, so the difference did not originate in this cluster.
     if (elected === null) return { kind: 'conflict', offset }
-    // A follower's high watermark lags, so the records of a later leader are also treated as committed. The log may end below `offset`,
-    // if the start of the manifest has been deleted. Epochs never decrease, so a later epoch there also belongs to another history.
+    // A follower's high watermark lags, so the records of a later leader are also treated as committed. The log may end below `offset` if
+    // the oldest segments of the manifest have been deleted. Leader epochs never decrease, so a later epoch in such a log also belongs to a
+    // different history.
     const lastOffset = log.logEndOffset - 1
     const epoch = differing.epochs.findLast(({ startOffset }) => startOffset <= offset)?.epoch ?? Infinity
     const lastEpoch = segments.at(-1)!.epochs.at(-1)?.epoch ?? Infinity

@@ -1,4 +1,6 @@
-/** The repairs that a leader makes to the segment list of a manifest. remote-log.ts decides when, and writes the result. */
+/**
+ * The repairs that a leader makes to the segment list of a manifest. remote-log.ts decides when to repair the list, and writes the result.
+ */
 import { hasFailed } from '@ottla/base/objects'
 import {
   chainFrom,
@@ -22,7 +24,7 @@ export interface RepairHost {
 }
 
 export class ManifestRepair {
-  /** The leader needs the records below this offset from the object store, although its log begins earlier. */
+  /** The offset below which the leader needs the records from the object store, even though its local log starts earlier. */
   neededEndOffset = 0
   readonly #host: RepairHost
   readonly #manifests: ManifestObjects
@@ -33,12 +35,12 @@ export class ManifestRepair {
   }
 
   /**
-   * In a full store, expired segments are deleted before the manifest can be updated. Replicas normally detect that from the partition's
-   * start offset, but this replica has lost it.
+   * Removes the expired segments whose objects no longer exist. In a full store, expired segments are deleted before the manifest can be
+   * updated. Replicas normally detect this from the partition's start offset, but this replica has lost that offset.
    */
   async withoutExpired(segments: readonly RemoteSegment[]): Promise<readonly RemoteSegment[]> {
     if (segments.length === 0 || (await this.#isThere(segments[0]!))) return segments
-    // A later object may be lost, too, so a binary search could skip intact ones.
+    // List all objects instead of using a binary search: a later object may also be lost, and the search could then skip intact objects.
     const names = new Set<string>()
     for await (const page of this.#host.list()) for (const { key } of page) names.add(key)
     const first = segments.findIndex(({ name }) => names.has(name))
@@ -46,8 +48,9 @@ export class ManifestRepair {
   }
 
   /**
-   * A manifest from before tiering was disabled lists deleted objects, and the log must not drop its own copies on that evidence. The list
-   * can be rebuilt from the objects only if the partition's start offset is known. Tiering of a diskless topic is never disabled.
+   * Whether the last segment in the list has been deleted. A manifest from before tiering was disabled lists deleted objects, and the log
+   * must not delete its local segments on the basis of such a manifest. The list can be rebuilt from the objects only if the partition's
+   * start offset is known. Diskless topics are not affected, because their tiering is never disabled.
    */
   async endsWithDeleted(segments: readonly RemoteSegment[]): Promise<boolean> {
     const { knownStartOffset, rules } = this.#host.partition
@@ -76,7 +79,10 @@ export class ManifestRepair {
     }
   }
 
-  /** If the list ends too early, extends it with unlisted objects. `others` are segments that are known from another source. */
+  /**
+   * If the list ends too early, extends it with objects that the manifest does not list. `others` are segments that are known from another
+   * source.
+   */
   async withRecovered(
     segments: readonly RemoteSegment[],
     { startOffset, others }: { readonly startOffset: number; readonly others: readonly RemoteSegment[] },
@@ -112,8 +118,8 @@ export class ManifestRepair {
   }
 
   /**
-   * A replica that has never seen the compacted records of an epoch attributes their offsets to the epoch before. If the list ends there, and
-   * the log begins after them, the list is the only source of these offsets.
+   * A replica that never received the compacted records of a leader epoch attributes their offsets to the previous epoch. If the list ends
+   * at those offsets and the log starts after them, the list is the only source of these offsets.
    */
   withCompacted(segments: readonly RemoteSegment[], listed: readonly RemoteSegment[]): readonly RemoteSegment[] {
     const { logStartOffset, leaderEpochs } = this.#host.partition.log
@@ -125,7 +131,7 @@ export class ManifestRepair {
       : segments
   }
 
-  /** Saves the entries of records that conflict with the log, before they are removed from the manifest. */
+  /** Saves the manifest entries of the segments that conflict with the log, before they are removed from the manifest. */
   async quarantineRemoved(
     removed: readonly RemoteSegment[],
     { kept, leaderEpoch }: { readonly kept: readonly RemoteSegment[]; readonly leaderEpoch: number },

@@ -1,8 +1,10 @@
 /**
- * Retains a partition's objects for three days if the manifest does not list them and their deletion was not requested. Most are uploads
- * that a leader change has interrupted. But after a restore or an unclean election they may be the only copy of their records.
+ * Retains a partition's objects for three days if the manifest does not list them and their deletion was not requested. Most of these
+ * objects are uploads that a leader change has interrupted. But after a restore or an unclean election they may be the only copy of their
+ * records.
  *
- * The objects are not moved. The time is not stored, so it restarts with each leader epoch, which can only lengthen the quarantine.
+ * The objects are not moved. The start time of the quarantine is not persisted, so it restarts with each leader epoch, which can only
+ * lengthen the quarantine.
  */
 import type { ObjectEntry } from '@ottla/base/objects'
 import { parseObjectName, segmentInName } from '@ottla/storage/remote'
@@ -27,7 +29,7 @@ export class Quarantine {
     this.#parts = parts
   }
 
-  /** The size as of this leader's last scan. */
+  /** The number and total size of the quarantined objects, as of this leader's last scan. */
   get size(): { readonly objects: number; readonly bytes: number } {
     return this.#isCurrent ? { objects: this.#sinceMs.size, bytes: this.#bytes } : { objects: 0, bytes: 0 }
   }
@@ -43,7 +45,7 @@ export class Quarantine {
     return sinceMs !== undefined && clock.monotonicMs() - sinceMs >= quarantineMs
   }
 
-  /** `objects` are all unlisted objects that a complete scan has left in place. */
+  /** Quarantines `objects`, which must be all the unlisted objects that a complete scan has not deleted. */
   hold(objects: readonly NamedObject[]): void {
     const { topicName: topic, index: partition, leaderEpoch } = this.#partition
     const before = this.#isCurrent ? this.#sinceMs : new Map<string, number>()

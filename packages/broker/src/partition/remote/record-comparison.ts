@@ -1,8 +1,8 @@
 /**
  * Compares records of the local log with uploaded records at the same offsets.
  *
- * A leader epoch and an offset identify a record, unless the metadata was restored from a backup: the cluster then uses its epochs a second
- * time, for different records. Two histories that have diverged never converge, so the last batch of each segment represents the segment.
+ * A leader epoch and an offset identify a record, unless the metadata was restored from a backup: the cluster then reuses leader epochs for
+ * different records. Two histories that have diverged never converge again, so it is enough to compare the last batch of each segment.
  */
 import { hasFailed } from '@ottla/base/objects'
 import { type BatchHeader, DELETE_HORIZON_FLAG, readBatchHeader } from '@ottla/protocol/records'
@@ -18,7 +18,7 @@ export interface ComparisonHost {
   keyOf(name: string): string
 }
 
-/** `unknown`: one of the two batches was deleted, rewritten by compaction, or is corrupt. */
+/** `unknown` means that one of the two batches was deleted, was rewritten by compaction, or is corrupt. */
 type Verdict = 'same' | 'different' | 'unknown'
 
 /**
@@ -48,7 +48,8 @@ async function compareLastBatch(host: ComparisonHost, segment: RemoteSegment): P
   try {
     const local = originalHeader(await log.read({ ...request, maxOffset: log.logEndOffset }), request.offset)
     if (local === null) return 'unknown'
-    // The last batch usually has the largest timestamp of its segment, so that most elections download no records.
+    // The last batch usually has the largest timestamp of its segment. Comparing the timestamps first means that most elections download no
+    // records.
     if (local.maxTimestampMs > 0 && local.maxTimestampMs === segment.maxTimestamp) return 'same'
     const opened = await parts.opened.open(host.keyOf(segment.name), segment)
     const uploaded = originalHeader(await readSegment(opened, request, parts.openSegments), request.offset)
@@ -60,7 +61,9 @@ async function compareLastBatch(host: ComparisonHost, segment: RemoteSegment): P
   }
 }
 
-/** The checksum is not among these fields, because a diskless reference has its own. */
+/**
+ * The header fields that identify a batch. The checksum is excluded, because a diskless reference has a different checksum than its batch.
+ */
 const IDENTITY = [
   'baseOffset',
   'lastOffsetDelta',
@@ -70,7 +73,10 @@ const IDENTITY = [
   'baseSequence',
 ] as const
 
-/** Releases the lease. Returns null unless it starts with a batch that contains the offset, and that compaction has not rewritten. */
+/**
+ * Returns the header of the first batch in the lease, and releases the lease. Returns null unless that batch contains the offset and has
+ * not been rewritten by compaction.
+ */
 function originalHeader(lease: ReadLease | null, offset: number): BatchHeader | null {
   const header = lease === null || lease.bytes === 0 ? null : readBatchHeader(Buffer.concat(lease.parts), 0)
   lease?.release()

@@ -67,13 +67,13 @@ export class RemoteErrors {
   }
 
   log(error: Error): void {
-    // The lease logs its own state.
+    // Lease errors are not logged here, because the lease logs its own state changes.
     if (error instanceof LeaseError) return
     if (hasFailed(error, 'full')) this.#report('warn', FULL, { event: 'object-store.full', error })
     else this.#report('warn', UNUSABLE, { event: 'object-store.request-failed', error })
   }
 
-  /** An earlier warning does not suppress an error. */
+  /** Logs a message at a limited rate. A recent warning does not suppress an error. */
   #report(
     level: 'warn' | 'error',
     message: string,

@@ -2,9 +2,9 @@
  * Tracks which segments of one partition are in the object store. The leader adds and removes them (remote-writer.ts), and all replicas
  * read them (remote-reader.ts).
  *
- * The manifest lists the segments (packages/storage/src/remote/manifest.ts). Each replica reads it on demand. It is valid only if the
- * current leader has written it or taken it over, because an earlier leader's uploads may differ from this leader's records. Each writer
- * has its own leader epoch, so the manifest's epoch fences all earlier writers.
+ * The manifest lists the segments (packages/storage/src/remote/manifest.ts). Each replica reads it on demand. The manifest is valid only if
+ * the current leader has written it or taken it over, because an earlier leader's uploads may differ from this leader's records. Each
+ * writer has its own leader epoch, so the epoch in the manifest fences all earlier writers.
  */
 import { assert, randomUuid } from '@ottla/base'
 import { hasFailed, ObjectStoreError } from '@ottla/base/objects'
@@ -70,10 +70,13 @@ export class RemoteLog implements RemoteRecords {
   readonly #writerId: string
   #isClosed = false
   #missingOffsets = 0
-  /** The list's start offset at the takeover. An earlier leader may have assumed this start, so it proves no deletion. */
+  /**
+   * The start offset of the segment list when this leader took it over. An earlier leader may only have guessed this offset, so it does not
+   * prove that the records below it were deleted.
+   */
   inheritedStartOffset = 0
   #view: View | null = null
-  /** The view of a leader that could not write the manifest. It is sufficient for reads. */
+  /** The view that a leader uses while it cannot write the manifest. It is sufficient for reads. */
   #unwritten: View | null = null
   /** The writer's last error. */
   trouble: Error | null = null
@@ -102,8 +105,8 @@ export class RemoteLog implements RemoteRecords {
   }
 
   /**
-   * Like `knownSegments`, but also set on a leader while the store is too full for its manifest. An earlier leader may then still change
-   * the list.
+   * Like `knownSegments`, but also set on a leader while the store is too full to write its manifest. In that case an earlier leader is not
+   * fenced yet, and may still change the list.
    */
   get foundSegments(): readonly RemoteSegment[] | null {
     return this.knownSegments ?? this.#unwrittenNow?.segments ?? null
@@ -168,7 +171,7 @@ export class RemoteLog implements RemoteRecords {
 
   async #follow(leaderEpoch: number): Promise<View> {
     const stored = await this.#get()
-    // Without a manifest, nothing was ever uploaded.
+    // If there is no manifest, nothing was ever uploaded.
     if (stored !== null && stored.manifest.leaderEpoch !== leaderEpoch) {
       throw new RemoteLogError(
         `The leader of "${nameOf(this.partition)}" has not taken over the manifest in the object store yet`,
@@ -202,7 +205,7 @@ export class RemoteLog implements RemoteRecords {
     return this.#view!
   }
 
-  /** The next call retries the takeover. If the error is persistent, readers use the view meanwhile. */
+  /** Handles a failed takeover, which the next call retries. If the error is persistent, readers use this view in the meantime. */
   #suspend(view: View, error: unknown): void {
     if (view.leaderEpoch !== this.partition.leaderEpoch) return
     this.#view = null
@@ -224,7 +227,7 @@ export class RemoteLog implements RemoteRecords {
     const { partition } = this
     const { log } = partition
     let listed = stored?.manifest.segments ?? []
-    // A log that is older than the manifest does not know the current start either.
+    // If the log is older than the manifest, its start offset is stale too.
     const knowsStart = partition.knownStartOffset !== null && log.logEndOffset >= (listed.at(-1)?.endOffset ?? 0)
     if (!knowsStart) listed = await this.#repair.withoutExpired(listed)
     const endOffset = this.comparison.sameEpochsEndOffset(listed)
@@ -233,7 +236,7 @@ export class RemoteLog implements RemoteRecords {
     const comparison = this.comparison.compare(listed, differentOffset)
     if (stored !== null) this.#assertLatest(stored, leaderEpoch)
     if (comparison.kind === 'manifest ahead' && partition.rules.remote !== null) {
-      // The epochs in a missing page are not recorded anywhere else.
+      // The leader epochs in a missing manifest page are not recorded anywhere else.
       if (!hasChapters)
         throw new ManifestError(`Cannot read "${this.keyOf(MANIFEST_NAME)}": a manifest page is missing`)
       await this.#restartAfter(listed, leaderEpoch)
@@ -251,8 +254,8 @@ export class RemoteLog implements RemoteRecords {
     this.assertLeads(leaderEpoch)
     if (comparison.kind === 'conflict' && isWhole) segments = this.#repair.withCompacted(segments, listed)
     const view = this.#viewOf(stored, { segments, leaderEpoch })
-    // This applies even if the store currently rejects writes, and retention continues from there. An earlier leader may have deleted
-    // records that the local log still has; the partition then starts with them only until local retention removes them.
+    // Apply the start offset even if the store currently rejects writes; retention continues from that offset. An earlier leader may have
+    // deleted records that the local log still has. The partition then includes those records only until local retention removes them.
     if (segments.length > 0) partition.logStart.remoteStartsAt(segments[0]!.startOffset)
     else if (isWhole || partition.knownStartOffset === null) partition.logStart.remoteStartsAt(log.logStartOffset)
     this.inheritedStartOffset = segments[0]?.startOffset ?? partition.logStartOffset
@@ -271,8 +274,9 @@ export class RemoteLog implements RemoteRecords {
   }
 
   /**
-   * Another writer with this epoch or a higher one is either a later leader, or predates a metadata restore that reset the epochs. The
-   * controller knows which, and bumps the epoch if this broker is the leader.
+   * Throws if another writer has written the manifest with this leader epoch or a higher one. That writer is either a later leader, or
+   * predates a metadata restore that reset the epochs. The controller knows which case applies, and bumps the epoch if this broker is still
+   * the leader.
    */
   #assertLatest({ manifest }: StoredManifest, leaderEpoch: number): void {
     if (manifest.leaderEpoch < leaderEpoch || manifest.write.startsWith(this.#writerId)) return
@@ -280,7 +284,10 @@ export class RemoteLog implements RemoteRecords {
     throw new RemoteLogError(`Another broker leads "${nameOf(this.partition)}"`)
   }
 
-  /** A manifest that continued after a gap would hide it, so the leader writes none. */
+  /**
+   * Throws if there is a gap between the segments and the log. The leader then writes no manifest, because a manifest that continued after
+   * the gap would hide it.
+   */
   #assertNoGap(segments: readonly RemoteSegment[]): void {
     const { log, logStartOffset } = this.partition
     const firstOffset = Math.max(segments.at(-1)?.endOffset ?? 0, logStartOffset)
@@ -307,13 +314,16 @@ export class RemoteLog implements RemoteRecords {
     if (!isIntact) await this.update((all) => all)
   }
 
-  /** Called when the log references deleted objects. An outdated manifest may lack their merged copies, so the leader searches for them. */
+  /**
+   * Called when the log references deleted shared objects. A stale manifest may not list the merged segments with their records, so the
+   * leader searches for those segments.
+   */
   recoverMerged(): void {
     this.#repair.neededEndOffset = this.partition.log.logEndOffset
     this.#view = null
   }
 
-  /** Restarts the log after committed records that only the object store has. No record is appended meanwhile. */
+  /** Restarts the log after the last of the committed records that only the object store has. No record is appended in the meantime. */
   async #restartAfter(segments: readonly RemoteSegment[], leaderEpoch: number): Promise<void> {
     const { partition, parts } = this
     const history = await this.#historyAt(segments, segments.at(-1)!)
@@ -342,9 +352,10 @@ export class RemoteLog implements RemoteRecords {
   }
 
   /**
-   * A log that ends before the first uploaded record has no batch to compare. Its records have usually expired, but they may have been
-   * written after a restore. Saves those that are newer than the first uploaded segment, and returns the path of the copy. A diskless
-   * partition accepts no records before the comparison, because it needs the object store for them.
+   * Saves the records of the log that are newer than the first uploaded segment, and returns the path of the copy. A log that ends before
+   * the first uploaded record has no batch to compare with the manifest. Its records have usually expired, but they may have been written
+   * after a restore. This cannot happen in a diskless partition, which needs the object store to accept records, and so accepts none before
+   * the comparison.
    */
   async #saveUnverified(first: RemoteSegment, leaderEpoch: number): Promise<string | null> {
     const { partition } = this
@@ -412,7 +423,7 @@ export class RemoteLog implements RemoteRecords {
     return this.#manifests.read(this.#view?.chapters ?? [])
   }
 
-  /** The next call reads the manifest again. */
+  /** Discards the cached manifest, so that the next call reads it again. */
   forgetManifest(): void {
     this.#view = null
   }
@@ -452,7 +463,7 @@ export class RemoteLog implements RemoteRecords {
   }
 }
 
-/** Whether the store rejects writes until an operator intervenes. Its objects are still readable. */
+/** Whether the error means that the store rejects writes until an operator intervenes. Its objects are still readable. */
 function isRefused(error: unknown): boolean {
   return hasFailed(error, 'full') || hasFailed(error, 'denied')
 }

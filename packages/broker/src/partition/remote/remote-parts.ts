@@ -18,11 +18,11 @@ export interface RemoteParts extends WithProbes {
   readonly timers: Timers
   readonly random: Random
   readonly logger: Logger
-  /** Lends the memory for records that are read. */
+  /** Provides the buffers for records that are read. */
   readonly openSegments: OpenSegments
   readonly chunks: ObjectChunks
   readonly opened: OpenedSegments
-  /** Reads the records of diskless partitions once, to merge them. */
+  /** Reads the records of diskless partitions from shared objects in order to merge them. Each record is read only once. */
   readonly readShared: ReadObject
   readonly isSharedCached: PrefetchOptions['isCached']
   /** Called when cached data is corrupt, so that the next read goes to the object store. */
@@ -43,8 +43,8 @@ export interface RemoteParts extends WithProbes {
 }
 
 /**
- * Resolves to the result of the read, or to LATE_LEASE after `remote.fetch.max.wait.ms`; the records then stay in memory for the next
- * request. An error is also delayed by that time, because a client would otherwise retry without backoff.
+ * Resolves to the result of the read, or to LATE_LEASE after `remote.fetch.max.wait.ms`; in that case the records stay in memory for the
+ * next request. An error is also delayed by that time, because a client would otherwise retry without backoff.
  */
 export async function inTime(
   reading: Promise<ReadLease>,
@@ -68,13 +68,13 @@ export async function inTime(
   return first
 }
 
-/** Each open segment has up to 80 KB of indexes. */
+/** The maximum number of open segments in the cache. Each has up to 80 KB of indexes. */
 const OPENED_MAX = 100
 
 /** A cache of the most recently read remote segments, with their indexes. */
 export class OpenedSegments {
   readonly #chunks: ObjectChunks
-  /** By key, the least recently used first. */
+  /** The open segments by object key, least recently used first. */
   readonly #opened = new Map<string, Promise<OpenedSegment>>()
 
   constructor(chunks: ObjectChunks) {

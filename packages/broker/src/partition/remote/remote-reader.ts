@@ -43,7 +43,7 @@ export class RemoteReader implements RemoteReads {
   readonly #partition: TieredPartition
   readonly #parts: RemoteParts
   readonly #readOwn: Log['read']
-  /** Cached for the segments that had to be read to find it. */
+  /** The largest timestamp of each segment that had to be read to determine it. */
   readonly #largestTimestamps = new WeakMap<RemoteSegment, { startOffset: number; timestamp: number }>()
 
   /** The last segment whose object was missing on a read. */
@@ -64,7 +64,7 @@ export class RemoteReader implements RemoteReads {
     return { offsets: segment.endOffset - Math.max(segment.startOffset, this.#partition.logStartOffset), error }
   }
 
-  /** Only the leader knows for certain that retention has not deleted the segment. */
+  /** Whether consumers may still need the segment. Only the leader knows for certain that retention has not deleted it. */
   #isNeeded({ name, endOffset }: RemoteSegment): boolean {
     const { isLeader, logStartOffset } = this.#partition
     const listed = segmentFrom(this.#host.knownSegments ?? [], endOffset - 1)
@@ -86,10 +86,10 @@ export class RemoteReader implements RemoteReads {
     return null
   }
 
-  /** Uploaded segments are read up to `copiedEnd`, even if the local log starts earlier. */
+  /** Reads from uploaded segments up to `copiedEnd`, even if the local log starts earlier. */
   async read(request: ReadRequest, copiedEnd = 0): Promise<ReadLease> {
     const { clock, fetchQuota, probes } = this.#parts
-    // A consumer that receives no records fetches again.
+    // If the quota is exhausted, return no records. The consumer then fetches again.
     if (fetchQuota.availableBytes(clock.monotonicMs()) <= 0 || probes?.buggify('remote.fetch-throttled'))
       return EMPTY_LEASE
     probes?.reach('remote.fetch')
@@ -136,7 +136,10 @@ export class RemoteReader implements RemoteReads {
     }
   }
 
-  /** A follower may not have learned of a deletion yet, so only the leader reports a gap. */
+  /**
+   * Returns the error for an offset that the manifest does not list. Only the leader reports a gap, because a follower may not have learned
+   * of a deletion yet.
+   */
   #notListed({ offset, from }: { readonly offset: number; readonly from: number }): RemoteLogError {
     if (this.#partition.isLeader) return this.#host.errors.gap({ firstOffset: offset, endOffset: from })
     this.#host.forgetManifest()
@@ -156,7 +159,7 @@ export class RemoteReader implements RemoteReads {
     try {
       return await this.#parts.opened.open(this.#host.keyOf(segment.name), segment)
     } catch (error) {
-      // Retention may have removed the segment on the leader, whose new start offset this replica will receive.
+      // Retention on the leader may have deleted the segment. This follower will then receive the new start offset.
       if (hasFailed(error, 'absent') && !this.#partition.isLeader) this.#host.forgetManifest()
       throw error
     }
@@ -215,10 +218,13 @@ export class RemoteReader implements RemoteReads {
     })
   }
 
-  /** Considers only valid records: an unclean election or DeleteRecords may have removed the newest one. */
+  /**
+   * Returns the largest timestamp among the segment's valid records. An unclean election or DeleteRecords may have removed the newest
+   * record.
+   */
   async #largestTimestamp(segment: RemoteSegment): Promise<number> {
     const startOffset = Math.max(segment.startOffset, this.#partition.logStartOffset)
-    // A truncated segment has no producer state.
+    // A segment that was truncated is recognized by its missing producer snapshot.
     if (startOffset === segment.baseOffset && segment.sizes.producers > 0) return segment.maxTimestamp
     const known = this.#largestTimestamps.get(segment)
     if (known?.startOffset === startOffset) return known.timestamp

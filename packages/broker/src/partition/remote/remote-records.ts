@@ -39,7 +39,7 @@ export interface TieredPartition {
   readonly lastStableOffset: number
   /** The partition's start offset, in either tier. */
   readonly logStartOffset: number
-  /** Null if this broker has lost the partition's start offset, which the object store then supplies. */
+  /** The partition's start offset; null if this broker has lost it, in which case it is recovered from the object store. */
   readonly knownStartOffset: number | null
   /** On the leader, the offset below which no electable replica has records. −1 while it is unknown. */
   readonly lowWatermark: number
@@ -52,24 +52,27 @@ export interface TieredPartition {
     readonly retention: RetentionRules
   }
   readonly logStart: {
-    /** Called with the first offset in the object store. Does nothing if the partition starts later. */
+    /** Called with the first offset in the object store. Does nothing if the partition's start offset is higher. */
     remoteStartsAt(offset: number): void
   }
   readonly truncatedRecords: Pick<TruncatedRecords, 'save'>
   readonly reads: { failed(error: Error): void }
   /**
-   * Called when the object store already contains this leader epoch. If this broker leads, the controller bumps the partition's epoch above
-   * it.
+   * Called when the object store already contains this leader epoch. If this broker is the leader, the controller bumps the partition's
+   * leader epoch above the given one.
    */
   needsEpochAbove(epoch: number): void
   /** Null while another broker leads. */
   readonly leaderRole: { readonly producersWaiting: number } | null
-  /** Restarts a leader's log, which is older than the object store, after the last uploaded record. No producer may be waiting. */
+  /**
+   * Restarts a leader's log after the last uploaded record, because the log is older than the object store. No producer may be waiting for
+   * an acknowledgement.
+   */
   restartAfter(history: History): Promise<void>
 }
 
 export interface History extends LogHistory {
-  /** The start offset of a log that follows this history. */
+  /** The offset at which a log that continues this history starts. */
   readonly startOffset: number
 }
 
@@ -86,7 +89,7 @@ export interface RemoteMetrics {
   /** The size in the object store. */
   readonly bytes: number
   readonly segments: number
-  /** Closed segments that are not uploaded yet. */
+  /** The size of the closed segments that are not uploaded yet. */
   readonly waitingBytes: number
   readonly waitingSegments: number
   /** 1 if the object store was full at this partition's last upload. */
@@ -98,15 +101,18 @@ export interface RemoteMetrics {
   readonly missingOffsets: number
 }
 
-/** Whether the log may be older than the object store: see log-comparison.ts. */
+/** Tracks whether the log may be older than the object store: see log-comparison.ts. */
 export interface LogDoubt {
-  /** Called only on the leader. */
+  /** Whether appends must wait for the comparison. Called only on the leader. */
   blocksAppends(): boolean
   /** Whether a comparison has been pending for at most a few seconds. */
   readonly isRecent: boolean
   /** Whether the log is known to have all records of the manifest. */
   readonly isVerified: boolean
-  /** Whether this replica was elected with a log in doubt, and has since neither found all uploaded records in it nor taken over. */
+  /**
+   * Whether this replica was elected with a possibly stale log, and has since neither found all uploaded records in that log nor taken over
+   * the manifest.
+   */
   readonly isUnproven: boolean
   /** Marks the log as possibly lacking committed records. */
   doubt(): void
@@ -115,11 +121,13 @@ export interface LogDoubt {
    * different records in the manifest. Default: the partition's high watermark.
    */
   elected(highWatermark?: number): void
-  /** Called when this replica leads in a new epoch. If producers would have to wait, it reads the manifest ahead of them. */
+  /**
+   * Called when this replica leads in a new epoch. If producers would have to wait for the manifest, starts reading it before they arrive.
+   */
   compareSoon(): void
 }
 
-/** Rejects like `RemoteRecords`. */
+/** Reads from the object store. The methods reject in the same cases as those of `RemoteRecords`. */
 export interface RemoteReads {
   /** On the leader, a listed segment that a consumer needs and whose object is missing. */
   readonly missing: { readonly offsets: number; readonly error: Error } | null
@@ -133,7 +141,10 @@ export interface RemoteReads {
   maxTimestampOffset(): Promise<TimestampOffset | null>
 }
 
-/** All calls reject with RemoteLogError while the object store is unavailable, or the leader has not taken over the manifest. */
+/**
+ * The records of a partition in the object store. All methods reject with RemoteLogError while the object store is unavailable, or until
+ * the leader has taken over the manifest.
+ */
 export interface RemoteRecords {
   readonly figures: RemoteMetrics
   /** The error of the leader's last upload or deletion; null if it succeeded. */
@@ -142,11 +153,14 @@ export interface RemoteRecords {
   readonly isKnown: boolean
   readonly comparison: LogDoubt
   readonly reader: RemoteReads
-  /** Called when tiering is enabled or disabled. Work in flight has no further effect. */
+  /** Called when tiering is enabled or disabled. Operations that are still in flight have no further effect. */
   close(): void
-  /** All records of the local log below this offset are in the object store. */
+  /** Returns the offset below which all records of the local log are in the object store. */
   copiedEndOffset(): Promise<number>
-  /** The state that a log starting near this offset needs; null if the object store has nothing below it. */
+  /**
+   * Returns the leader epochs and producer state that a log starting near this offset needs; null if the object store has nothing below the
+   * offset.
+   */
   historyBelow(offset: number): Promise<History | null>
 }
 

@@ -1,4 +1,4 @@
-/** Leaders of one partition that share an object store, some of which do not know yet that they were replaced. */
+/** Tests leaders of one partition that share an object store, some of which do not know yet that they were replaced. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred, seededRandom } from '@ottla/base'
@@ -66,7 +66,7 @@ async function leader(
     truncatedRecords: { save: async () => null },
     reads: { failed: () => {} },
     needsEpochAbove: () => {},
-    restartAfter: async () => assert.fail('the log is there'),
+    restartAfter: async () => assert.fail('the log must not be restarted'),
   }
   const remote = new RemoteLog(partition, parts, { readOwn: (request) => log.read(request) })
   const writer = new RemoteWriter(remote)
@@ -88,7 +88,7 @@ async function namesIn(objects: ObjectStore): Promise<string[]> {
   return (await objects.list(PREFIX)).map(({ key }) => key.slice(PREFIX.length))
 }
 
-test('a deposed leader changes nothing, whether or not it has read the manifest before', async () => {
+test('a deposed leader cannot modify the object store, whether or not it has already read the manifest', async () => {
   const objects = new MemoryObjectStore()
   const [old, late, current] = [
     await leader(objects, { leaderEpoch: 3, segments: 2 }),
@@ -133,7 +133,7 @@ test('orphaned objects of earlier leaders are quarantined for three days, and ob
   assert.deepEqual([names.includes(early!), names.includes(later!), names.length], [false, true, 4])
 })
 
-test('a start that an earlier leader may have assumed ends no quarantine, but retention.ms does', async () => {
+test('a start offset inherited from an earlier leader does not end the quarantine of segments, but retention.ms does', async () => {
   const objects = new MemoryObjectStore()
   await (await leader(objects, { leaderEpoch: 1, segments: 2 })).run()
   await objects.delete([`${PREFIX}${MANIFEST_NAME}`])
@@ -149,7 +149,7 @@ test('a start that an earlier leader may have assumed ends no quarantine, but re
   assert.deepEqual(left, [2, 0])
 })
 
-test('a read continues in the log if retention moves its start while the manifest is read', async () => {
+test('a read continues in the local log if retention advances the log start offset while the manifest is being read', async () => {
   const { fixture, remote, read } = await leader(new MemoryObjectStore(), { leaderEpoch: 1, segments: 3 })
   const startAt = (offset: number): void => {
     remote.partition.log.changes.advanceLogStartOffset(offset)
@@ -163,7 +163,7 @@ test('a read continues in the log if retention moves its start while the manifes
   lease.release()
 })
 
-test('a write whose response was lost is not retried, and its objects are kept', async () => {
+test('does not retry a manifest write whose response was lost, and retains the objects that it lists', async () => {
   const objects = new MemoryObjectStore()
   let isLost = true
   const put: ObjectStore['put'] = async (key, source, options) => {
@@ -188,7 +188,7 @@ test('a write whose response was lost is not retried, and its objects are kept',
   assert.equal((await namesIn(objects)).length, 4)
 })
 
-test('a leader with an empty log does not adopt segments that were deleted while the store was too full for a manifest', async () => {
+test('a leader with an empty log drops manifest entries of segments that were deleted while the store was full', async () => {
   const objects = new MemoryObjectStore()
   const earlier = await leader(objects, { leaderEpoch: 1, segments: 3 })
   await earlier.run()
@@ -208,7 +208,9 @@ async function appendOne({ fixture, remote: { partition } }: Awaited<ReturnType<
   Object.assign(partition, { lastStableOffset: logEndOffset, highWatermark: logEndOffset })
 }
 
-/** A leader with three uploaded segments, which its log no longer has. `older` is the manifest that listed only the first. */
+/**
+ * Creates a leader with three uploaded segments that are no longer in its log. `older` is the manifest that listed only the first segment.
+ */
 async function uploaded(objects: ObjectStore) {
   const current = await leader(objects, { leaderEpoch: 1, segments: 1 })
   await current.run()
@@ -237,7 +239,7 @@ for (const damage of ['lost', 'outdated'] as const) {
   }
 }
 
-test('a gap is an error for readers and operators, and nothing is deleted or written while it lasts', async () => {
+test('reports a gap between the tiers to readers and operators, and neither deletes nor writes objects while it exists', async () => {
   const objects = new MemoryObjectStore()
   const { fixture, remote, run, read, older } = await uploaded(objects)
   await objects.put(PREFIX + MANIFEST_NAME, bytesSource(older))
@@ -257,7 +259,7 @@ test('a gap is an error for readers and operators, and nothing is deleted or wri
   assert.deepEqual([await namesIn(objects), remote.figures.missingOffsets], [[MANIFEST_NAME], 0])
 })
 
-test('a segment is uploaded once while only the manifest fails, and the retries back off', async () => {
+test('uploads a segment only once if only the manifest write fails, and retries that write with backoff', async () => {
   const objects = new MemoryObjectStore()
   const { run } = await leader(objects, { leaderEpoch: 1, segments: 1 })
   const put = objects.put.bind(objects)
@@ -276,7 +278,7 @@ test('a segment is uploaded once while only the manifest fails, and the retries 
   assert.deepEqual([puts.segments, (await manifestIn(objects)).segments.length], [1, 1])
 })
 
-test('uploads that time out although they succeed reuse one key', async () => {
+test('reuses the same object key when it retries an upload that timed out but succeeded', async () => {
   const objects = new MemoryObjectStore()
   const { run } = await leader(objects, { leaderEpoch: 1, segments: 1 })
   const put = objects.put.bind(objects)
@@ -305,7 +307,7 @@ test('an upload after DeleteRecords leaves no gap in the manifest', async () => 
   assert.deepEqual([listed[0], (await namesIn(objects)).length], [[3], 2])
 })
 
-test('a reader does not wait for a slow store, and finds the records with its next fetch', async () => {
+test('a fetch does not wait for a slow object store, and the next fetch returns the records', async () => {
   const objects = new MemoryObjectStore()
   const copying = await leader(objects, { leaderEpoch: 1, segments: 2 })
   await copying.run()
@@ -327,7 +329,7 @@ test('a reader does not wait for a slow store, and finds the records with its ne
   second.release()
 })
 
-test('an upload from an earlier epoch is not listed after another leader may have removed it', async () => {
+test('does not add an upload from an earlier epoch to the manifest, because another leader may have deleted it', async () => {
   const objects = new MemoryObjectStore()
   const answer = deferred<void>()
   const late = new Proxy(objects, {
@@ -353,7 +355,7 @@ test('an upload from an earlier epoch is not listed after another leader may hav
   answer.resolve()
   await assert.rejects(running, RemoteLogError)
   const names = await namesIn(objects)
-  assert.ok(!names.includes(MANIFEST_NAME), 'no manifest lists the copy')
+  assert.ok(!names.includes(MANIFEST_NAME), 'no manifest lists the uploaded segment')
 })
 
 test('aborted transactions are found for records that span several objects and the log', async () => {
@@ -445,7 +447,7 @@ function smallStore(bytesMax: number) {
   return { objects, room }
 }
 
-test('uploads resume when a full store has space again, and it stays readable meanwhile, even for a new leader', async () => {
+test('a full object store stays readable, even for a new leader, and uploads resume once it has free space', async () => {
   const { objects, room } = smallStore(1000)
   const { fixture, remote, run, read } = await leader(objects, { leaderEpoch: 1, segments: 6 })
   const full = { name: 'ObjectStoreError', failure: 'full' }
@@ -468,7 +470,7 @@ test('uploads resume when a full store has space again, and it stays readable me
   assert.deepEqual([leaderEpoch, segments.length], [2, 6])
 })
 
-test('retention frees space in a store that is too full for a new manifest', async () => {
+test('retention frees space even if the object store is too full to write a new manifest', async () => {
   const { objects, room } = smallStore(10_000)
   const { fixture, remote, run } = await leader(objects, { leaderEpoch: 1, segments: 4 })
   await run()
@@ -571,7 +573,7 @@ test('no segment is lost when the manifest is rolled back to any earlier version
   })
 })
 
-test('segments that an outdated manifest lists but disabled tiering has deleted are uploaded again', async () => {
+test('uploads segments again that a stale manifest lists but that were deleted when tiering was disabled', async () => {
   const objects = new MemoryObjectStore()
   await (await leader(objects, { leaderEpoch: 1, segments: 3 })).run()
   await objects.delete((await manifestIn(objects)).segments.map(({ name }) => PREFIX + name))
@@ -582,7 +584,7 @@ test('segments that an outdated manifest lists but disabled tiering has deleted 
   assert.deepEqual([listed.length, await namesIn(objects)], [3, [...listed, MANIFEST_NAME]])
 })
 
-test('a leader that does not know the start keeps an intact segment between two missing ones', async () => {
+test('a leader with an unknown start offset retains an intact segment that lies between two missing segments', async () => {
   const objects = new MemoryObjectStore()
   await (await leader(objects, { leaderEpoch: 1, segments: 4 })).run()
   const names = (await namesIn(objects)).filter((name) => name.endsWith('.segment'))

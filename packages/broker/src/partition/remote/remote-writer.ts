@@ -1,13 +1,14 @@
 /**
- * The object store work of a tiered partition's leader, in sequential runs: it uploads closed segments, applies retention, and removes
- * orphaned objects.
+ * Performs the object store work of a tiered partition's leader, in sequential runs: uploads closed segments, applies retention, and
+ * removes orphaned objects.
  *
  * A segment is uploaded if all its records are committed, outside open transactions, locally durable, and not corrupt. The object is
- * written first, then the manifest that lists it. Deletions go the other way: the partition's start offset advances durably, the object is
- * removed from the manifest, and then it is deleted. So a crash between two steps leaves at most an unlisted object.
+ * written first, then the manifest that lists it. A deletion uses the reverse order: the partition's start offset advances durably, the
+ * object is removed from the manifest, and then the object is deleted. So a crash between two steps leaves at most an unlisted object.
  *
- * Only retention, DeleteRecords and disabled tiering delete a segment immediately. Any other unlisted object is quarantined first
- * (quarantine.ts). Its name contains the leader epoch in which it was created, so a later leader's objects are not touched.
+ * Only retention, DeleteRecords and disabling tiering delete a segment immediately. Any other unlisted object is quarantined first
+ * (quarantine.ts). An object's name contains the leader epoch in which it was created, so a leader never touches the objects of a later
+ * leader.
  */
 import { assert, randomUuid } from '@ottla/base'
 import { hasFailed, ObjectSourceError } from '@ottla/base/objects'
@@ -37,19 +38,19 @@ import type { RemoteLog } from './remote-log.ts'
 /** A leader scans for orphaned objects when its epoch begins, after a failure, and at this interval. */
 const LEFTOVERS_INTERVAL_MS = 3_600_000
 
-/** After this many uploads, other partitions and retention get their turn. */
+/** The maximum number of uploads per run, so that other partitions and retention are not starved. */
 const COPIES_PER_RUN_MAX = 10
 
-/** How soon an idle leader detects that its manifest is missing. */
+/** The interval at which an idle leader checks whether its manifest is missing. */
 const VERIFY_INTERVAL_MS = 600_000
 
-/** After this many consecutive failed uploads, runs are skipped before the next attempt: 1, 2, 4, and then the maximum. */
+/** After this many consecutive failed uploads, the writer backs off by skipping runs: first 1, then 2, then 4, and then the maximum. */
 const FAILURES_WITHOUT_BACKOFF = 3
 const SKIPPED_RUNS_MAX = 7
 
 /**
- * A value for `sinceMs`: such records are merged immediately, so that restarts and elections do not extend the time until they are
- * recoverable.
+ * The value of `sinceMs` for records of unknown age. They are merged immediately, so that restarts and elections do not prolong the time
+ * until they can be recovered from the object store.
  */
 const UNKNOWN_AGE = Number.NEGATIVE_INFINITY
 
@@ -63,13 +64,13 @@ interface Closed {
   readonly index: number
 }
 
-/** The attempts to upload one segment. They all use one key, so that failures do not fill the object store. */
+/** The state of the attempts to upload one segment. All attempts use the same key, so that failed attempts do not fill the object store. */
 interface Upload {
   readonly leaderEpoch: number
   readonly truncations: number
   readonly baseOffset: number
   readonly random: string
-  /** Set once the object is stored: from then on only the manifest is retried. */
+  /** Set once the object is stored. From then on, only the manifest write is retried. */
   stored: RemoteSegment | null
   failures: number
   skippedRuns: number
@@ -122,7 +123,7 @@ export class RemoteWriter {
       if (!hasFailed(error, 'full') || this.#remote.foundSegments === null) throw error
       full = error
     } finally {
-      // Retention also runs while the store is unavailable, or the disk would fill.
+      // Apply retention even while the store is unavailable, because the local disk would otherwise fill up.
       if (this.#remote.leads(leaderEpoch)) await this.#expire(leaderEpoch)
     }
     await this.#deleteBelowStart(leaderEpoch)
@@ -133,8 +134,8 @@ export class RemoteWriter {
   }
 
   /**
-   * Rolls a segment of references early, because the shared objects cannot be deleted until it is merged. Followers also roll their
-   * segments, because they can delete only whole ones.
+   * Rolls a segment of diskless references early, because the shared objects cannot be deleted until the segment is merged. Followers also
+   * roll their segments, because they can delete only whole segments.
    */
   rollInTime(): void {
     const { partition, parts } = this.#remote
@@ -152,7 +153,10 @@ export class RemoteWriter {
     if (nowMs - sinceMs >= parts.mergeIntervalMs() && partition.log.canRoll) partition.log.roll()
   }
 
-  /** An append also applies `segment.ms`, but the records of an idle partition would never be uploaded. */
+  /**
+   * Rolls the active segment after `segment.ms`. Appends do this too, but without this check the records of an idle partition would never
+   * be uploaded.
+   */
   #rollIfOld(): void {
     const { partition, parts } = this.#remote
     const { log, rules } = partition
@@ -165,7 +169,7 @@ export class RemoteWriter {
     const { clock, probes } = this.#remote.parts
     const nowMs = clock.monotonicMs()
     const intervalMs = probes?.knob('remote.orphan-scan-interval-ms') ?? VERIFY_INTERVAL_MS
-    // The takeover has just read the manifest.
+    // Skip the first verification in each leader epoch, because the takeover has just read the manifest.
     if (this.#verified.leaderEpoch === leaderEpoch) {
       if (nowMs - this.#verified.atMs < intervalMs) return
       await this.#remote.verify(leaderEpoch)
@@ -214,15 +218,16 @@ export class RemoteWriter {
     try {
       upload.stored ??= await this.#store(next, { leaderEpoch, random: upload.random })
       const copied = upload.stored
-      // Another leader may have removed the object as an orphan, even if this broker leads again.
+      // Check the leader epoch: another leader may have deleted the object as an orphan, even if this broker is the leader again.
       this.#remote.assertLeads(leaderEpoch)
       const isValid = copied !== null && partition.log.truncations === upload.truncations
-      // The list may lose all its segments if the partition starts after them.
+      // If the partition now starts after all listed segments, they are dropped from the list, so a scan for orphaned objects is scheduled.
       if ((this.#remote.knownSegments?.at(-1)?.endOffset ?? Infinity) < partition.logStartOffset) this.#cleaned = NEVER
       if (isValid) await this.#remote.update((segments) => withCopy(segments, copied, partition.logStartOffset))
       this.#upload = null
       if (copied === null || this.#remote.knownSegments?.at(-1)?.name !== copied.name) {
-        // For example, the segment's records were deleted meanwhile.
+        // The manifest does not list the uploaded object, for example because its records were deleted in the meantime, so a scan for
+        // orphaned objects is scheduled.
         this.#cleaned = NEVER
         return false
       }
@@ -297,7 +302,7 @@ export class RemoteWriter {
     const left = await parts.deletedShared.emptied(batches)
     const lost = batches.filter((batch, at) => batch !== left[at])
     if (lost.length > 0) {
-      // This fails if another broker has become the leader, which may have merged these records.
+      // Rewrite the manifest as a fence. This fails if another broker has become the leader, and that broker may have merged these records.
       await this.#remote.update((segments) => segments)
       const { topicName: topic, index } = partition
       const fields = { firstOffset: batchBaseOffset(lost[0]!, 0), lastOffset: batchLastOffset(lost.at(-1)!, 0) }
@@ -355,7 +360,7 @@ export class RemoteWriter {
       const now = { segments, logStartOffset, highWatermark, logEndOffset: log.logEndOffset, canRoll: log.canRoll }
       const verdict = decideRetention(now, this.#retention, parts.clock.wallMs())
       if (verdict.kind === 'unknown time') {
-        // The segment was appended to meanwhile.
+        // Records were appended to the segment in the meantime.
         if (verdict.segment === asked) return
         asked = verdict.segment
         await log.learnRetentionTime(asked - localFrom)
@@ -408,7 +413,7 @@ export class RemoteWriter {
     if (known.length === 0 || known[0]!.startOffset >= logStartOffset) return
     const expired = namesBelow(known, logStartOffset)
     const { chapterNames } = this.#remote
-    // The first remaining segment gives the partition's start offset to a leader that has lost its disk.
+    // Keep the manifest's first segment up to date: a leader that has lost its disk derives the partition's start offset from it.
     const update = (): Promise<void> => this.#remote.update((segments) => segmentsFrom(segments, logStartOffset))
     try {
       await update()
@@ -422,8 +427,8 @@ export class RemoteWriter {
   }
 
   /**
-   * Writing the manifest needs free space too. So in a full store, expired segments are deleted before the manifest is updated: those that
-   * no electable replica needs, whichever leader wrote the manifest last.
+   * Frees space in a full store. Writing the manifest needs free space too, so expired segments are deleted before the manifest is updated.
+   * Only segments that no electable replica needs are deleted, which is safe whichever leader wrote the manifest last.
    */
   async #freeSpace(): Promise<void> {
     const { logStartOffset, lowWatermark } = this.#remote.partition
@@ -459,7 +464,7 @@ export class RemoteWriter {
     for await (const page of this.#remote.list()) {
       if (this.#unlisted(page, leaderEpoch).some(isDue)) {
         probes?.reach('remote.orphans-listed')
-        // After this write, no earlier write can add them to the manifest.
+        // Rewrite the manifest as a fence, so that no earlier write that is still in flight can add these objects to it.
         if (!isFenced) await this.#remote.update((segments) => segments)
         isFenced = true
       }
@@ -482,13 +487,14 @@ export class RemoteWriter {
   }
 
   #unlisted(page: readonly NamedObject[], leaderEpoch: number): readonly NamedObject[] {
-    // Only the list that this leader holds in its own epoch is authoritative.
+    // The segment list is authoritative only while this broker leads in the epoch in which it read the list.
     this.#remote.assertLeads(leaderEpoch)
     const known = this.#remote.knownSegments
     assert(known !== null, 'The leader has taken over the manifest')
     const isEarlier = (name: string): boolean => (parseObjectName(name)?.leaderEpoch ?? Infinity) <= leaderEpoch
     const left = new Set(page.map(({ key }) => key).filter(isEarlier))
-    // There may be tens of thousands of segments, and a listing page for each thousand.
+    // The set holds the page's names rather than the segments' names, because there may be tens of thousands of segments, and this runs
+    // once for each listing page of a thousand objects.
     for (const { name } of known) left.delete(name)
     for (const name of this.#remote.chapterNames) left.delete(name)
     // A retry must not use the key of an object that may be deleted.
@@ -504,7 +510,7 @@ export class RemoteWriter {
     if (remote === null || parseObjectName(name)?.kind === 'chapter') return true
     const segment = segmentInName(name)
     if (segment === null || segment.endOffset > partition.logStartOffset) return false
-    // The quarantine restarts with each leader epoch, so it may never end.
+    // Objects also expire by retention, because the quarantine restarts with each leader epoch and so may never end.
     const isExpired =
       retention.retentionMs >= 0 && parts.clock.wallMs() - segment.retentionTimeMs > retention.retentionMs
     return isExpired || segment.endOffset > this.#remote.inheritedStartOffset
@@ -523,7 +529,8 @@ export class RemoteWriter {
 }
 
 /**
- * All replicas later delete their local copies, so a corrupt segment from this disk must not replace them. Rejects with CorruptLogError.
+ * Verifies a segment before it is uploaded. All replicas later delete their local copies, so a corrupt segment from this disk must not
+ * become the only copy. Rejects with CorruptLogError.
  */
 async function assertWhole(segment: Segment): Promise<void> {
   const range = { from: 0, to: segment.writtenBytes, depth: 'whole' } as const
@@ -538,7 +545,10 @@ function namesBelow(segments: readonly RemoteSegment[], offset: number): readonl
   return segments.filter(({ endOffset }) => endOffset <= offset).map(({ name }) => name)
 }
 
-/** Never leaves a gap, because a leader that has lost its disk uses the start of the list as the partition's start offset. */
+/**
+ * Returns the segment list with the uploaded segment added. The result never has a gap, because a leader that has lost its disk uses the
+ * start of the list as the partition's start offset.
+ */
 function withCopy(
   segments: readonly RemoteSegment[],
   copied: RemoteSegment,

@@ -1,9 +1,12 @@
-/** Enumerates short sequences of events for one replica of a tiered partition. After each, it leads and has every uploaded record. */
+/**
+ * Enumerates short sequences of events for one replica of a tiered partition. After each sequence, the replica must be the leader and have
+ * every uploaded record.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ReplicaPair } from '../../testing/replica-pair.ts'
 
-/** Each further event takes six times as long. */
+/** Each additional event in a sequence makes the test take six times as long. */
 const DEPTH = 2
 
 const EVENTS: { readonly [name: string]: (pair: ReplicaPair) => unknown } = {
@@ -11,7 +14,7 @@ const EVENTS: { readonly [name: string]: (pair: ReplicaPair) => unknown } = {
   follows: (pair) => pair.elect(2),
   shrink: (pair) => pair.publish({ isr: [pair.image.leader] }),
   rejoin: (pair) => pair.rejoin(),
-  /** Replica 1 begins to miss images, or receives the newest one. */
+  /** Replica 1 stops receiving metadata images, or receives the newest image. */
   stale: (pair) => {
     pair.isStale = !pair.isStale
     pair.publish()
@@ -31,7 +34,7 @@ const EVENTS: { readonly [name: string]: (pair: ReplicaPair) => unknown } = {
   },
 }
 
-/** Breadth first. A sequence is continued only if it is the first to reach its state. */
+/** The search is breadth first. A sequence is extended only if no earlier sequence has reached the same state. */
 async function explore(start: readonly string[], { isTiered }: { readonly isTiered: boolean }) {
   const seen = new Set<string>()
   const failures: string[] = []
@@ -68,11 +71,11 @@ const STARTS = [
 ]
 
 for (const start of STARTS) {
-  test(`every sequence after "${start}" keeps the uploaded records`, async () => {
+  test(`no uploaded record is lost in any event sequence that follows "${start}"`, async () => {
     assert.deepEqual(await explore(start.split(' '), { isTiered: true }), [])
   })
 }
 
-test('so does every sequence after tiering was enabled while the replica missed images', async () => {
+test('no uploaded record is lost in any event sequence if tiering was enabled while the replica missed images', async () => {
   assert.deepEqual(await explore(['stale', 'follows', 'tier', 'upload'], { isTiered: false }), [])
 })

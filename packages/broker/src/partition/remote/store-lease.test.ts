@@ -34,7 +34,7 @@ function fixture() {
   return { store, logger, state, start, run }
 }
 
-test('a member admits a new process of its cluster immediately, and one of them renews the lease', async () => {
+test('a lease holder immediately admits a new process of its cluster, and only one of the two renews the lease', async () => {
   const { start, run, state, store } = fixture()
   const registered = ['first-secret']
   const first = start('first-secret', registered)
@@ -49,7 +49,7 @@ test('a member admits a new process of its cluster immediately, and one of them 
   assert.doesNotMatch(String((await store.get(KEY, { position: 0, bytesMax: 1000 })).content), /secret/)
 })
 
-test('after a crash of all brokers, the lease is acquired when it has expired', async () => {
+test('after all brokers crash, a new process acquires the lease once it has expired', async () => {
   const { start, run, logger } = fixture()
   await start('before').assertHeld()
   const restarted = start('after')
@@ -71,7 +71,7 @@ test('the last running member releases the lease, so that a restart does not wai
   assert.deepEqual(await run(2, [start('restarted')]), [true])
 })
 
-test('a process with stale metadata does not release the lease of others', async () => {
+test('a process with stale metadata does not release a lease that other processes hold', async () => {
   for (const registered of [['new'], ['new', 'old']]) {
     const { start, run } = fixture()
     const old = start('old')
@@ -83,7 +83,7 @@ test('a process with stale metadata does not release the lease of others', async
 })
 
 for (const how of ['clean shutdown', 'crash']) {
-  test(`a clone that has seen one write of the original does not take over at its ${how}`, async () => {
+  test(`a cloned cluster that has seen one lease renewal does not acquire the lease after the original’s ${how}`, async () => {
     const { start, run } = fixture()
     const [original, copy] = [start('original'), start('copy')]
     await run(how === 'crash' ? 40 : 10, [original, copy])
@@ -94,16 +94,16 @@ for (const how of ['clean shutdown', 'crash']) {
   })
 }
 
-test('a process that has seen a late write of its predecessor acquires the lease after the longer wait', async () => {
+test('a process that has seen a delayed renewal by its predecessor acquires the lease only after the extended wait', async () => {
   const { start, run } = fixture()
   const [before, after] = [start('before'), start('after')]
   await run(31, [before, after])
   assert.deepEqual([await run(350, [after]), await run(20, [after])], [[false], [true]])
 })
 
-test('a clone never acquires the lease, even if the original stops later', async () => {
+test('a cloned cluster never acquires the lease, even if the original cluster stops later', async () => {
   const { start, run, logger, store } = fixture()
-  // The snapshot has the registrations of the original.
+  // The clone's metadata snapshot contains the broker registrations of the original cluster.
   const [original, copy] = [start('original'), start('copy', ['copy', 'original'])]
   assert.deepEqual(await run(100, [original, copy]), [true, false])
   assert.throws(() => copy.assertNotInUse(), LeaseError)
@@ -112,7 +112,7 @@ test('a clone never acquires the lease, even if the original stops later', async
   assert.deepEqual(await run(600, [copy]), [false])
 })
 
-test('a process without a session does not renew the lease, and loses it to its successor', async () => {
+test('a process without a session does not renew the lease, so its successor acquires it', async () => {
   const { start, run } = fixture()
   let isLive = true
   const old = start('old', ['old'], { isLive: () => isLive })
@@ -130,7 +130,7 @@ test('a corrupt lease expires, and a full store does not block the deletions tha
 })
 
 for (const isRunning of [false, true]) {
-  test(`rollbacks of the store neither fake nor hide renewals: the writer ${isRunning ? 'is running' : 'has crashed'}`, async () => {
+  test(`detects correctly that the lease holder ${isRunning ? 'is running' : 'has crashed'} despite rollbacks of the object store`, async () => {
     const { start, run, store } = fixture()
     const [before, after] = [start('before'), start('after')]
     const older: Buffer[] = []

@@ -1,17 +1,19 @@
 /**
  * Decides whether this process may modify objects in the store. A clone of a cluster has the same cluster id, topic ids and epochs as the
- * original, and differs from a restored cluster only in that the original is still running. The lease detects that.
+ * original. It differs from a restored cluster only in that the original is still running, which the lease detects.
  *
  * The lease is the object `leases/<cluster id>`: `{ "version": 1, "write": "…", "durationMs": 90000, "members": ["process id", …] }`. It is
- * only written conditionally, and `write` is `<process id>.<number>`, which increases with each write of that process.
+ * only written conditionally. `write` is `<process id>.<number>`, and the number increases with each write of that process.
  *
- * - A member renews it, and lists the brokers that are registered in its own metadata. So it never admits a process of a clone.
- * - Any other process acquires it only if it is absent, or was unchanged for `durationMs` by the monotonic clock of that process.
- * - The last running member releases it at its shutdown, by writing a short `durationMs`.
- * - A process that has seen a write which does not list it may belong to a clone, and waits longer. So a restarted original acquires it
- *   first.
+ * - A member renews the lease, and lists the brokers that are registered in its own metadata. So it never admits a process of a clone.
+ * - Any other process acquires the lease only if it is absent, or has been unchanged for `durationMs` on the monotonic clock of that
+ *   process.
+ * - The last running member releases the lease when it shuts down, by writing a short `durationMs`.
+ * - A process that has seen a write which does not list it may belong to a clone, and waits longer. So if the original cluster restarts, it
+ *   acquires the lease first.
  * - A process that was never a member, and has seen three such writes, belongs to a clone. It never acquires the lease.
- * - A write is ignored unless it is later than all writes seen from its process, because a rollback of the store restores earlier ones.
+ * - A write is ignored unless it is later than all writes seen from the same process, because a rollback of the store restores earlier
+ *   writes.
  */
 
 import { createHash } from 'node:crypto'
@@ -23,24 +25,27 @@ import type { MetadataImage, Uuid } from '@ottla/metadata'
 import { LEASE_PREFIX, type TimedStore } from '@ottla/storage/remote'
 
 const VERSION = 1
-/** Enough for 10,000 members. */
+/** The maximum size of the lease object, which is enough for 10,000 members. */
 const BYTES_MAX = 256 * 1024
 const RENEWAL_MS_MIN = 1000
 const RENEWAL_MS_MAX = 30_000
 const RENEWALS_PER_DURATION = 3
-/** One or two renewals may come from members of this cluster whose metadata did not include this process yet. */
+/**
+ * The number of renewals that omit this process after which it concludes that another cluster holds the lease. One or two such renewals may
+ * come from members of this cluster whose metadata did not include this process yet.
+ */
 const RENEWALS_OF_ANOTHER_CLUSTER = 3
 /** How many renewal intervals a process waits after it has seen a write that does not list it. */
 const RENEWALS_FOR_A_RESTART = 12
 /** The duration of a released lease. */
 const RELEASED_MS = 1000
-/** The oldest writers are evicted. */
+/** The maximum number of processes whose latest write is tracked. The oldest entries are evicted. */
 const WRITERS_MAX = 10_000
 
 const IN_USE = 'Another running cluster with the same cluster id holds the lease on "object.store"'
 const AWAITED = 'This broker waits for the lease on "object.store", which an earlier process holds'
 
-/** The request was not sent. */
+/** Thrown instead of sending a request to the store, because this process does not hold the lease. */
 export class LeaseError extends ObjectStoreError {}
 
 export interface StoreLeaseOptions extends WithProbes {
@@ -49,7 +54,7 @@ export interface StoreLeaseOptions extends WithProbes {
   readonly logger: Logger
   readonly incarnation: Uuid
   readonly image: () => Pick<MetadataImage, 'clusterId' | 'brokers' | 'sessions'>
-  /** Without a session the image may be stale, so the lease is not written. */
+  /** The lease is not written without a live session, because the image may then be stale. */
   readonly session: { readonly isLive: () => boolean }
   /** `remote.log.manager.task.interval.ms` */
   readonly intervalMs: () => number
@@ -63,7 +68,10 @@ interface Lease {
   readonly members: readonly string[]
 }
 
-/** Derives the id of a process in the object store. The incarnation itself is a secret of the cluster. */
+/**
+ * Derives the id that identifies a process in the object store. The incarnation id is not used directly, because it is a secret of the
+ * cluster.
+ */
 export function processIdOf(incarnation: Uuid): Uuid {
   return createHash('sha256').update(incarnation).digest().subarray(0, 16).toString('base64url')
 }
@@ -93,7 +101,7 @@ export class StoreLease {
 
   /** Rejects with LeaseError, or with the ObjectStoreError that has prevented this process from reading or writing the lease. */
   async assertHeld(): Promise<void> {
-    // A waiting process polls anyway.
+    // A process that is waiting for the lease already polls it, so it needs no additional refresh here.
     if (this.#state === 'unknown' || this.#refreshing !== null) await this.#refresh()
     this.assertNotInUse()
     if (!this.isHeld) throw new LeaseError(AWAITED, 'denied')
@@ -126,7 +134,7 @@ export class StoreLease {
       return
     const lease = await this.#read()
     const registered = this.#registered()
-    // An unknown member shows that the image is stale.
+    // If the lease lists a member that is not in the image, the image is stale, and the lease must not be released.
     if (lease?.members.includes(this.#processId) && lease.members.every((id) => registered.includes(id))) {
       await this.#write(lease, RELEASED_MS)
     }
@@ -167,13 +175,16 @@ export class StoreLease {
       this.#observe(await this.#write(lease, RENEWALS_PER_DURATION * this.#renewalMs))
     } catch (error) {
       if (hasFailed(error, 'precondition-failed')) return this.#observe(await this.#read())
-      // Only deletions can free space, and they need the lease.
+      // Treat the lease as held if the store is full: only deletions can free space, and they require the lease.
       if (hasFailed(error, 'full')) this.#enter('held')
       else throw error
     }
   }
 
-  /** `unchangedMs` is null if the lease has changed since the last refresh, so that only one member renews it. */
+  /**
+   * Whether this process should write the lease now. `unchangedMs` is null if the lease has changed since the last refresh, which ensures
+   * that only one member renews it.
+   */
   #shouldWrite(lease: Lease | null, unchangedMs: number | null): boolean {
     if (this.isHeld) return unchangedMs !== null || lease === null || this.#lacksMembers(lease)
     if (this.#state === 'in use' && !this.#wasHeld) return false
@@ -252,7 +263,7 @@ export class StoreLease {
   }
 }
 
-/** A lease that cannot be parsed has no members, and the longest duration. */
+/** A lease that cannot be parsed is treated as having no members and the longest duration. */
 function parse(text: string): Omit<Lease, 'version'> {
   const durationMsMax = RENEWALS_PER_DURATION * RENEWAL_MS_MAX
   try {

@@ -20,7 +20,7 @@ export class Tiers {
   /** Null if this broker has no object store, or the topic is not diskless. */
   readonly diskless: DisklessRecords | null
   readonly #partition: TieredPartition
-  /** Null if unknown; the manifest or the leader then supplies it. */
+  /** The partition's start offset; null if it is unknown, in which case it is obtained from the manifest or the leader. */
   #startOffset: number | null
   #isLowered = false
 
@@ -49,8 +49,9 @@ export class Tiers {
   }
 
   /**
-   * Whether the log starts above 0 and it is not yet known whether the partition starts earlier. Until then the start must not be reported:
-   * other replicas would adopt it, and delete the records below it. Reading this property makes the leader load the manifest.
+   * Whether the local log starts above 0 and it is not yet known whether the partition starts earlier. The start offset must not be
+   * reported in this state, because other replicas would adopt it and delete the records below it. Reading this property makes the leader
+   * load the manifest.
    */
   get isStartUnknown(): boolean {
     if (this.#startOffset !== null || this.#log.logStartOffset === 0 || this.remote === null) return false
@@ -58,13 +59,13 @@ export class Tiers {
     return true
   }
 
-  /** Deletes the records below this offset logically. The start never decreases. */
+  /** Logically deletes the records below this offset. The start offset never decreases here. */
   advanceStart(offset: number): void {
     this.#startOffset = Math.max(this.#startOffset ?? 0, offset)
     this.#log.leaderEpochs.truncateFromStart(this.startOffset)
   }
 
-  /** Called after the log was truncated or restarted, which after an unclean election may be below the partition's start. */
+  /** Called after the log was truncated or restarted. After an unclean election, the log may now be below the partition's start offset. */
   restarted(): void {
     if ((this.#startOffset ?? 0) <= this.#log.logStartOffset) return
     this.#startOffset = null
@@ -83,13 +84,13 @@ export class Tiers {
   }
 
   /**
-   * Whether the object store may have records after the log end: the disk was replaced or restored, or the election was unclean. Nothing
-   * may be appended until the leader has checked. Reading this property starts that check.
+   * Whether the object store may have records beyond the log end, because the disk was replaced or restored, or the election was unclean.
+   * Nothing may be appended until the leader has checked the manifest. Reading this property starts that check.
    */
   get isEndUnknown(): boolean {
     const { remote } = this
     if (remote === null) return false
-    // A new topic has nothing in the object store. Any other empty log waits without a timeout.
+    // A new topic has nothing in the object store. Any other empty log waits for the manifest without a timeout.
     const isLost = this.#log.logEndOffset === 0 && this.#partition.leaderEpoch > 0 && !remote.isKnown
     if (!isLost && !remote.comparison.blocksAppends()) return false
     remote.copiedEndOffset().catch(() => undefined)
@@ -130,7 +131,10 @@ export class Tiers {
     return this.#remoteOrThrow().historyBelow(offset)
   }
 
-  /** Only the broker's own references are resolved: a producer may have set the same flag in its batches. */
+  /**
+   * References are resolved only in a diskless partition, where the broker has written them. In other partitions, a producer may have set
+   * the same flag in its own batches.
+   */
   get #load(): LoadRecords | undefined {
     return this.#partition.rules.isDiskless ? (reference) => this.#disklessOrThrow().load(reference) : undefined
   }

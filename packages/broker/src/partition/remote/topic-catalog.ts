@@ -29,11 +29,11 @@ export interface TopicCatalogOptions {
   readonly isController: () => boolean
   /** Whether the topic exists in the cluster, or did until very recently. Rejects if that cannot be determined. */
   readonly hasTopic: (topicId: Uuid) => Promise<boolean>
-  /** Whether this broker may write, as of some moment after the call. */
+  /** Whether this broker may write, confirmed at some time after the call began. */
   readonly mayWrite: () => Promise<boolean>
 }
 
-/** How soon a descriptor that was lost or overwritten is written again. */
+/** The interval at which descriptors that were lost or overwritten are detected and rewritten. */
 const AUDIT_INTERVAL_MS = 3_600_000
 const RETRY_MS = 30_000
 const DEFAULTED = [
@@ -101,7 +101,7 @@ export class TopicCatalog {
     const defaults = JSON.stringify(this.#defaults)
     const tiered = image().topicsById.values().filter(isTiered).map(idOf)
     let isComplete = true
-    // Known topics come first, so a recreated topic is described after its predecessor is marked.
+    // Known topics are processed first, so that a deleted topic is marked as removed before a new topic with the same name is described.
     for (const topicId of new Set([...this.#stored.keys(), ...tiered])) {
       const stamp = this.#stampOf(topicId, defaults)
       if (this.#stored.get(topicId) === stamp) continue
@@ -114,7 +114,7 @@ export class TopicCatalog {
     return isComplete
   }
 
-  /** Changes whenever the descriptor does. */
+  /** Returns a fingerprint that changes whenever the topic's descriptor changes. */
   #stampOf(topicId: Uuid, defaults: string): string {
     const topic = this.#options.image().topicsById.get(topicId)
     return topic === undefined || !isTiered(topic) ? REMOVED : `${topic.revision} ${replicasOf(topic)} ${defaults}`
@@ -128,7 +128,7 @@ export class TopicCatalog {
     const topic = image().topicsById.get(topicId)
     const wanted = this.#wanted(topic, before)
     if (wanted === null || (before !== null && formatDescriptor(wanted).equals(formatDescriptor(before)))) return true
-    // The image may lack a new topic.
+    // The image may not contain a newly created topic yet.
     if (topic === undefined && (await hasTopic(topicId))) return false
     if (!(await mayWrite()) || !isController()) return false
     const content = bytesSource(formatDescriptor({ ...wanted, writtenMs: clock.wallMs() }))
@@ -159,7 +159,7 @@ export class TopicCatalog {
 
 function defaultsOf(config: BrokerConfig): TopicDescriptor['defaults'] {
   const plain = new TopicConfig(config, new Map())
-  // A tiered topic ignores a default of `compact`, and cannot be created with it.
+  // A tiered topic ignores a broker default of `compact`, and could not be recreated with that policy.
   const policy = plain.deleted ? 'delete' : ''
   return { 'cleanup.policy': policy, ...Object.fromEntries(DEFAULTED.map((name) => [name, plain.text(name)!])) }
 }
@@ -172,7 +172,7 @@ function idOf({ id }: TopicImage): Uuid {
   return id
 }
 
-/** During a reassignment, counts only the target replicas. */
+/** Returns the replication factor. During a reassignment, only the target replicas are counted. */
 function replicasOf({ partitions }: TopicImage): number {
   const { replicas, removingReplicas = [] } = partitions[0]!
   return replicas.length - removingReplicas.length

@@ -46,7 +46,7 @@ function fixture() {
   return { time, told, state, reports, fail, indexesTold }
 }
 
-test('logs that fail in one turn are reported together, with the broker’s current epoch', async () => {
+test('reports logs that fail in the same event loop iteration in one request, with the current broker epoch', async () => {
   const w = fixture()
   w.fail(0, 1)
   await w.time.settle()
@@ -55,7 +55,7 @@ test('logs that fail in one turn are reported together, with the broker’s curr
   w.reports[Symbol.dispose]()
 })
 
-test('a report is resent until the image shows that no other broker is affected', async () => {
+test('resends a report until the metadata image shows that the failed log affects no other broker', async () => {
   const w = fixture()
   w.state.outcome = new ProtocolError('REQUEST_TIMED_OUT')
   w.fail(0)
@@ -64,7 +64,7 @@ test('a report is resent until the image shows that no other broker is affected'
   w.state.image = clusterImage([{ leader: 2, isr: [2, 3], leaderEpoch: 5 }])
   await w.time.run(5 * AGAIN_MS)
   assert.equal(w.told.length, 3)
-  // The replica was elected although its log is offline, because no other broker knew.
+  // The replica was elected although its log is offline, because no other broker knew of the failure.
   w.state.image = clusterImage([{ leader: 1, isr: [1], leaderEpoch: 6 }])
   await w.time.run(AGAIN_MS)
   assert.equal(w.told.length, 4)
@@ -84,7 +84,7 @@ test('lost files are reported once for a replica outside the ISR, and repeatedly
   w.state.image = clusterImage([outside])
   w.fail(0)
   await w.time.run(AGAIN_MS)
-  assert.deepEqual(w.told, [], 'its files exist')
+  assert.deepEqual(w.told, [], 'the replica’s files exist')
   w.state.isLost = true
   w.state.outcome = new ProtocolError('REQUEST_TIMED_OUT')
   await w.time.run(AGAIN_MS)
@@ -101,7 +101,7 @@ test('lost files are reported once for a replica outside the ISR, and repeatedly
   w.reports[Symbol.dispose]()
 })
 
-test('partitions with a single replica, and deleted ones, are not reported', async () => {
+test('does not report partitions that have a single replica or have been deleted', async () => {
   const w = fixture()
   w.state.image = clusterImage([{ replicas: [1], isr: [1] }])
   w.fail(0, 1)
@@ -112,7 +112,7 @@ test('partitions with a single replica, and deleted ones, are not reported', asy
   assert.equal(w.time.pendingTimers, 0)
 })
 
-test('thousands of logs without an alternative leader do not crowd others out of the report', async () => {
+test('reports every failed log even if thousands of them have no alternative leader', async () => {
   const w = fixture()
   w.state.image = clusterImage([{ isr: [1] }, {}])
   w.fail(...Array<number>(6000).fill(0), 1)
@@ -121,7 +121,7 @@ test('thousands of logs without an alternative leader do not crowd others out of
   w.reports[Symbol.dispose]()
 })
 
-test('a report is resent if the controller disappears before it responds', async () => {
+test('resends a report if the controller becomes unavailable before it responds', async () => {
   const w = fixture()
   w.state.error = new Error('The broker is stopping')
   w.fail(0)

@@ -1,9 +1,9 @@
 /**
- * Reports this broker's failed logs to the controller, so that other replicas are elected and producers do not wait for the failed ones
- * (Kafka's offlineLogDirs, for individual logs). The report is resent while a log is offline: a response may be lost, or an electable
- * replica may have returned. Reports are idempotent.
+ * Reports this broker's failed logs to the controller, so that other replicas are elected and producers do not wait for the failed replicas
+ * (like Kafka's offlineLogDirs, but for individual logs). The report is resent while a log is offline, because a response may be lost, or
+ * an electable replica may have returned. Reports are idempotent.
  *
- * Logs that were copied from another cluster are also reported, until their partitions have a higher leader epoch than these logs.
+ * Logs that were imported from another cluster are also reported, until their partition's leader epoch is higher than any epoch in the log.
  */
 import type { Logger } from '@ottla/base/logging'
 import { pause, type Timers } from '@ottla/base/time'
@@ -22,7 +22,7 @@ export interface FailedLogReportsOptions {
   readonly session: BrokerSession
   readonly controller: Pick<ControllerClient, 'reportFailedLogs'>
   readonly image: () => MetadataImage
-  /** Logs that are offline, were reopened and need a new epoch to lead in, or were copied from another cluster. */
+  /** The logs that are offline, were reopened and need a new leader epoch before they can lead, or were imported from another cluster. */
   readonly failedLogs: () => Iterable<FailedLog>
   /** Whether the log's files are lost. Reads the disk. */
   readonly isLost: (topicId: Uuid, index: number) => boolean
@@ -46,7 +46,7 @@ export class FailedLogReports implements Disposable {
     this.#options = options
   }
 
-  /** Reports the logs in `failedLogs`. All logs that fail in one turn of the event loop are reported together. */
+  /** Reports the logs in `failedLogs`. All logs that fail in the same event loop iteration are reported together. */
   logFailed(): void {
     if (this.#isReporting) return
     this.#isReporting = true
@@ -54,14 +54,14 @@ export class FailedLogReports implements Disposable {
   }
 
   /**
-   * Whether the controller has acknowledged that the log's files are lost. From then on, no earlier request of the leader can add the
-   * replica to the ISR.
+   * Whether the controller has acknowledged that the log's files are lost. From then on, no AlterPartition request that the leader sent
+   * earlier can add the replica to the ISR.
    */
   isLossReported(topicId: Uuid, index: number): boolean {
     return this.#reportedLosses.has(keyOf(topicId, index))
   }
 
-  /** A later loss of this log must be reported again. */
+  /** Called when a log has been opened. If it is lost again later, that loss must be reported again. */
   logOpened(topicId: Uuid, index: number): void {
     this.#reportedLosses.delete(keyOf(topicId, index))
   }
@@ -86,8 +86,9 @@ export class FailedLogReports implements Disposable {
   }
 
   /**
-   * Returns false for a sole replica, which no other broker can replace, and for a replica outside the ISR, for which no producer waits.
-   * But the latter's loss of files is reported at least once, and for as long as it is electable.
+   * Whether the failure affects other brokers. Returns false for a sole replica, which no other broker can replace, and for a replica
+   * outside the ISR, for which no producer waits. But if a replica outside the ISR has lost its files, this is reported at least once, and
+   * for as long as the replica is electable.
    */
   #concernsOthers({ topicId, index, isCopied }: FailedLog): boolean {
     const { image, brokerId, isLost } = this.#options

@@ -24,7 +24,7 @@ test('the leader logs shrinks and expansions with the old and the new ISR', asyn
   ])
 })
 
-test('a follower logs nothing, and neither does a leader whose ISR has the same members', async () => {
+test('logs nothing on a follower, or on a leader whose ISR membership is unchanged', async () => {
   const { time, change, lines } = fixture()
   change(0, [2, 1, 3], [2, 1])
   change(1, [2, 1], [1, 2])
@@ -32,7 +32,7 @@ test('a follower logs nothing, and neither does a leader whose ISR has the same 
   assert.deepEqual(lines(), [])
 })
 
-test('thousands of changes produce one bounded line a second', async () => {
+test('logs thousands of ISR changes as one line of bounded length per second', async () => {
   const { time, change, lines } = fixture()
   for (let step = 0; step < 20; step++) {
     for (let i = 0; i < 250; i++) change(step * 250 + i, [1, 2], [1])

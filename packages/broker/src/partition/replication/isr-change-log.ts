@@ -7,7 +7,7 @@ import type { Timer, Timers } from '@ottla/base/time'
 import type { PartitionImage } from '@ottla/metadata'
 
 export const COLLECT_MS = 1000
-/** The maximum number of partitions in one log line. Its `count` includes the others. */
+/** The maximum number of partitions that one log line names. The line's `count` field also includes the partitions that are not named. */
 export const NAMED_MAX = 10
 
 const MESSAGES = { 'isr.shrunk': 'ISR shrunk', 'isr.expanded': 'ISR expanded' } as const

@@ -53,7 +53,7 @@ function slowed(connection: Connection, timers: Timers): Connection {
   })
 }
 
-/** Applies only once. */
+/** This setting applies only once. */
 function withRecords(state: { records: Buffer | null }) {
   const row = { partitionIndex: 0, errorCode: 0, highWatermark: 0, logStartOffset: 0, abortedTransactions: null }
   const partitions = [{ ...row, records: state.records }]
@@ -107,7 +107,7 @@ async function fixture(settings: { readonly [name: string]: string }) {
   }
 }
 
-test('an idle leader receives a fetch every second and is not reported, however long a fetch may wait', async () => {
+test('fetches from an idle leader every second and does not report it as unresponsive, whatever the maximum fetch wait', async () => {
   await using w = await fixture({ 'replica.fetch.wait.max.ms': '20000' })
   await w.time.run(30_000)
   assert.deepEqual(w.told, [])
@@ -129,7 +129,7 @@ test('an unresponsive leader is reported as recovered as soon as it responds', a
   }
 })
 
-test('a leader is not unresponsive while a large response is arriving', async () => {
+test('does not report a leader as unresponsive while a large response is being received', async () => {
   await using w = await fixture({})
   const records = testBatch({ valueBytes: 20 * BYTES_PER_SECOND })
   assignOffset(records, 0, 0, 0)
@@ -145,7 +145,7 @@ function looks(watch: UnresponsiveLeaderWatch, count: number, answers = 0): Sile
   return Array.from({ length: count }, () => watch.look(leader(answers)))
 }
 
-test('a leader is reported within one session timeout without a response, and for as long as there is none', () => {
+test('reports a leader as unresponsive within one session timeout, and keeps reporting it until it responds', () => {
   const watch = new UnresponsiveLeaderWatch()
   const all = looks(watch, LOOKS_PER_SESSION + 2)
   assert.deepEqual(all.slice(0, 8), Array(8).fill(NOTHING))
@@ -155,7 +155,7 @@ test('a leader is reported within one session timeout without a response, and fo
   )
 })
 
-test('each new connection to an unresponsive leader gets as much time to respond as the first', () => {
+test('each new connection to an unresponsive leader gets the same response timeout as the first connection', () => {
   const all = looks(new UnresponsiveLeaderWatch(), 30)
   assert.deepEqual(
     all.flatMap(({ stuck }, at) => (stuck.length > 0 ? [at] : [])),
@@ -163,7 +163,7 @@ test('each new connection to an unresponsive leader gets as much time to respond
   )
 })
 
-test('each response restarts the count, and is reported if the leader was unresponsive', () => {
+test('a response resets the unresponsiveness timeout, and reports an unresponsive leader as recovered', () => {
   const watch = new UnresponsiveLeaderWatch()
   looks(watch, 8)
   assert.deepEqual(watch.look(leader(1)), NOTHING)
@@ -172,7 +172,7 @@ test('each response restarts the count, and is reported if the leader was unresp
   assert.deepEqual(watch.look(leader(2)), NOTHING)
 })
 
-test('a leader without followed partitions is not unresponsive, and is reported as recovered when it is no longer followed', () => {
+test('does not report a leader without followed partitions, and reports an unresponsive one as recovered once unfollowed', () => {
   const watch = new UnresponsiveLeaderWatch()
   for (let i = 0; i < 20; i++) assert.deepEqual(watch.look(leader(0, 0)), NOTHING)
   looks(watch, 9)

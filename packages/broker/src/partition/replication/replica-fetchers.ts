@@ -12,7 +12,10 @@ import type { Partition } from '../partition.ts'
 
 /** The number of liveness checks in one session timeout. */
 export const LOOKS_PER_SESSION = 9
-/** A leader is unresponsive after this many checks without a response, which takes between eight and nine ninths of a session timeout. */
+/**
+ * A leader is considered unresponsive after this many checks without a response, which take between 8/9 of a session timeout and a whole
+ * one.
+ */
 const UNRESPONSIVE_LOOKS = 8
 
 type Ports = Pick<ReplicaFetcherOptions, 'network' | 'clock' | 'timers' | 'random' | 'logger' | 'quota'>
@@ -61,7 +64,7 @@ export class ReplicaFetchers implements AsyncDisposable {
     this.#following.delete(partition)
   }
 
-  /** The next fetch must report the partition's new state to the leader. */
+  /** Marks the partition as changed, so that the next fetch reports its new state to the leader. */
   changed(partition: Partition): void {
     this.#following.get(partition)?.fetcher.changed(partition)
   }
@@ -131,7 +134,8 @@ export function addressOf(brokerId: number, image: MetadataImage, config: Broker
 
 function settingsOf(config: BrokerConfig): ReplicaFetchSettings {
   return {
-    // With a longer wait, the follower would consider the leader unresponsive, and the leader would consider the follower dead.
+    // The wait is capped because fetches serve as heartbeats. With a longer wait, the follower would consider the leader unresponsive, and
+    // the leader would consider the follower dead.
     waitMaxMs: Math.min(config.int('replica.fetch.wait.max.ms'), UNRESPONSIVE_FOLLOWER_MS / 2),
     minBytes: config.int('replica.fetch.min.bytes'),
     partitionBytesMax: config.int('replica.fetch.max.bytes'),
@@ -151,17 +155,20 @@ export interface FollowedLeader {
 
 export interface SilenceChange {
   readonly silent: readonly number[]
-  /** The unresponsive leaders to which the fetcher should reconnect. Reconnecting at each check would abort every response in flight. */
+  /**
+   * The unresponsive leaders to which the fetcher should reconnect now. It must not reconnect at every check, because that would abort
+   * every response in flight.
+   */
   readonly stuck: readonly number[]
   /** Leaders that were unresponsive and now respond again, or are no longer followed. */
   readonly heard: readonly number[]
 }
 
 /**
- * Detects leaders that have not responded to this broker's fetches for about one session timeout. Pure.
+ * Detects leaders that have not responded to this broker's fetches for about one session timeout. Performs no I/O.
  *
- * Time is counted in calls of `look`, not read from a clock. A suspended process has made only one call, regardless of the clock, and reads
- * the pending responses before the next call.
+ * Time is measured in calls of `look` rather than with a clock. A pause of this process therefore counts as only one call, however long it
+ * lasts, and the pending responses are read before the next call.
  */
 export class UnresponsiveLeaderWatch {
   readonly #seen = new Map<number, { answers: number; looks: number }>()

@@ -20,11 +20,11 @@ import { addressOf, ReplicaFetchers, type ReplicaFetchersOptions } from './repli
 
 const DEAD_CHECK_INTERVAL_MS = 1000
 const CONNECT_MS_MAX = 1000
-/** A broker that is starting may refuse the first attempt. */
+/** Two attempts are made, because a broker that is starting may refuse the first connection. */
 const CONNECT_ATTEMPTS = 2
 const CONNECT_BACKOFF_MS = 50
 
-/** What replication needs from the rest of the broker. */
+/** The broker services that replication depends on. */
 export interface ClusterPorts {
   readonly network: Network
   readonly session: BrokerSession
@@ -49,11 +49,14 @@ export interface ReplicationOptions extends WithProbes, Omit<ReplicaFetchersOpti
   readonly advanceLogStart: (partition: Partition, offset: number) => Promise<unknown>
 }
 
-/** A follower that is about to join the ISR needs one more fetch, which nearly always takes less than this. */
+/**
+ * The delay before a leader rechecks a follower that is about to join the ISR. Such a follower needs one more fetch, which nearly always
+ * takes less time than this.
+ */
 const LOOK_AGAIN_MS = 500
 
 export class Replication implements AsyncDisposable {
-  /** What each partition needs from the cluster. */
+  /** The cluster services that each partition depends on. */
   readonly cluster: PartitionCluster
   /** The quotas for throttled replicas. */
   readonly quotas = { leader: new ReplicationQuota(), follower: new ReplicationQuota() }
@@ -67,7 +70,7 @@ export class Replication implements AsyncDisposable {
   /** The pending rechecks of leaders that hold back the high watermark for a joining follower, which may have died or be lagging again. */
   readonly #looks = new Set<() => void>()
   #looksTimer: Timer | null = null
-  /** True after disposal. A log that was being opened then may still call `update`. */
+  /** Whether this object has been disposed. A log that was being opened at that time may still call `update`. */
   #isOver = false
 
   constructor(options: ReplicationOptions) {
@@ -159,9 +162,9 @@ interface DeadFollowerWatchOptions {
 }
 
 /**
- * Detects in-sync followers that have died while records wait for them. A dead leader is detected by its followers, whose connections are
- * refused. But no broker fetches from a broker that leads nothing, so without this check every producer with `acks=all` would wait until
- * the dead follower's session expires.
+ * Detects in-sync followers that have died while records are waiting for them. A dead leader is detected by its followers, whose
+ * connections are refused. But no broker fetches from a broker that leads no partition, so without this check every producer with
+ * `acks=all` would wait until the dead follower's session expires.
  */
 class DeadFollowerWatch implements Disposable {
   readonly #options: DeadFollowerWatchOptions

@@ -20,11 +20,11 @@ export interface CleanableLog {
   readonly firstDirtyOffset: number
   /** The end of the cleanable range: records from this offset on are not changed. */
   readonly belowOffset: number
-  /** The fraction of never compacted bytes among all that a compaction would read. */
+  /** The fraction of the bytes that a compaction would read that have never been compacted. */
   readonly dirtyRatio: number
   /** Whether a dirty record has waited longer than `max.compaction.lag.ms`. */
   readonly isOverdue: boolean
-  /** Used to detect a later truncation, which invalidates this result. */
+  /** Used to detect whether the log was truncated later, which invalidates this result. */
   readonly sources: CompactionSources
 }
 
@@ -77,15 +77,18 @@ function partsOf({ sources, endOffset }: CompactionSources): Part[] {
   return sources.map((source, index) => ({ ...source, endOffset: sources[index + 1]?.baseOffset ?? endOffset }))
 }
 
-/** A checkpoint outside the log belongs to another log, or predates a deletion. The whole log is then treated as dirty. */
+/**
+ * Returns the first dirty offset. A checkpoint outside the log's range belongs to another log, or predates a deletion, so the whole log is
+ * then treated as dirty.
+ */
 function firstDirty(log: Log, checkpoint = log.logStartOffset): number {
   const isInside = checkpoint >= log.logStartOffset && checkpoint <= log.logEndOffset
   return isInside ? checkpoint : log.logStartOffset
 }
 
 /**
- * Returns the parts before the first one with a record younger than `minLagMs`. A record with a future timestamp is treated as being as old
- * as the end of its segment; otherwise it would block everything after it until that time.
+ * Returns the leading parts of the log that contain no record younger than `minLagMs`. A record with a future timestamp is treated as being
+ * as old as the end of its segment. Otherwise it would block the compaction of everything after it until that timestamp is reached.
  */
 async function ripeAmong(
   log: Log,

@@ -1,4 +1,4 @@
-/** Deleted partitions free their disk space, despite disk errors or manual changes to one of them. */
+/** Tests that deleted partitions free their disk space, despite disk errors or manual changes to one of their directories. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { idOf, PartitionsFixture } from '../../testing/partitions-fixture.ts'
@@ -40,7 +40,7 @@ test('a directory that was removed manually is not an error, and does not stop t
   )
 })
 
-test('a directory that could not be renamed is left alone once a topic of the same name uses it', async () => {
+test('stops retrying the rename of a deleted partition’s directory once a new topic of the same name uses it', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }])
   one.disk.failNext({ operation: 'rename', path: '/data/t-0', code: 'EIO' })
@@ -53,7 +53,7 @@ test('a directory that could not be renamed is left alone once a topic of the sa
   await one.append(one.find('V'))
 })
 
-test('a rename is not retried while a topic of the same name is being placed on a slow disk', async () => {
+test('does not retry a rename while the directory of a new topic of the same name is being created on a slow disk', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }, U])
   one.disk.failNext({ operation: 'rename', path: '/data/t-0', code: 'EIO' })
@@ -88,7 +88,7 @@ test('a topic whose log could not be opened frees its disk space when it is dele
   }
 })
 
-test('a topic whose log could not be opened frees the journal when it is deleted', async () => {
+test('deleting a topic whose log could not be opened releases its entries in the journal', async () => {
   const one = new PartitionsFixture()
   const start = async () => {
     one.start()
@@ -155,7 +155,7 @@ test('a broker starts although a partition that belongs to no topic cannot be re
   assert.deepEqual(one.names(), ['t-0', 'u-0'])
 })
 
-test('a directory is renamed once no checkpoint lists its partition, and a topic of the same name waits for that', async () => {
+test('renames a deleted partition’s directory only after checkpoints omit it, and a new topic of the same name waits', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }])
   await one.append(one.find('T'), { count: 3 })

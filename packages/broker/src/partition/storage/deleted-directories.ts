@@ -1,10 +1,11 @@
 /**
- * Removes the directories of partitions that this broker no longer hosts. Each is renamed durably as soon as the checkpoints of its log
- * directory are written without the partition; otherwise they would list a partition whose files are missing. It is removed after
- * `log.segment.delete.delay.ms`.
+ * Removes the directories of partitions that this broker no longer hosts. Each directory is renamed durably as soon as the checkpoints of
+ * its log directory have been written without the partition. If it were renamed earlier, the checkpoints would list a partition whose files
+ * are missing. The renamed directory is removed after `log.segment.delete.delay.ms`.
  *
- * A failure with one directory does not affect the others. A failed rename is retried after each delay, while the broker is running and no
- * partition reuses the name. The next start finds that the directory belongs to no topic, and renames it to `-stray`.
+ * A failure with one directory does not affect the others. A failed rename is retried after each delay, as long as the broker is running
+ * and no partition reuses the name. If it never succeeds, the next start finds that the directory belongs to no topic, and renames it to
+ * `-stray`.
  */
 
 import { type Disk, DiskError } from '@ottla/base/disk'
@@ -33,7 +34,7 @@ export interface DeletedDirectoriesOptions {
 export class DeletedDirectories {
   readonly #options: DeletedDirectoriesOptions
   #closings: Promise<unknown> = Promise.resolve()
-  /** By path: resolves when the directory has been renamed or the rename has failed, and its log is closed. */
+  /** For each path, a promise that resolves when the directory's log is closed and its rename has succeeded or failed. */
   readonly #leaving = new Map<string, Promise<unknown>>()
   #isOver = false
 
@@ -80,8 +81,8 @@ export class DeletedDirectories {
   }
 
   /**
-   * Renames the directories, and returns those that need a retry. The new names are durable before any file inside is removed. Otherwise a
-   * crash could restore a directory under its old name without its topic id.
+   * Renames the directories, and returns those whose rename must be retried. The new names are made durable before any file inside is
+   * removed. Otherwise a crash could restore a directory under its old name without its topic id.
    */
   async #takeNames(
     gone: readonly GoneDirectory[],
@@ -113,7 +114,8 @@ export class DeletedDirectories {
     own: readonly GoneDirectory[],
     left: Map<GoneDirectory, DiskError>,
   ): Promise<void> {
-    // This may fail on a full disk, which may be the reason for the deletion. The checkpoints are written before the name is reused.
+    // The flush may fail on a full disk, which may be the very reason why the topic is deleted. That is safe, because the checkpoints are
+    // written before the name is reused.
     await unlessRejected(checkpoints.flush())
     for (const one of own) await attempt([one], left, async () => rename(this.#options.disk, one))
   }
@@ -123,7 +125,7 @@ function pathOf({ directory, name }: Pick<GoneDirectory, 'directory' | 'name'>):
   return `${directory.path}/${name}`
 }
 
-/** A directory that does not exist was removed by hand, or renamed by an earlier attempt. */
+/** A directory that does not exist is ignored: it was removed manually, or renamed by an earlier attempt. */
 function rename(disk: Disk, gone: GoneDirectory): void {
   const path = pathOf(gone)
   if (unlessFailing(() => disk.exists(path)) !== false) disk.rename(path, gone.renamedTo)

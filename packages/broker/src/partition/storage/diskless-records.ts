@@ -16,10 +16,11 @@ export interface DisklessPartition {
 }
 
 export interface StoringBatch {
-  /** Copied before `store` returns. */
+  /** The batch. It is copied before `store` returns. */
   readonly bytes: Buffer
   /**
-   * Called once, in the order of the calls of `store`: with the reference to append, or with the error of the object store. Must not throw.
+   * Called once with the reference to append, or with the error of the object store. The callbacks are called in the order of the `store`
+   * calls. Must not throw.
    */
   readonly answer: (outcome: Buffer | Error) => void
 }

@@ -1,4 +1,7 @@
-/** Journals of several log directories: after a power failure each partition has its acknowledged records, wherever it is now. */
+/**
+ * Tests the journals of several log directories: after a power failure each partition must have its acknowledged records, in whichever log
+ * directory it is now.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PartitionsFixture } from '../../testing/partitions-fixture.ts'
@@ -48,7 +51,7 @@ test('records of a deleted topic do not reappear in a topic of the same name in 
   }
 })
 
-test('a disk failure loses neither the records in its journal nor those on another disk', async () => {
+test('a disk failure loses neither the records in that disk’s journal nor the records on another disk', async () => {
   for (const operation of ['write', 'sync'] as const) {
     const one = new PartitionsFixture({ paths: PATHS, seed: operation })
     const topics = [{ id: 'T', partitions: 4 }]

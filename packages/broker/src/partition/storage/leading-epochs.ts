@@ -1,5 +1,5 @@
 /**
- * Tracks the leader epochs in which a replica must not lead, because its log has failed, was opened by an earlier process, or was copied
+ * Tracks the leader epochs in which a replica must not lead, because its log has failed, was opened by an earlier process, or was imported
  * from another cluster.
  */
 
@@ -20,7 +20,9 @@ export class LeadingEpochs {
     this.#leadsAfter = image.replicas.length === 1 ? failed : Math.max(failed, this.#copied)
   }
 
-  /** The leader epoch in which this log, or the one that it replaces, failed while there were other replicas; or NEVER_FAILED. */
+  /**
+   * The leader epoch in which this log, or the log that it replaces, failed while the partition had other replicas; otherwise NEVER_FAILED.
+   */
   get failed(): number {
     return this.#failed
   }
@@ -31,9 +33,9 @@ export class LeadingEpochs {
   }
 
   /**
-   * Whether the log was reopened during this leader epoch, after a failure or a broker restart. It may have lost unsynced records that
-   * followers have, so this replica may lead only in a later epoch. The same holds for a log that was copied from another cluster. A sole
-   * replica leads immediately.
+   * Whether the replica must wait for a later leader epoch before it leads. This is the case if the log was reopened during this epoch,
+   * after a failure or a broker restart, because it may have lost unsynced records that followers have. It is also the case for a log that
+   * was imported from another cluster. A sole replica never waits.
    */
   mustWait({ leaderEpoch, replicas }: PartitionImage): boolean {
     return replicas.length > 1 && leaderEpoch <= this.#leadsAfter
@@ -50,19 +52,19 @@ export class LeadingEpochs {
 }
 
 /**
- * This replica may have lost unsynced records that followers still have. If it led again in the same epoch, one offset could hold two
- * different records. A sole replica has no followers, so it may continue to lead. Replicas that are added later fetch the remaining
- * records.
+ * Returns the leader epoch in which a replica whose log has failed must not lead again. The replica may have lost unsynced records that
+ * followers still have. If it led again in the same epoch, one offset could hold two different records. A sole replica has no followers, so
+ * it may continue to lead. Replicas that are added later fetch the remaining records.
  */
 export function failedEpochOf({ replicas, leaderEpoch }: PartitionImage): number {
   return replicas.length === 1 ? NEVER_FAILED : leaderEpoch
 }
 
 /**
- * A log of this cluster has no higher epoch than its partition.
+ * Detects a log that was imported from another cluster: a log of this cluster never has a higher leader epoch than its partition.
  *
- * If records of a lower epoch were appended after those of this one, replicas could not find where their logs diverge: all records would
- * appear to belong to the higher epoch. So the controller bumps the partition's epoch above it.
+ * If records with a lower epoch were appended to such a log, replicas could not find where their logs diverge, because all records would
+ * appear to belong to the higher epoch. The controller therefore bumps the partition's leader epoch above the log's.
  */
 function copiedEpochOf({ leaderEpoch }: PartitionImage, { latestEpoch }: LeaderEpochs): number {
   return latestEpoch > leaderEpoch ? latestEpoch : NEVER_FAILED

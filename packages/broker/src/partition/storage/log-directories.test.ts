@@ -21,7 +21,7 @@ function owner(changes: Partial<typeof OWNER> = {}) {
   return { ...OWNER, ...changes }
 }
 
-test('a directory is rejected while another broker runs on it, and accepted afterwards', () => {
+test('rejects a log directory while another broker has locked it, and accepts it after that broker stops', () => {
   const disk = crashableDisk()
   const first = open(disk)
   assert.throws(() => open(disk), {
@@ -61,7 +61,7 @@ test('meta.properties is written once, in Kafka’s format, and checked at each 
   const text = disk.readFile(META).toString()
   assert.match(text, /^version=1\ncluster\.id=cluster-of-the-first-22\nnode\.id=7\ndirectory\.id=[\w-]{22}\n$/)
   directory.identify(OWNER)
-  assert.equal(disk.readFile(META).toString(), text, 'it keeps its id')
+  assert.equal(disk.readFile(META).toString(), text, 'the directory keeps its id')
   assert.throws(() => directory.identify(owner({ clusterId: 'another' })), {
     name: 'LogDirectoryError',
     message: /it belongs to cluster cluster-of-the-first-22, but this broker belongs to another/,
@@ -72,7 +72,7 @@ test('meta.properties is written once, in Kafka’s format, and checked at each 
   })
 })
 
-test('the owner of a directory can be checked before meta.properties is written, and while there is no cluster', () => {
+test('checks the owner of a directory before meta.properties is written, and before the cluster exists', () => {
   const disk = crashableDisk()
   const directory = open(disk)
   directory.checkOwner(owner({ clusterId: '' }))
@@ -82,7 +82,7 @@ test('the owner of a directory can be checked before meta.properties is written,
   assert.throws(() => directory.checkOwner(owner({ clusterId: '' })), /the metadata store has no cluster yet/)
 })
 
-test('the broker.id in an older Kafka’s directory is used as its node id', () => {
+test('uses the broker.id in a directory written by an older Kafka version as the node id', () => {
   const disk = crashableDisk()
   const directory = open(disk)
   const lines = (id: number) => Buffer.from(`#Tue\nversion=0\ncluster.id=${OWNER.clusterId}\nbroker.id=${id}\n`)
@@ -113,10 +113,10 @@ test('a clean shutdown writes a marker with the broker epoch, and the next start
   assert.equal(second.wasCleanlyStopped, true)
   second.beginUse()
   assert.equal(disk.exists(MARKER), false)
-  assert.equal(second.wasCleanlyStopped, true, 'it refers to the shutdown before this start')
+  assert.equal(second.wasCleanlyStopped, true, 'the flag describes the shutdown before this start')
 })
 
-/** One run after a clean shutdown: returns how far it got before the machine crashed at the given operation. */
+/** Runs a broker once after a clean shutdown, and returns how far it got before the machine crashed at the given disk operation. */
 function liveUntil(disk: MemoryDisk, operation: number): { working: boolean; ending: boolean } {
   const reached = { working: false, ending: false }
   disk.crashAtOperation(disk.operations + operation)
@@ -135,7 +135,7 @@ function liveUntil(disk: MemoryDisk, operation: number): { working: boolean; end
   return reached
 }
 
-test('after a crash at any point, the marker exists only if no log was in use', () => {
+test('after a crash at any point, the clean shutdown marker exists only if no log was in use', () => {
   const seen = new Set<string>()
   for (let operation = 1; operation <= 12; operation++) {
     for (let seed = 0; seed < 20; seed++) {
@@ -157,7 +157,7 @@ test('after a crash at any point, the marker exists only if no log was in use', 
   }
 })
 
-test('two concurrent probes of a directory do not disturb each other', async () => {
+test('two concurrent probes of a directory do not interfere with each other', async () => {
   const disk = new MemoryDisk()
   const directory = open(disk)
   disk.holdSyncs()
@@ -171,7 +171,7 @@ test('two concurrent probes of a directory do not disturb each other', async () 
   )
 })
 
-test('a directory whose space cannot be measured reports it as unknown', () => {
+test('reports a directory’s disk space as unknown if it cannot be measured', () => {
   const disk = new MemoryDisk({ capacityBytes: 1000 })
   const directory = open(disk)
   assert.deepEqual(directory.space(), { totalBytes: 1000, usableBytes: 1000 })
@@ -179,7 +179,7 @@ test('a directory whose space cannot be measured reports it as unknown', () => {
   assert.deepEqual(directory.space(), { totalBytes: -1, usableBytes: -1 })
 })
 
-test('the epoch of a clean shutdown is known if all used directories agree on it', () => {
+test('returns the broker epoch of a clean shutdown only if all used directories record the same epoch', () => {
   const disk = crashableDisk()
   const stopped = (epochs: { readonly [path: string]: number | 'none' | 'empty' | 'new' }): number | null => {
     const directories = Object.entries(epochs).map(([path, epoch]) => {
@@ -203,7 +203,7 @@ test('the epoch of a clean shutdown is known if all used directories agree on it
   assert.equal(stopped({ '/c': 'new' }), null)
 })
 
-test('a killed process has lost nothing that it wrote, as long as the machine was not rebooted', () => {
+test('treats all writes of a killed process as intact unless the machine has rebooted', () => {
   const disk = crashableDisk()
   const lives = (run: Run): LogDirectory => {
     const directory = open(disk)
@@ -227,7 +227,7 @@ test('a killed process has lost nothing that it wrote, as long as the machine wa
   assert.deepEqual([asked('second'), asked('third')], [9, 9], 'a clean shutdown survives a reboot')
 })
 
-test('the data generation survives a power failure, and an interrupted write keeps the previous one', async () => {
+test('the data generation survives a power failure, and an interrupted write preserves the previous generation', async () => {
   for (let operation = 1; operation <= 8; operation++) {
     const disk = crashableDisk(operation)
     const first = open(disk)
@@ -244,7 +244,7 @@ test('the data generation survives a power failure, and an interrupted write kee
   }
 })
 
-test('a directory on a full disk can be used, and its process is assumed to have possibly lost records', () => {
+test('a broker can use a directory on a full disk, but the next start assumes that it may have lost records', () => {
   const disk = crashableDisk()
   const before = open(disk)
   before.identify(owner())

@@ -41,15 +41,15 @@ const LOCK = '.lock'
 const CLEAN_SHUTDOWN = '.kafka_cleanshutdown'
 const BOOT = '.ottla_boot'
 const GENERATION = '.ottla_generation'
-/** The name prefix of a marker file in a partition's directory. The generation of its log directory follows. */
+/** The name prefix of a marker file in a partition's directory. The rest of the name is the data generation of the log directory. */
 const EARLY_MARK = '.ottla_created_after_'
 const PROBE = '.ottla-probe'
-/** Roughly the size of a typical write. */
+/** The size of the probe file, which is roughly that of a typical write. */
 const PROBE_BYTES = 256 * 1024
 /** Errors that are transient, or that an operator can fix while the broker is running. */
 const PASSING_ERRORS: ReadonlySet<string> = new Set(['ENOSPC', 'EDQUOT', 'EROFS', 'EMFILE', 'ENFILE', 'ENOMEM'])
 
-/** One broker process, and the boot of the machine during which it ran. */
+/** Identifies one broker process, and the machine boot during which it ran. */
 export interface Run {
   /** Null if the operating system provides no boot id. */
   readonly bootId: string | null
@@ -64,7 +64,7 @@ type JournalChoice = JournalLimits &
 
 const UNTOLD: Run = { bootId: null, brokerEpoch: -1 }
 
-/** The broker cannot use the directory. The message says why, and what to do. */
+/** Thrown if the broker cannot use the directory. The message gives the reason and the remedy. */
 export class LogDirectoryError extends Error {
   override readonly name = 'LogDirectoryError'
 }
@@ -86,7 +86,10 @@ export class LogDirectory {
   readonly truncatedRecords: TruncatedRecords
   /** Whether the file system treats `Orders-0` and `orders-0` as the same name, as macOS and Windows do. */
   readonly ignoresCase: boolean
-  /** The id that is registered with the cluster (KIP-858). If a broker returns without this id, the directory's data is considered lost. */
+  /**
+   * The directory id that is registered with the cluster (KIP-858). If a broker restarts without this id, the directory's data is
+   * considered lost.
+   */
   readonly id: Uuid
   /** The log summaries from the clean shutdown, by directory name. Used only during startup. */
   remembered: ReadonlyMap<string, RememberedLog> = new Map()
@@ -102,7 +105,7 @@ export class LogDirectory {
   #isGenerationNoted = false
   /** See meta-properties.ts. Null if it is not known. */
   #reservation: string | null
-  /** Whether any journal files predate a forced use of the directory by an older release. */
+  /** Whether the journal files are stale, because an older release was forced to use the directory after they were written. */
   readonly #isJournalStale: boolean
 
   private constructor(disk: BlockingDisk, path: string, options: LogDirectoryOptions & { lock: DirectoryLock }) {
@@ -116,8 +119,8 @@ export class LogDirectory {
     this.#lock = lock
     this.#reservation = properties.reservation
     this.ignoresCase = disk.exists(`${path}/${LOCK.toUpperCase()}`)
-    // No release writes the marker next to its own journal. If both exist, a snapshot was copied over the directory, and the marker is
-    // stale.
+    // No release writes the clean shutdown marker while it has a journal. If both exist, a snapshot was copied over the directory, and the
+    // marker is stale.
     const hasJournal = properties.reservation !== '' && journalFilesIn(disk, path).length > 0
     this.wasCleanlyStopped = !hasJournal && disk.exists(`${path}/${CLEAN_SHUTDOWN}`)
     this.stoppedEpoch = this.wasCleanlyStopped ? epochIn(disk.readFile(`${path}/${CLEAN_SHUTDOWN}`).toString()) : null
@@ -165,7 +168,7 @@ export class LogDirectory {
     return nodeId === undefined || !/^\d+$/.test(nodeId) ? null : Number(nodeId)
   }
 
-  /** Whether `meta.properties` existed and has been deleted. The other files are then deleted too, or soon will be. */
+  /** Whether `meta.properties` existed and has since been deleted. In that case the other files have been deleted too, or soon will be. */
   get isEmptied(): boolean {
     if (!this.#isIdentified) return false
     return unlessFailing(() => !this.#disk.exists(`${this.path}/${META_PROPERTIES_NAME}`)) ?? false
@@ -181,7 +184,7 @@ export class LogDirectory {
 
   /**
    * Writes, fsyncs and removes a file. Rejects with DiskError if that fails, or if the directory was emptied. Concurrent callers share one
-   * probe, because two would remove each other's file.
+   * probe, because two probes would remove each other's file.
    */
   probe(): Promise<void> {
     this.#probing ??= this.#probe().finally(() => {
@@ -247,9 +250,9 @@ export class LogDirectory {
     if (reservation === this.#reservation) return
     const properties = readMetaProperties(this.#disk, this.path)
     if (properties.nodeId === undefined) return
-    // If the replacement fails, the file may have either content.
+    // The suffix is unknown until the write completes: if the write fails, the file may have the old or the new content.
     this.#reservation = null
-    // Use a separate queue: producers wait for the journal's first file, and thousands of fsyncs may be queued.
+    // Use a separate fsync queue, because producers wait for the journal's first file, and the shared queue may hold thousands of fsyncs.
     const syncs = new SyncQueue(this.#disk)
     await syncs.replaceFile(`${this.path}/${META_PROPERTIES_NAME}`, reservedProperties(properties, reservation))
     this.#reservation = reservation
@@ -261,7 +264,7 @@ export class LogDirectory {
     return this.#journal?.isEmpty ?? true
   }
 
-  /** Removes the clean shutdown marker: see the crash rule. */
+  /** Removes the clean shutdown marker: see the crash rule at the top of this file. */
   beginUse(run: Run = UNTOLD): void {
     const paths = [CLEAN_SHUTDOWN, LOG_SUMMARIES_NAME].map((name) => `${this.path}/${name}`)
     const left = paths.filter((path) => this.#disk.exists(path))
@@ -274,7 +277,8 @@ export class LogDirectory {
     const path = `${this.path}/${BOOT}`
     if (this.#disk.exists(path)) this.#disk.remove(path)
     if (bootId === null) return
-    // The write may fail on a full disk. If the file is missing or incomplete, this process is assumed to have possibly lost records.
+    // The write may fail on a full disk. If the file is missing or incomplete, the next start assumes that this process may have lost
+    // records.
     unlessFailing(() => {
       const file = this.#disk.open(path, { create: true })
       try {
@@ -292,9 +296,9 @@ export class LogDirectory {
   }
 
   /**
-   * Called before the directory of a new partition is used. Until this start has recorded its generation, a log directory that is missing
-   * now could return with the same generation, and with the partition. The marker then shows that the new partition has never been in sync.
-   * It becomes durable with the first record.
+   * Writes a marker file into a new partition's directory before it is used. Until this start has recorded its generation, a log directory
+   * that is currently missing could return with the same generation and with its own copy of the partition. The marker then shows that the
+   * new copy has never been in sync. The marker becomes durable together with the first record.
    */
   markEarly(name: string): void {
     if (this.#isGenerationNoted) return
@@ -302,7 +306,7 @@ export class LogDirectory {
     this.#disk.open(this.#earlyMark(name), { create: true }).close()
   }
 
-  /** Whether the partition was created by a start that had not recorded its generation. */
+  /** Whether the partition was created during a start of the broker that had not yet recorded its data generation. */
   isEarly(name: string): boolean {
     return this.#disk.exists(this.#earlyMark(name))
   }
@@ -328,9 +332,9 @@ export class LogDirectory {
   }
 
   /**
-   * Throws LogDirectoryError if the directory belongs to another broker or cluster. This is checked before the broker
-   * registers: otherwise the cluster would believe that the broker with this node id has lost its data. `clusterId` is empty
-   * while there is no cluster.
+   * Throws LogDirectoryError if the directory belongs to another broker or cluster. This is checked before the broker registers, because
+   * the cluster would otherwise conclude that the broker with this node id has lost its data. `clusterId` is empty if the cluster does not
+   * exist yet.
    */
   checkOwner(owner: { clusterId: string; nodeId: number }): void {
     checkOwner(this.path, readMetaProperties(this.#disk, this.path), owner)
@@ -375,12 +379,15 @@ export function stoppedEpochOf(directories: readonly LogDirectory[], bootId: str
   return epochs.size === 1 ? [...epochs][0]! : null
 }
 
-/** The data directory of one of several brokers that start together, inside their shared directory. */
+/** Returns the data directory of one of several brokers that are started together. It is inside their shared directory. */
 export function directoryOfBroker(shared: string, id: number): string {
   return `${shared}/broker-${id}`
 }
 
-/** A single broker would mistake the directories `broker-1`, `broker-2` … for partitions of a deleted topic "broker", and rename them. */
+/**
+ * Throws if the directory holds the data of several brokers. A single broker would mistake the directories `broker-1`, `broker-2` … for
+ * partitions of a deleted topic "broker", and rename them.
+ */
 function refuseSeveral(disk: Disk, path: string): void {
   if (!isOfSeveral(disk, path)) return
   throw new LogDirectoryError(
@@ -390,8 +397,8 @@ function refuseSeveral(disk: Disk, path: string): void {
 }
 
 /**
- * Throws LogDirectoryError if the directory holds the data of a single broker. Otherwise its topics would seem to exist
- * without their records.
+ * Throws LogDirectoryError if the directory holds the data of a single broker. If several brokers were started on it, that broker's topics
+ * would appear to exist without their records.
  */
 export function refuseOneAlone(disk: Disk, path: string): void {
   if (!disk.exists(`${path}/${META_PROPERTIES_NAME}`) || isOfSeveral(disk, path)) return
@@ -401,7 +408,7 @@ export function refuseOneAlone(disk: Disk, path: string): void {
   )
 }
 
-/** Whether the cluster of several brokers that share this directory has been formatted. */
+/** Whether this directory is shared by several brokers whose cluster has been formatted. */
 export function isOfSeveral(disk: Pick<Disk, 'exists'>, path: string): boolean {
   return disk.exists(`${directoryOfBroker(path, 1)}/${META_PROPERTIES_NAME}`)
 }
@@ -412,13 +419,16 @@ function generationIn(disk: Disk, directory: string): number {
   return Number(/^\{"generation":(\d{1,15})\}$/.exec(disk.readFile(path).toString())?.[1] ?? 0)
 }
 
-/** Old versions of Kafka write an empty marker. */
+/** Returns the broker epoch in a clean shutdown marker, or null. Old versions of Kafka write an empty marker. */
 function epochIn(marker: string): number | null {
   const epoch = /"brokerEpoch":\s*(\d{1,15})\b/.exec(marker)?.[1]
   return epoch === undefined ? null : Number(epoch)
 }
 
-/** All acknowledged records will be stored inside, so the new directory entries must also survive a power failure. */
+/**
+ * Creates the directory and fsyncs its new parents. All acknowledged records will be stored inside, so the new directory entries must
+ * survive a power failure.
+ */
 function makeDurably(disk: BlockingDisk, path: string): void {
   if (disk.exists(path)) return
   const parent = dirname(path)

@@ -30,7 +30,7 @@ class Fixture {
     return directory
   }
 
-  /** A batch that exists only in the journal. */
+  /** This batch exists only in the journal. */
   async append({ journal }: LogDirectory): Promise<void> {
     this.disk.makeDirectory('/data/t-0')
     this.disk.replaceFile(SEGMENT, BATCH)
@@ -61,7 +61,7 @@ class Fixture {
   }
 }
 
-test('older versions see a different node id from the first journaled batch until a clean shutdown', async () => {
+test('locks out older versions with a modified node id from the first journaled batch until a clean shutdown', async () => {
   const fixture = new Fixture()
   const first = await fixture.start()
   const plain = fixture.disk.readFile(META).toString()
@@ -78,7 +78,7 @@ test('older versions see a different node id from the first journaled batch unti
   assert.equal(fixture.disk.readFile(META).toString(), plain)
 })
 
-test('a start with the journal disabled replays the last one, and admits older versions immediately', async () => {
+test('a start with the journal disabled replays the existing journal, and then lets older versions use the directory', async () => {
   const fixture = new Fixture()
   await fixture.append(await fixture.start())
   fixture.disk.crash()
@@ -88,7 +88,7 @@ test('a start with the journal disabled replays the last one, and admits older v
 })
 
 for (const how of ['crash', 'clean shutdown']) {
-  test(`a journal is set aside if an older release has since been forced to use the logs, until its ${how}`, async () => {
+  test(`renames a journal instead of replaying it if an older release was forced to use the logs until its ${how}`, async () => {
     const fixture = new Fixture()
     await fixture.append(await fixture.start())
     fixture.disk.crash()
@@ -101,7 +101,7 @@ for (const how of ['crash', 'clean shutdown']) {
   })
 }
 
-test('a journal with the reservation of an earlier release is replayed', async () => {
+test('replays a journal whose meta.properties has the node id suffix of an earlier release', async () => {
   const fixture = new Fixture()
   await fixture.append(await fixture.start())
   fixture.disk.crash()
@@ -119,7 +119,7 @@ test('a journal that was copied over a cleanly stopped directory is replayed', a
   assert.deepEqual([wasCleanlyStopped, fixture.disk.readFile(SEGMENT).length], [false, 2 * BATCH.length])
 })
 
-test('a missing journal is logged', async () => {
+test('logs a warning if the journal is missing', async () => {
   const fixture = new Fixture()
   await fixture.append(await fixture.start())
   fixture.disk.crash()

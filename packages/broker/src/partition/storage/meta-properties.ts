@@ -1,9 +1,9 @@
 /**
  * Owns the content of a log directory's `meta.properties`: its cluster, node and directory ids, in Apache Kafka's format.
  *
- * While the directory has a journal, the node id has a text suffix. Apache Kafka, and releases that cannot replay this journal, then see
- * the id of another node and reject the directory, with the suffix in their error message. Otherwise they would start without the records
- * that exist only in the journal, and a later replay would restore records that they have truncated.
+ * While the directory has a journal, a text suffix is appended to the node id. Apache Kafka, and releases that cannot replay this journal,
+ * then see the id of another node and reject the directory, showing the suffix in their error message. Otherwise they would start without
+ * the records that exist only in the journal, and a later replay would restore records that they have truncated.
  */
 
 import { decodeText, parseProperties } from '@ottla/base'
@@ -11,14 +11,14 @@ import type { Disk } from '@ottla/base/disk'
 import { META_PROPERTIES_NAME } from '@ottla/storage'
 
 export const RESERVATION = ' (has a journal: first start the newer version of Ottla again, and stop it with SIGTERM)'
-/** The suffix that was written for journals whose entries have no incarnation. */
+/** The suffix that earlier releases wrote, whose journal entries have no incarnation id. */
 const LEGACY_RESERVATION = ' (first start the newer version of Ottla again, and stop it with SIGTERM)'
 const NODE_ID_KEYS = ['node.id', 'broker.id']
 
 export interface MetaProperties {
-  /** Empty if there is no file. */
+  /** The properties in the file; empty if the file does not exist. */
   readonly entries: ReadonlyMap<string, string>
-  /** Undefined if there is none. */
+  /** The node id; undefined if the file has none. */
   readonly nodeId: string | undefined
   /** The suffix of the node id; empty if any release may use the directory. */
   readonly reservation: string

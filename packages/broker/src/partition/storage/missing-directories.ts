@@ -1,7 +1,8 @@
 /**
- * Tracks the broker's log directories that were missing at startup: not mounted yet, removed, or replaced. A partition without files may
- * have its only records there. It stays offline, because records that it accepted meanwhile would be hidden when the directory returns. It
- * restarts empty once its topic has `unclean.leader.election.enable`, by which an operator chooses availability.
+ * Tracks the broker's log directories that were missing at startup, because they were not mounted yet, removed, or replaced. A partition
+ * without files may have its only records in such a directory. The partition stays offline, because records that it accepted in the
+ * meantime would be hidden when the directory returns. It restarts with an empty log once its topic has `unclean.leader.election.enable`,
+ * with which an operator chooses availability over durability.
  */
 import type { Logger } from '@ottla/base/logging'
 import { NO_LEADER, type PartitionImage } from '@ottla/metadata'
@@ -29,7 +30,7 @@ export class MissingDirectories {
     this.#options = options
   }
 
-  /** Sets the paths, by directory id. Called before the first log is opened. */
+  /** Sets the paths of the missing directories, by directory id. Called before the first log is opened. */
   are(paths: ReadonlyMap<string, string>): void {
     this.#paths = paths
   }
@@ -58,7 +59,7 @@ export class MissingDirectories {
     )
   }
 
-  /** Whether the partition has to wait. */
+  /** Whether the partition must stay offline because its records may be in a missing directory. */
   mayHave(key: string, { name, image, mayLoseRecords }: WantingPartition): boolean {
     const mayBeThere = this.#isStarted ? this.#waiting.has(key) : this.isAny
     if (!mayBeThere || this.#isCopied(image)) return false

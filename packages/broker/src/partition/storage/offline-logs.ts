@@ -2,8 +2,8 @@
  * Tracks the logs of this broker that have failed or could not be opened, and schedules their retries. The owner of this object performs
  * the retries; this file does no I/O.
  *
- * One timer serves all logs. The backoff doubles with each failure of a log, and is reset once the log has worked for a while. So a full
- * disk costs little, and freed space is soon used.
+ * One timer serves all logs. The backoff doubles with each failure of a log, and is reset once the log has worked for a while. So retries
+ * on a full disk cost little, and logs still come back online soon after space is freed.
  */
 import type { Clock, Timer, Timers } from '@ottla/base/time'
 
@@ -31,7 +31,7 @@ export interface OfflineLogsOptions {
 
 export class OfflineLogs {
   readonly #options: OfflineLogsOptions
-  /** By log key. Recovered logs keep their entry, so that another failure soon afterwards has a longer backoff. */
+  /** The failure history by log key. A recovered log keeps its entry, so that another failure soon afterwards has a longer backoff. */
   readonly #failures = new Map<string, Failures>()
   #offlineCount = 0
   #timer: Timer | null = null

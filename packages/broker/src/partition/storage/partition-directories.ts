@@ -89,15 +89,15 @@ export class PartitionDirectories {
   /** The names of the partition directories in each log directory. */
   readonly #names: ReadonlyMap<LogDirectory, Set<string>>
   /**
-   * Partitions that were deleted shortly before the previous process exited. On a full disk the checkpoints may still list them, but a
-   * recreated topic never had those records.
+   * The partitions that were deleted shortly before the previous process exited. On a full disk the checkpoints may still list them, which
+   * must not be reported as data loss for a recreated topic.
    */
   readonly #deletedBefore = new Set<string>()
   /** The names of directories that were found at the start, and whose logs this process has not opened. */
   readonly #asFound = new Set<string>()
-  /** Where new partitions were placed whose logs have not opened yet. The directories may not exist. */
+  /** The log directories chosen for new partitions whose logs have not been opened yet. The partition directories may not exist yet. */
   readonly #begun = new Map<string, LogDirectory>()
-  /** The names of the directories that `place` is currently placing. */
+  /** The names of the partition directories for which a call of `place` is in progress. */
   readonly #placing = new Set<string>()
   readonly #deleted: DeletedDirectories
 
@@ -109,7 +109,7 @@ export class PartitionDirectories {
     this.#deleted = new DeletedDirectories({ ...options, isUsed })
   }
 
-  /** Finds the partitions in all log directories. Removes deleted ones that an earlier process did not get to remove. */
+  /** Finds the partitions in all log directories. Removes the deleted partitions that an earlier process left behind. */
   scan(): void {
     for (const directory of this.#options.directories) {
       for (const { name, isDirectory } of this.#options.disk.list(directory.path)) {
@@ -132,7 +132,7 @@ export class PartitionDirectories {
     const [directory, ...others] = this.#unclaimed.get(name) ?? []
     const log = directory?.remembered.get(name)
     if (directory === undefined || log === undefined || others.length > 0 || log.topicId !== topicId) return null
-    // Claimed even if its files cannot be read now: that does not make the directory a stray.
+    // Claim the directory even if its files cannot be read now, because a read error does not make it a stray directory.
     this.#unclaimed.delete(name)
     const stamp = stampOf(this.#options.disk, `${directory.path}/${name}`, log.summary)
     if (!isSameStamp(stamp, log.stamp)) return null
@@ -140,9 +140,10 @@ export class PartitionDirectories {
   }
 
   /**
-   * Returns the log directory that already has the partition's files, or else the uncordoned one with the fewest partitions. Renames other
-   * directories with the same name, which belong to another topic or are older. Rejects with DiskError if it cannot determine which of two
-   * is older, if the files are lost and the partition may not start with an empty log, or if the directory cannot be created.
+   * Returns the log directory that already has the partition's files, or else the uncordoned log directory with the fewest partitions.
+   * Renames other partition directories with the same name, which belong to another topic or are older. Rejects with DiskError if it cannot
+   * determine which of two copies is older, if the files are lost and the partition may not start with an empty log, or if the directory
+   * cannot be created.
    */
   async place(partition: PartitionName, options: PlaceOptions): Promise<LogDirectory> {
     const name = directoryName(partition)
@@ -177,7 +178,8 @@ export class PartitionDirectories {
     if (own !== undefined) {
       // If the directory was moved, the journal of its previous log directory may still have records for it.
       await Promise.all(others.map(({ journal }) => journal?.restore(`${own.path}/${name}`)))
-      // An operator has moved the log here. The old checkpoints would be invalid if it is moved back.
+      // An operator has moved the log here. Remove it from the checkpoints of the previous log directory, which would be stale if the log
+      // were moved back.
       const left = others.filter((one) => knows(one, partition))
       await Promise.all(left.map((one) => unlessRejected(forget(one, partition))))
       return own
@@ -202,8 +204,8 @@ export class PartitionDirectories {
   }
 
   /**
-   * Whether the partition's log is as the previous process left it. Otherwise the clean shutdown marker does not apply to it: this process
-   * has created it, perhaps partially, or has written to it.
+   * Whether the partition's log is unchanged since the previous process exited. If not, this process has created it, perhaps partially, or
+   * has written to it, and the clean shutdown marker does not apply to it.
    */
   isAsFound(partition: PartitionName): boolean {
     return this.#asFound.has(directoryName(partition))
@@ -230,8 +232,8 @@ export class PartitionDirectories {
   }
 
   /**
-   * Called when all partitions of the image have their directories. The remaining directories belong to no topic, or to one that has
-   * no replica here, and are renamed; a directory that cannot be renamed stays.
+   * Called when all partitions of the image have their directories. The remaining directories belong to no topic, or to a partition that
+   * has no replica on this broker, and are renamed. A directory that cannot be renamed is left in place.
    */
   async renameStrays(isTopic: (id: string) => boolean): Promise<void> {
     const forgetting = Array.from(this.#unclaimed, ([name, holders]) => {
@@ -302,8 +304,8 @@ export class PartitionDirectories {
   }
 
   /**
-   * An unreadable log directory is assumed to have its previous contents. Otherwise the partition would be recreated in another log
-   * directory although its log exists.
+   * Whether the log directory contains this partition directory. An unreadable log directory is assumed to have its previous contents.
+   * Otherwise the partition would be recreated in another log directory although its log exists.
    */
   #holds(directory: LogDirectory, name: string): boolean {
     const { disk } = this.#options
@@ -350,8 +352,8 @@ export class PartitionDirectories {
   }
 
   /**
-   * Throws DiskError. The caller has tried to write the checkpoints without the partition. That may fail on a full disk, but renaming needs
-   * no space, and the checkpoints are written before the name is reused.
+   * Throws DiskError. The caller has already tried to write the checkpoints without the partition. That write may have failed on a full
+   * disk, which is safe: renaming needs no space, and the checkpoints are written before the name is reused.
    */
   #renameStray(directory: LogDirectory, name: string, reason: keyof typeof STRAY_REASONS): void {
     const { disk, logger } = this.#options

@@ -1,8 +1,8 @@
 /**
- * Tracks which tombstones and transaction markers compaction has removed from a log, here or in the log that it was replicated from. A
- * replica that missed one of them would keep a deleted key or an open transaction, so it must fetch the log again.
+ * Tracks which tombstones and transaction markers compaction has removed from a log, either on this replica or on the replica that the log
+ * was fetched from. A replica that missed one of them would keep a deleted key or an open transaction, so it must fetch the log again.
  *
- * There are two bounds. They differ if the exact offset is unknown, and each then errs in its safe direction.
+ * There is an upper and a lower bound. They differ if the exact offset is unknown, and each then errs on the safe side.
  */
 
 export interface TombstoneBounds {
@@ -11,8 +11,9 @@ export interface TombstoneBounds {
    */
   readonly endOffset: number
   /**
-   * A lower bound: the log has no record that a tombstone below this offset deletes, unless it has the tombstone. This says nothing
-   * about markers, because a committed record needs its marker until a later record replaces it.
+   * A lower bound: for each tombstone below this offset, the log either still has the tombstone, or has none of the records that it
+   * deletes. This guarantee does not cover transaction markers, because a committed record needs its marker until a later record replaces
+   * it.
    */
   readonly cleanOffset: number
 }
@@ -33,7 +34,7 @@ export interface ReplicaProcess {
 export class RemovedTombstones implements TombstoneBounds {
   #endOffset: number
   #cleanOffset: number
-  /** The broker epochs of the replicas whose logs were empty in this leader epoch, by id. Null while there are none. */
+  /** The broker epochs of the followers that started with an empty log in this leader epoch, by broker id. Null while there are none. */
   #copiers: Map<number, number> | null = null
 
   constructor({ endOffset, cleanOffset }: TombstoneBounds) {
@@ -48,7 +49,9 @@ export class RemovedTombstones implements TombstoneBounds {
     return this.#cleanOffset
   }
 
-  /** Called before compaction removes tombstones below this offset. It has already removed the records that they delete. */
+  /**
+   * Called before compaction removes tombstones below this offset. Compaction has already removed the records that these tombstones delete.
+   */
   removedBelow(offset: number): void {
     this.#endOffset = Math.max(this.#endOffset, offset)
     this.#cleanOffset = Math.max(this.#cleanOffset, offset)
@@ -61,7 +64,7 @@ export class RemovedTombstones implements TombstoneBounds {
     this.#copiers = null
   }
 
-  /** Called when the log continues as a copy of a log with these bounds. */
+  /** Called when this replica starts to replicate a log that has these bounds. */
   copiedFrom({ endOffset, cleanOffset }: TombstoneBounds): void {
     this.#endOffset = endOffset
     this.#cleanOffset = Math.min(cleanOffset, endOffset)
@@ -77,10 +80,12 @@ export class RemovedTombstones implements TombstoneBounds {
   /** Whether an out-of-sync replica may have records whose tombstones were removed here before it fetched them. */
   areMissedBy({ replicaId, brokerEpoch }: ReplicaProcess, copied: CopiedRange): boolean {
     const { fetchOffset, logStartOffset, cleanOffset } = copied
-    // A replica that fetched all its records from this log can miss only tombstones that were removed since, which raised the lower bound.
+    // A replica that fetched all its records from this log can only have missed tombstones that were removed since it started, and their
+    // removal raised the lower bound.
     const isOwnCopy = this.#copiers?.get(replicaId) === brokerEpoch
     if (Math.max(fetchOffset, cleanOffset) >= (isOwnCopy ? this.#cleanOffset : this.#endOffset)) return false
-    // With −1, the replica's version cannot report that its log is a clean copy, so it would restart indefinitely.
+    // A clean offset of −1 means that the replica's version cannot report one. Such a replica is not made to refetch, because it would
+    // restart its log indefinitely.
     return cleanOffset >= 0 && fetchOffset !== logStartOffset
   }
 }

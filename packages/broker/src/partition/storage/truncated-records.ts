@@ -19,7 +19,7 @@ export type LossReason = (typeof LOSS_REASONS)[number]
 
 /** The number of bytes that are read, written and fsynced at a time. */
 const CHUNK_BYTES_MAX = 1024 * 1024
-/** A copy leaves at least this much free space for the logs. */
+/** The minimum free disk space that saving a copy must leave for the logs. */
 const FREE_BYTES_MIN = 16 * 1024 * 1024
 /** The maximum number of files and directories that one call of `bytes` scans. */
 const SCANNED_ENTRIES_MAX = 500
@@ -28,7 +28,7 @@ export interface SaveOptions {
   readonly topicId: string
   readonly topicName: string
   readonly index: number
-  /** Everything from the batch with this offset to the end of the log is saved. */
+  /** The records are saved from the batch that contains this offset to the end of the log. */
   readonly offset: number
   readonly reason: LossReason
   /** False once the truncation is cancelled. */
@@ -109,7 +109,10 @@ export class TruncatedRecords {
     return false
   }
 
-  /** A copy that fills the disk would take other logs offline. Some file systems do not report their space. */
+  /**
+   * Throws if the disk has too little free space, because a copy that fills the disk would take other logs offline. Some file systems do
+   * not report their free space.
+   */
   #requireSpace(bytes: number): void {
     const usableBytes = unlessFailing(() => this.#disk.space(this.#logDirectory).usableBytes) ?? Infinity
     if (usableBytes >= bytes + FREE_BYTES_MIN) return
@@ -117,8 +120,8 @@ export class TruncatedRecords {
   }
 
   /**
-   * The size of the copies on the disk, from which an operator may remove some at any time. Each call continues a scan, so with many
-   * copies the result lags by a few calls. If the disk cannot be read, the last result stays.
+   * Returns the size of the copies on the disk. An operator may remove copies at any time, so each call continues an incremental scan; with
+   * many copies the result lags by a few calls. If the disk cannot be read, the previous result is returned.
    */
   bytes(): Readonly<Sizes> {
     const scan = this.#scan ?? this.#scanAll()

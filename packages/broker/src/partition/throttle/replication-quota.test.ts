@@ -11,7 +11,7 @@ function quotaOf(settings: Partial<typeof SETTINGS> = {}): ReplicationQuota {
   return quota
 }
 
-test('after an idle time the credit is one window, and then grows with the rate', () => {
+test('after an idle period, the quota allows one window’s bytes, and then accrues credit at the configured rate', () => {
   const quota = quotaOf()
   assert.equal(quota.availableBytes(50_000), 1000)
   quota.record(1000, 50_000)
@@ -28,14 +28,14 @@ test('unused credit is kept for the configured number of windows', () => {
   assert.equal(quota.availableBytes(2000), 1000)
 })
 
-test('negative credit is repaid, however long that takes', () => {
+test('blocks transfers until an exceeded quota is repaid, however long that takes', () => {
   const quota = quotaOf({ windows: 2 })
   quota.record(10_000, 0)
   for (const atMs of [1000, 2000, 5000, 9000]) assert.ok(quota.availableBytes(atMs) <= 0, `${atMs}`)
   assert.ok(quota.availableBytes(9001) > 0)
 })
 
-test('the reported wait ends when bytes may be transferred again', () => {
+test('waitMs returns the time until bytes may be transferred again', () => {
   const quota = quotaOf()
   quota.record(4321, 100)
   const waitMs = quota.waitMs(200)
@@ -52,14 +52,14 @@ test('at a rate of 0 nothing is transferred, and a higher rate applies from the 
   assert.equal(quota.availableBytes(1_000_501), 500)
 })
 
-test('without a rate nothing is throttled', () => {
+test('throttles nothing if no rate is configured', () => {
   const quota = new ReplicationQuota()
   quota.record(1e12, 0)
   assert.deepEqual([quota.availableBytes(0), quota.waitMs(0)], [Number.POSITIVE_INFINITY, 0])
   assert.equal(quota.throttledBytes.value, 1e12)
 })
 
-/** Transfers a batch whenever the quota allows, as its callers do. */
+/** Transfers a batch whenever the quota allows it, as the quota's real callers do. */
 function greedy(settings: typeof SETTINGS, options: { batchBytes: number; stepMs: number; forMs: number }): number {
   const quota = quotaOf(settings)
   for (let nowMs = 0; nowMs < options.forMs; nowMs += options.stepMs)
@@ -67,7 +67,7 @@ function greedy(settings: typeof SETTINGS, options: { batchBytes: number; stepMs
   return quota.throttledBytes.value
 }
 
-test('a replica that uses all its credit reaches the rate on average, whatever the size of the batches', () => {
+test('a replica that always exhausts its quota averages the configured rate, regardless of batch size', () => {
   fc.assert(
     fc.property(
       fc.record({ bytesPerSecond: fc.integer({ min: 1, max: 10_000 }), windows: fc.integer({ min: 1, max: 11 }) }),

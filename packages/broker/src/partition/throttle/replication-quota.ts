@@ -25,7 +25,7 @@ export class ReplicationQuota {
   #settings: QuotaSettings = { bytesPerSecond: Number.POSITIVE_INFINITY, windows: 1, windowMs: 1000 }
   /** The bytes that may be transferred, as of `#creditMs`. Negative if the quota was exceeded. */
   #credit = Number.POSITIVE_INFINITY
-  /** Null if the credit was not used since the settings changed. */
+  /** When the credit was last updated; null if it has not been used since the settings changed. */
   #creditMs: number | null = null
   #recordedMs = Number.NEGATIVE_INFINITY
 

@@ -23,7 +23,7 @@ test('a follower that is about to join the ISR is not throttled, because produce
   assert.deepEqual([isSendingThrottled(one, 5), isFetchingThrottled(one, 5)], [true, true])
 })
 
-test('the leader’s list names leaders, the follower’s list followers, and in-sync replicas are never throttled', () => {
+test('matches the leader throttle list against leaders and the follower list against followers, but exempts the ISR', () => {
   const rows: [items: string[], sending: number[], fetching: number[]][] = [
     [[], [], []],
     [['*'], [4, 5], [4, 5]],

@@ -29,8 +29,8 @@ export function throttledReplicas(items: readonly string[]): ThrottledReplicas {
 }
 
 /**
- * Whether the leader throttles what it sends to this follower. The list names the leader, not the follower. A follower that
- * is in sync, or about to be, is never throttled.
+ * Whether the leader throttles what it sends to this follower. The throttled replicas list must name the leader, not the follower. A
+ * follower that is in sync, or about to be, is never throttled.
  */
 export function isSendingThrottled(partition: ThrottledPartition, followerId: number): boolean {
   const { leader: named } = partition.rules.throttle

@@ -16,7 +16,7 @@ export interface Account {
   readonly password: string
 }
 
-/** Null if no token is needed. */
+/** An auth token; null if no token is needed. */
 export type Token = string | null
 
 type Member = Pick<EtcdConnection, 'call'>
@@ -28,14 +28,17 @@ interface Refusal {
 }
 
 const SIGN_IN_MS_MAX = 2_000
-/** etcd needs tens of milliseconds of CPU time to check a password, so the backoff doubles after each failure. */
+/**
+ * The initial backoff after a rejected password. It doubles after each failure, because etcd needs tens of milliseconds of CPU time to
+ * check a password.
+ */
 const REFUSED_PAUSE_MS = 250
 const REFUSED_PAUSE_MS_MAX = 10_000
 
 export class SignIn {
   readonly #account: Account | null
   readonly #clock: Clock
-  /** Undefined if the next request must authenticate first. */
+  /** The current token; undefined if the next request must authenticate first. */
   #token: Token | undefined
   #signingIn: Promise<Token> | null = null
   #refusal: Refusal | null = null

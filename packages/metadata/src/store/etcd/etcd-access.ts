@@ -15,9 +15,9 @@ export interface AccessOptions {
   readonly logger: Logger
 }
 
-/** A running member returns its version at once. */
+/** This timeout is short because a running member returns its version immediately. */
 const VERSION_TIMEOUT = { timeoutMs: 5_000 }
-/** Longer, because the members may have just started and may still be electing a leader. */
+/** This timeout is longer because the members may have just started, and may still be electing a leader. */
 const TIMEOUT = { timeoutMs: 10_000 }
 const OLDEST_VERSION = [3, 4] as const
 const NEVER = Number.MAX_SAFE_INTEGER
@@ -67,7 +67,7 @@ async function checkPermissions(channel: Pick<EtcdChannel, 'ask'>, root: string)
   }
 }
 
-/** Compacts up to the first revision, which removes nothing. */
+/** Tests whether the user may compact, by compacting up to the first revision, which removes nothing. */
 async function mayCompact(channel: Pick<EtcdChannel, 'ask'>): Promise<boolean> {
   try {
     await channel.ask(api.COMPACT, { revision: 1 }, TIMEOUT)

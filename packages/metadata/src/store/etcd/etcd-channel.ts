@@ -1,5 +1,6 @@
 /**
- * The connections to an etcd cluster: one per member, of which one is used until it fails. Owns failover and request timeouts.
+ * Manages the connections to an etcd cluster, including failover and request timeouts. There is one connection per member, and requests use
+ * the same member until it fails.
  *
  * A read-only request is retried on the next member until it times out. A mutating request is sent once, to a member with an established
  * connection. If the response is lost, the caller must determine the outcome.
@@ -33,7 +34,7 @@ export interface RequestOptions {
 /** The timeout for one member, after which the next member is tried. */
 const ATTEMPT_MS_MAX = 2_000
 const CONNECT_MS_MAX = 1_000
-/** The backoff between two rounds through all members. */
+/** The backoff after all members have been tried, before they are tried again. */
 const ROUND_PAUSE_MS = 100
 
 export class EtcdChannel implements Disposable {
@@ -103,8 +104,8 @@ export class EtcdChannel implements Disposable {
   }
 
   /**
-   * Opens a stream to a member with an established connection. `leave` sends the next request to another member. `signOut` discards this
-   * stream's token, so that the next request authenticates again.
+   * Opens a stream to a member with an established connection. In the result, `leave` makes the next request go to another member, and
+   * `signOut` discards this stream's token, so that the next request authenticates again.
    */
   async stream<Request, Response>(
     method: Method<Request, Response>,

@@ -32,15 +32,16 @@ export interface EtcdStream<Message> extends AsyncIterable<Message> {
   cancel(): void
 }
 
-/** Must fit a page of maximum-size documents. No memory is reserved for it. */
+/** The maximum gRPC message size, which must be enough for a page of maximum-size documents. No memory is reserved for it. */
 const MESSAGE_BYTES_MAX = 1024 * 1024 * 1024
 
 /**
- * gRPC reports a failed connection immediately. The short timeout avoids waiting again for a connection that is still being established.
+ * The timeout of the call that determines why a connection failed. gRPC reports a failed connection immediately, so a short timeout avoids
+ * waiting again for a connection that is still being established.
  */
 const REASON_MS_MAX = 50
 
-/** The reason in gRPC's error text for a failed connection, without its timestamp. */
+/** Extracts the reason, without its timestamp, from gRPC's error message for a failed connection. */
 const LAST_ERROR = /Last error: (?:Error: )?(.+?) ?(?:\(\d{4}-[\w:.-]+\))?(?:\. Resolution note|$)/
 const NAME_OF_ADDRESSES = 'ip-address.invalid'
 
@@ -51,7 +52,8 @@ const CHANNEL_OPTIONS = {
   'grpc.keepalive_timeout_ms': 3_000,
   'grpc.initial_reconnect_backoff_ms': 100,
   'grpc.max_reconnect_backoff_ms': 1_000,
-  // A member may restart with a different address. gRPC's default of 30 s is longer than a broker's session.
+  // A member may restart with a different address, and gRPC's default of 30 s between DNS lookups is longer than a broker's session
+  // timeout.
   'grpc.dns_min_time_between_resolutions_ms': 1_000,
   // The connections are not shared with other gRPC clients, and use no proxy.
   'grpc.use_local_subchannel_pool': 1,
@@ -86,7 +88,10 @@ export class EtcdConnection {
     throw this.#error({ code: GRPC_CODE.unavailable, details: await this.#whyNotReady() })
   }
 
-  /** Makes a call, because gRPC reports the cause of a failed connection only to calls. The call is harmless if it succeeds. */
+  /**
+   * Determines why the connection failed by making a call, because gRPC reports the cause only to calls. The call is harmless if it
+   * succeeds.
+   */
   async #whyNotReady(): Promise<string> {
     try {
       await this.call(STATUS, {}, { timeoutMs: REASON_MS_MAX, token: null })
@@ -131,7 +136,7 @@ export class EtcdConnection {
     { token, timeoutMs }: { token: string | null; timeoutMs?: number },
   ): EtcdStream<Response> {
     const metadata = this.#metadata(token)
-    // With this header, a member that has no leader ends the stream. Otherwise it would just send nothing.
+    // With this header, a member that has no leader ends the stream. Without it, the member would just stop sending.
     metadata.set('hasleader', 'true')
     const duplex = this.#client.makeBidiStreamRequest(
       method.path,
@@ -140,7 +145,8 @@ export class EtcdConnection {
       metadata,
       timeoutMs === undefined ? {} : { deadline: this.#deadline(timeoutMs) },
     )
-    // The reader receives the error. Without this listener, an error after the last read would crash the process.
+    // The stream's reader receives the error. This listener is needed because an error after the last read would otherwise crash the
+    // process.
     duplex.on('error', () => {})
     duplex.write(request)
     const read = () => this.#read(duplex)

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { EtcdError, GRPC_CODE } from './etcd-errors.ts'
 
-test('a stale token is distinguished from other errors by etcd’s message', () => {
+test('recognizes a stale auth token by etcd’s error message', () => {
   const said = (details: string) => new EtcdError('here', { code: GRPC_CODE.unknown, details })
   for (const details of [
     'etcdserver: invalid auth token',

@@ -1,4 +1,4 @@
-/** The errors of requests to etcd, classified by what can be done about them. */
+/** The errors of requests to etcd, classified by how the caller can handle them. */
 
 /** The gRPC codes that classify etcd's errors. */
 export const GRPC_CODE = {
@@ -30,8 +30,8 @@ export class EtcdError extends Error {
   }
 
   /**
-   * Whether a retry, on another member or later, may succeed. It is unknown whether a change was applied. Includes a stale token, because
-   * even a new token may be rejected while an operator keeps changing users.
+   * Whether a retry, on another member or later, may succeed. After such an error it is unknown whether a change was applied. A stale token
+   * is also transient, because even a new token may be rejected while an operator keeps changing users.
    */
   get isTransient(): boolean {
     return (
@@ -103,7 +103,10 @@ export class EtcdError extends Error {
   }
 }
 
-/** Includes "revision of auth store is old", the response to a token issued before the last change to users or roles. */
+/**
+ * Whether the error concerns the auth token. This includes "revision of auth store is old", which etcd returns for a token issued before
+ * the last change to users or roles.
+ */
 export function isAboutToken(details: string): boolean {
   return /auth token|auth store is old/.test(details)
 }

@@ -8,7 +8,7 @@ const hex = (text: string) => Buffer.from(text, 'hex')
 /** The bytes of a request with one integer in field 1, without the tag. */
 const varint = (request: Buffer) => request.toString('hex', 1)
 
-test('a method has the path that etcd serves', () => {
+test('each gRPC method has the path that etcd serves', () => {
   assert.equal(RANGE.path, '/etcdserverpb.KV/Range')
 })
 
@@ -21,19 +21,19 @@ test('lease IDs keep all 64 bits', () => {
   )
 })
 
-test('revisions are exact up to 2^53, and rejected above', () => {
+test('handles revisions exactly up to 2^53, and rejects larger revisions', () => {
   const revision = Number.MAX_SAFE_INTEGER
   assert.equal(varint(COMPACT.encode({ revision })), 'ffffffffffffff0f')
   assert.equal(COMPACT.decode(hex('0a0918ffffffffffffff0f')).header?.revision, revision)
   assert.throws(() => COMPACT.decode(hex('0a09188180808080808010')), /"revision": 9007199254740993 exceeds/)
 })
 
-test('a comparison with revision 0 is written, because it is a member of a oneof in etcd', () => {
+test('encodes a comparison with revision 0 explicitly, because the field is part of a oneof in etcd', () => {
   const compare = [{ result: 0, target: 2, key: 'a', modRevision: 0 }]
   assert.equal(TXN.encode({ compare, success: [] }).toString('hex'), '0a09080010021a01613000')
 })
 
-test('absent fields are zero, and unknown fields are skipped', () => {
+test('decodes absent fields as zero, and skips unknown fields', () => {
   const empty = { header: null, kvs: [], more: false }
   assert.deepEqual(RANGE.decode(hex('')), empty)
   assert.deepEqual(RANGE.decode(hex('f80601f1060102030405060708f20602aabbf50601020304')), empty)

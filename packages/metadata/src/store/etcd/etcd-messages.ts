@@ -138,7 +138,7 @@ export const COMPACT = schema.method<{ revision: number }, WithHeader>('KV/Compa
 export const WATCH = schema.method<{ create: WatchCreate }, WatchResponse>('Watch/Watch')
 export const LEASE_GRANT = schema.method<{ ttlSeconds: number }, LeaseResponse>('Lease/LeaseGrant')
 export const LEASE_REVOKE = schema.method<{ id: bigint }, WithHeader>('Lease/LeaseRevoke')
-/** A bidirectional stream, of which one request and one response are used. */
+/** A bidirectional streaming method. Each use sends one request and reads one response. */
 export const LEASE_KEEP_ALIVE = schema.method<{ id: bigint }, LeaseResponse>('Lease/LeaseKeepAlive')
 /** Action 0 (GET) lists the alarms of all members. */
 export const ALARM = schema.method<{ action: number } & Partial<Alarm>, { alarms: readonly Alarm[] }>(

@@ -1,6 +1,6 @@
 /**
- * A store's requests to etcd, which are aborted when the store is disposed. Rejects stale responses (`revisions.ts`), so that the channel
- * retries on another member.
+ * Sends a store's requests to etcd, and aborts them when the store is disposed. Rejects stale responses (`revisions.ts`), so that the
+ * channel retries on another member.
  */
 import type { Logger } from '@ottla/base/logging'
 import type { Clock, Timers } from '@ottla/base/time'
@@ -23,7 +23,7 @@ export interface RequestsOptions {
 
 /** The timeout of a request, including failover. */
 export const REQUEST_MS_MAX = 10_000
-/** After this time the outcome of a commit is unknown. etcd itself times out after five to seven seconds. */
+/** The timeout after which the outcome of a commit is reported as unknown. etcd itself times out after five to seven seconds. */
 const COMMIT_MS_MAX = 8_000
 
 export class Requests {
@@ -64,7 +64,8 @@ export class Requests {
   }
 
   /**
-   * A linearizable read: the revision in its header must be at least the latest known revision, even for a page read at an older revision.
+   * Performs a linearizable read. The revision in the response header must be at least the latest known revision, even for a page that is
+   * read at an older revision.
    */
   async range(request: api.RangeRequest, signal?: AbortSignal): Promise<api.RangeResponse> {
     const answer = await this.#rangeOnce(request, signal)
@@ -119,7 +120,10 @@ export class Requests {
     return this.ask(api.RANGE, request, { signal, accept: ({ header }) => this.#revisions.accept(header, known) })
   }
 
-  /** Compares a known document, because an etcd that has regressed may since have reached a higher revision through new writes. */
+  /**
+   * Verifies that etcd was not rolled back by checking a known write. The revision alone is not enough, because an etcd that was rolled
+   * back may since have reached a higher revision through new writes.
+   */
   async #confirm(signal?: AbortSignal): Promise<void> {
     const { witness } = this.#revisions
     if (witness === null) return this.#revisions.trust()

@@ -6,13 +6,16 @@ import protobuf, { type Field, type Type } from 'protobufjs'
 
 export interface Method<Request, Response> {
   readonly path: string
-  /** Omitted fields are not written. All others are, including zeros, as the members of a oneof require. */
+  /** Omitted fields are not encoded. All other fields are encoded, even if they are zero, because the members of a oneof require that. */
   encode(request: Request): Buffer
-  /** An absent field is zero, empty, or null if it is a message. Throws if the bytes are malformed. */
+  /** An absent field is decoded as zero or empty, or as null if it is a message. Throws if the bytes are malformed. */
   decode(bytes: Buffer): Response
 }
 
-/** Explicit presence is this edition's default. Invalid UTF-8 in one key must not make a whole response unreadable. */
+/**
+ * Edition 2023 has explicit field presence by default. UTF-8 validation is disabled, because one invalid key must not make a whole response
+ * unreadable.
+ */
 const PREAMBLE = 'edition = "2023"; option features.utf8_validation = NONE;'
 
 export class GrpcSchema {
@@ -24,7 +27,7 @@ export class GrpcSchema {
     this.#root.resolveAll()
   }
 
-  /** `name` is SERVICE/METHOD. The caller states the types, which must match the text. */
+  /** `name` has the form SERVICE/METHOD. The caller supplies the type arguments, which must match the schema text. */
   method<Request extends object, Response>(name: string): Method<Request, Response> {
     const [serviceName, methodName] = name.split('/') as [string, string]
     const service = this.#root.lookupService(serviceName)

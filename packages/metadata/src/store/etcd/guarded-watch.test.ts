@@ -23,7 +23,7 @@ function read(messages: readonly Given[], reaches = true): Promise<WatchEvent[]>
   return Array.fromAsync(readWatch(sent(messages), { after: 5, nameOf, endpoint: 'http://h:1', reachesBack }))
 }
 
-test('messages are split into complete revisions', async () => {
+test('splits a watch response into one event batch per revision', async () => {
   const messages = [created, { events: [event('a', 6), removed('b', 6), event('a', 8)] }, { events: [event('c', 9)] }]
   assert.deepEqual(await read(messages), [
     {
@@ -39,7 +39,7 @@ test('messages are split into complete revisions', async () => {
   ])
 })
 
-test('fragments of a message are joined before anything is delivered', async () => {
+test('joins the fragments of a watch response before it delivers any event', async () => {
   const parts = [
     { fragment: true, events: [event('a', 6)] },
     { fragment: true, events: [event('b', 6)] },
@@ -59,7 +59,7 @@ test('a revision with only internal keys is delivered without changes, and progr
 
 const COMPACTED: readonly (readonly [what: string, messages: readonly Given[], reaches?: boolean])[] = [
   ['etcd reports compaction', [created, { canceled: true, compactRevision: 9 }]],
-  ['the history does not reach back', [created, { events: [event('a', 6)] }], false],
+  ['etcd’s history does not reach back to the start revision', [created, { events: [event('a', 6)] }], false],
   ['a revision is delivered twice', [created, { events: [event('a', 5)] }]],
   [
     'the rest of a revision arrives in a later message',
@@ -68,7 +68,7 @@ const COMPACTED: readonly (readonly [what: string, messages: readonly Given[], r
 ]
 
 for (const [what, messages, reaches] of COMPACTED) {
-  test(`a watch ends with compacted when ${what}`, async () => {
+  test(`ends a watch as compacted when ${what}`, async () => {
     assert.deepEqual(await read(messages, reaches), [{ type: 'compacted' }])
   })
 }

@@ -68,7 +68,7 @@ export async function* guardedWatch(
     ask: () => options.askRevision(signal),
     mark: options.writeMark,
   })
-  // A watch that cannot be checked is also stopped. Reading it then ends with an error.
+  // If the liveness check itself fails, the watch is also cancelled. Reading from it then ends with an error.
   const guarded = guarding.then(
     (silent) => silent && stop.abort(),
     () => stop.abort(),
@@ -89,7 +89,7 @@ export async function* guardedWatch(
     leave()
     if (!isRefused(error)) throw error
     signOut()
-    // The token may have expired, which etcd before 3.5.6 reports as a missing permission. A read of the same keys renews the token, and
+    // The token may have expired, which etcd before 3.5.6 reports as a missing permission. Reading the same keys renews the token, or
     // rejects if the permission really is missing.
     await requests.range({ key: root, rangeEnd: rootEnd, countOnly: true }, ended)
     throw new StoreUnavailable(error.message, { cause: error })
@@ -121,9 +121,9 @@ interface WatchGuardOptions {
  * Detects a watch that no longer delivers events although its connection is open. This happens when a member is partitioned, overloaded or
  * faulty.
  *
- * Periodically, and whenever a response reports a newer revision, the watch must reach the latest revision. If other applications use the
- * same etcd, that revision may contain nothing for this watch. The store then writes a probe key, which a working watch must deliver. If it
- * does not, the watch is cancelled, and the store watches on another member.
+ * The guard checks that the watch has reached the latest revision, both periodically and whenever a response reports a newer revision. If
+ * other applications use the same etcd, that revision may contain no event for this watch. The store then writes a probe key, which a
+ * working watch must deliver. If the probe is not delivered, the watch is cancelled, and the store watches on another member.
  *
  * Resolves with true if the watch has stalled, and with false when the signal aborts. Rejects if etcd does not respond.
  */
@@ -209,7 +209,7 @@ function changeOf({ type, kv }: Event, nameOf: (key: string) => string | null): 
 
 function cancelled(endpoint: string, reason: string): EtcdError {
   const details = `the watch was cancelled: ${reason || 'no reason given'}`
-  // etcd authenticates a watch when it is created, and reports an expired token in this way.
+  // etcd authenticates a watch when it is created, and reports an expired token by cancelling the watch.
   const code =
     /permission denied/.test(reason) || isAboutToken(reason) ? GRPC_CODE.unauthenticated : GRPC_CODE.unavailable
   return new EtcdError(endpoint, { code, details })

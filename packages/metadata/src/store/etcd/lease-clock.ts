@@ -1,7 +1,7 @@
 /**
- * The memory that the event loop shares with the thread that renews leases: the time of the last tick, and the time until which
- * each lease is certain to last. All times come from the event loop's clock (`SuspendAwareClock`), so two clocks are never compared:
- * the time of a renewed lease starts at the last tick *before* the request was sent.
+ * The memory that the event loop shares with the lease renewal thread. It holds the time of the event loop's last tick, and the time until
+ * which each lease is certain to be live. All times come from the event loop's clock (`SuspendAwareClock`), so two different clocks are
+ * never compared. The TTL of a renewed lease is measured from the last tick *before* the renewal request was sent.
  *
  *   int64[0]       µs of the last tick
  *   int64[1 + n]   µs at which lease n may end; 0 if there is no lease n, −1 if etcd reported its end
@@ -38,7 +38,7 @@ export class LeaseClock {
     Atomics.store(this.#words, 1 + slot, BigInt(Math.floor(endMs * US_PER_MS)))
   }
 
-  /** Never shortens a lease, because responses may be delayed. Never renews a lease that has ended. */
+  /** Extends a lease. Never shortens it, because responses may arrive out of order, and never revives a lease that has ended. */
   extend(slot: number, endMs: number): void {
     if (this.#isUsed(slot) && endMs > this.endMs(slot)) this.setEnd(slot, endMs)
   }

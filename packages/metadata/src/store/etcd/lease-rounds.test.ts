@@ -7,7 +7,7 @@ import { type LeaseNews, LeaseRounds } from './lease-rounds.ts'
 const TTL_MS = 1200
 const TICK_MS = 100
 
-/** The event loop and the thread share one clock here. The loop ticks while `isAwake`. */
+/** In these tests the event loop and the lease thread share one clock. The event loop ticks while `isAwake` is true. */
 function fixture(answers: () => Promise<number> = async () => TTL_MS) {
   const time = new FakeTime()
   const leases = new LeaseClock()
@@ -30,7 +30,7 @@ function fixture(answers: () => Promise<number> = async () => TTL_MS) {
   return { time, leases, news, asked, rounds, pass }
 }
 
-test('a lease is renewed while the event loop ticks, with its TTL starting at the tick before the request', async () => {
+test('renews a lease while the event loop is responsive, and measures its TTL from the last tick before the request', async () => {
   const { time, leases, asked, pass, rounds } = fixture()
   await pass(10 * TTL_MS, true)
   const lastAskedMs = asked.at(-1)!
@@ -56,7 +56,7 @@ test('a lease that etcd no longer knows ends immediately', async () => {
   assert.deepEqual(news, [{ type: 'ended', slot: 0 }])
 })
 
-test('an unresponsive etcd is reported, and the lease is not extended', async () => {
+test('reports an unresponsive etcd, and does not extend the lease', async () => {
   const { leases, news, pass, rounds } = fixture(async () => {
     throw new Error('nobody there')
   })
@@ -66,7 +66,7 @@ test('an unresponsive etcd is reported, and the lease is not extended', async ()
   rounds.drop(0)
 })
 
-test('a response that arrives after the lease was released changes nothing', async () => {
+test('ignores a renewal response that arrives after the lease was released', async () => {
   const late = Promise.withResolvers<number>()
   const { leases, pass, rounds } = fixture(() => late.promise)
   await pass(TTL_MS / 2, true)

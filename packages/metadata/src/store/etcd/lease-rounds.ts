@@ -1,6 +1,7 @@
 /**
- * Renews leases periodically, as long as the event loop that uses them ticks. Once the event loop has been blocked for a third of a lease's
- * TTL, the lease is no longer renewed: a process that cannot act must lose its leases. Runs in any thread.
+ * Renews leases periodically, as long as the event loop that uses them is responsive. Once the event loop has been blocked for a third of a
+ * lease's TTL, the lease is no longer renewed, because a process that cannot do its work must lose its leases. This code can run in any
+ * thread.
  */
 import type { Clock, Timers } from '@ottla/base/time'
 import type { LeaseClock } from './lease-clock.ts'
@@ -28,7 +29,9 @@ export interface KeptLease {
 
 /** The number of renewals per TTL. */
 const ROUNDS = 6
-/** The event loop may be blocked for a third of the TTL, and one request may take as long. */
+/**
+ * The TTL divided by this number is both the longest time for which the event loop may be blocked, and the timeout of one renewal request.
+ */
 const STILL_SHARE = 3
 
 export class LeaseRounds {
@@ -44,7 +47,7 @@ export class LeaseRounds {
     const stop = new AbortController()
     this.#running.set(lease.slot, stop)
     this.#keepUntil(stop.signal, lease).catch(() => {
-      // Only `sleep` rejects, when the lease is dropped.
+      // The only possible rejection comes from `sleep`, when the lease is dropped.
     })
   }
 

@@ -9,7 +9,7 @@ import { Leases } from './leases.ts'
 
 const TTL_MS = 9000
 
-/** The test plays the role of the thread. */
+/** The test simulates the lease renewal thread. */
 function fixture() {
   const time = new FakeTime()
   const logger = new MemoryLogger()
@@ -44,7 +44,7 @@ test('a process that resumes after a pause finds its lease expired before any ti
   time.advance(TTL_MS / 2)
   assert.equal(lease.isLive(), true)
   time.stall(TTL_MS)
-  assert.equal(lease.lost.aborted, false, 'nothing has run yet')
+  assert.equal(lease.lost.aborted, false, 'no timer has run yet')
   assert.equal(lease.isLive(), false)
   assert.equal(lease.lost.aborted, true)
 })
@@ -72,7 +72,7 @@ test('a wall clock that is set back or slewed neither shortens nor extends a lea
   assert.equal(lease.isLive(), false)
 })
 
-test('an event loop that resumes drops expired leases before it ticks', () => {
+test('after a pause, the event loop drops expired leases before it signals liveness to the renewal thread', () => {
   const { time, hold, shared } = fixture()
   const lease = hold(1)
   const tickMs = shared().tickedAtMs()
@@ -83,7 +83,7 @@ test('an event loop that resumes drops expired leases before it ticks', () => {
   assert.deepEqual(seen, [tickMs])
 })
 
-test('a lease that the thread extends stays live', () => {
+test('a lease stays live while the renewal thread extends it', () => {
   const { time, hold, shared } = fixture()
   const lease = hold(1)
   for (let round = 0; round < 10; round++) {
@@ -93,7 +93,7 @@ test('a lease that the thread extends stays live', () => {
   assert.equal(lease.isLive(), true)
 })
 
-test('the first lease uses the thread that was started before it', () => {
+test('the first lease reuses a renewal thread that was started in advance', () => {
   const { leases, commands, started, hold } = fixture()
   leases.prepare()
   assert.equal(started.length, 1)
@@ -105,7 +105,7 @@ test('the first lease uses the thread that was started before it', () => {
   )
 })
 
-test('a lease is lost when the thread reports that it has ended', () => {
+test('a lease is lost when the renewal thread reports that the lease has ended', () => {
   const { hold, started, shared } = fixture()
   const lease = hold(1)
   shared().end(0)
@@ -128,7 +128,7 @@ test('a renewal failure is logged once', () => {
   )
 })
 
-test('a thread failure is logged, its leases expire normally, and the next lease starts a new thread', () => {
+test('if the renewal thread fails, logs the failure, lets its leases expire, and starts a new thread for the next lease', () => {
   const { time, logger, hold, started } = fixture()
   const first = hold(1)
   started[0]!.onFailure(new Error('out of order'))

@@ -1,13 +1,13 @@
 /**
- * The etcd leases of this process. Owns the thread that renews them (`lease-thread.ts`), and the tick that shows the thread that the event
- * loop is running.
+ * The etcd leases of this process. Owns the thread that renews them (`lease-thread.ts`), and the periodic tick that signals to that thread
+ * that the event loop is running.
  *
- * In this process, a lease's TTL starts at the last tick before the request that renewed it. etcd starts it later, so a lease always
+ * In this process, a lease's TTL starts at the last tick before the request that renewed it. etcd starts the TTL later, so a lease always
  * expires here before it expires in etcd. The event loop checks its leases at each tick and on each call of `isLive`. So after a pause of
  * the process, or of the machine (`SuspendAwareClock`), an expired lease is detected before the process acts on it.
  *
  * etcd's lease ids are random. The epoch of a lease is the revision of its own document, `<root>/~leases/<id>`, which is attached to the
- * lease. So epochs are unique and increasing. A commit with the lease compares that document.
+ * lease. So epochs are unique and increasing. A commit with a lease is conditional on the revision of that document.
  */
 import { assert } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -18,7 +18,10 @@ import { LeaseClock } from './lease-clock.ts'
 import type { LeaseNews } from './lease-rounds.ts'
 import type { LeaseCommand, LeaseThreadData } from './lease-thread.ts'
 
-/** Smaller differences are clock corrections, or rounding errors, because wall-clock time has millisecond resolution. */
+/**
+ * The smallest wall-clock jump that is treated as a suspension. Smaller differences are clock corrections, or rounding errors due to the
+ * millisecond resolution of wall-clock time.
+ */
 const JUMP_MS_MIN = 50
 
 export interface LeasesOptions {
@@ -39,7 +42,7 @@ export interface Grant {
   readonly askedAtMs: number
 }
 
-/** The number of ticks per TTL. A renewed lease is shortened by up to one tick interval. */
+/** The number of ticks per TTL. Measuring from the last tick shortens a renewed lease by up to one tick interval. */
 const TICKS = 12
 
 interface Held extends Grant {
@@ -63,7 +66,7 @@ export class Leases implements AsyncDisposable {
     this.time = new SuspendAwareClock(options.clock)
   }
 
-  /** Starts the thread that renews leases. On a busy machine this can take as long as the first lease's TTL. */
+  /** Starts the renewal thread in advance, because on a busy machine starting it can take as long as the first lease's TTL. */
   prepare(): void {
     this.#thread ??= this.#startThread()
   }
@@ -108,7 +111,10 @@ export class Leases implements AsyncDisposable {
     return false
   }
 
-  /** Checks the leases before the tick, so that an event loop which continues after a pause does not renew an expired lease. */
+  /**
+   * Checks the leases for expiry before it publishes the tick, so that an event loop that resumes after a pause does not cause an expired
+   * lease to be renewed.
+   */
   #tick(): void {
     this.#timer?.cancel()
     for (const held of [...this.#held.values()]) this.#isLive(held)
@@ -150,7 +156,7 @@ export class Leases implements AsyncDisposable {
     const held = [...this.#held.values()].find(({ slot }) => slot === news.slot)
     if (held === undefined) return
     if (news.type === 'ended') return void this.#isLive(held)
-    // Logged once for each lease. If the lease is lost later, its owner logs that.
+    // A renewal failure is logged once per lease. If the lease is lost later, its owner logs the loss.
     if (!held.isFailing)
       this.#options.logger.warn(
         "Cannot renew this broker's etcd lease. If this persists, other brokers take over its work. Check etcd and the network connection to it",
@@ -159,7 +165,7 @@ export class Leases implements AsyncDisposable {
     held.isFailing = true
   }
 
-  /** The leases of the failed thread expire. The next lease starts a new thread. */
+  /** Handles a failure of the renewal thread. Its leases are left to expire, and the next lease starts a new thread. */
   #threadFailed(error: Error): void {
     this.#options.logger.error(
       "The lease renewal thread failed. This broker's session will end, and the broker starts a new one automatically",
@@ -170,9 +176,9 @@ export class Leases implements AsyncDisposable {
 }
 
 /**
- * Monotonic time that includes the time for which the machine was suspended (a closed lid, a paused virtual machine). The system's
- * monotonic clock may stop then, and only the wall clock shows the lost time. So a forward jump of the wall clock is treated as elapsed
- * time. A backward jump is ignored.
+ * A monotonic clock that includes the time for which the machine was suspended, as with a sleeping laptop or a paused virtual machine. The
+ * system's monotonic clock may stop during a suspension, and only the wall clock shows the elapsed time. So a forward jump of the wall
+ * clock is treated as elapsed time. A backward jump is ignored.
  */
 class SuspendAwareClock {
   readonly #clock: Clock

@@ -11,7 +11,7 @@ import { StoreBroken } from '../metadata-store.ts'
 
 /** Paths of PEM files. */
 export interface TlsFiles {
-  /** If null, Node's default CAs are trusted. */
+  /** The path of the CA certificates. If null, Node's default CAs are trusted. */
   readonly ca: string | null
   readonly cert: string | null
   readonly key: string | null
@@ -24,7 +24,10 @@ interface Contents {
   readonly key: string | null
 }
 
-/** gRPC reads the fields of an update for each connection. So getters are enough, and nothing has to watch the files. */
+/**
+ * Provides the certificates to gRPC. gRPC reads the fields of a certificate update for each new connection, so getters are sufficient, and
+ * the files need not be watched.
+ */
 export class PemFiles implements experimental.CertificateProvider {
   readonly #files: TlsFiles
   readonly #disk: Pick<Disk, 'readFile'>

@@ -1,5 +1,5 @@
 /**
- * The etcd errors that persist until an operator intervenes: etcd is out of space, its data is corrupt, it rejects this broker's
+ * Handles the etcd errors that persist until an operator intervenes: etcd is out of space, its data is corrupt, it rejects this broker's
  * credentials, or its limits are too small. Logs the start and the end of each such state, and makes a rejected caller back off before it
  * retries.
  */
@@ -59,7 +59,10 @@ export class PermanentErrors {
   readonly #damage: AlarmWatch
   readonly #lockout: AlarmWatch
   readonly #limits: AlarmWatch
-  /** If etcd rejects credentials that it once accepted, an operator is changing users, and may revert the change. */
+  /**
+   * Whether etcd has ever accepted the credentials. If it later rejects them, an operator is changing users, and may still revert the
+   * change.
+   */
   #wasAccountAccepted = false
 
   constructor(options: PermanentErrorsOptions) {
@@ -102,7 +105,7 @@ export class PermanentErrors {
         this.#saw(this.#space, isRaised(api.ALARM_NOSPACE))
         this.#saw(this.#damage, isRaised(api.ALARM_CORRUPT))
       } catch {
-        // Reads and commits report the problem. The user may also lack permission to list alarms.
+        // Errors are ignored here, because reads and commits report them. The user may also lack permission to list alarms.
       }
       await pause(ALARM_CHECK_MS, { timers, signal: disposed })
     }

@@ -8,7 +8,7 @@ import { Level, Revisions } from './revisions.ts'
 
 const { signal } = new AbortController()
 
-test('a waiter is notified when the level is reached, or when the wait times out', async () => {
+test('notifies a waiter when the awaited revision is reached, or when the wait times out', async () => {
   const time = new FakeTime()
   const level = new Level(5, time)
   assert.equal(await level.until(5, { timeoutMs: 100, signal }), true)
@@ -20,7 +20,7 @@ test('a waiter is notified when the level is reached, or when the wait times out
   assert.equal(await far, false)
 })
 
-test('a finished wait leaks nothing, however long the level stays unchanged', async () => {
+test('a completed wait leaks no memory, however long the revision stays unchanged', async () => {
   const time = new FakeTime()
   const level = new Level(5, time)
   const stop = new AbortController()
@@ -48,7 +48,7 @@ function answers() {
 const passing = (error: unknown) => error instanceof EtcdError && error.isTransient
 const wentBack = (error: unknown) => error instanceof StoreBroken && /went back in time/.test(error.message)
 
-test('a stale response is discarded, and does not prove that etcd has regressed', () => {
+test('discards a single stale response without concluding that etcd was rolled back', () => {
   const { time, revisions, show } = answers()
   revisions.saw({ key: 'a', revision: 9 })
   for (let round = 0; round < 3; round++) {
@@ -57,14 +57,14 @@ test('a stale response is discarded, and does not prove that etcd has regressed'
       time.advance(1_000)
     }
     show(10)
-    assert.equal(revisions.isDoubted, true, 'until the witness is there')
+    assert.equal(revisions.isDoubted, true, 'etcd stays in doubt until the witness key is verified')
     revisions.confirm(revisions.witness!, 9)
     assert.equal(revisions.isDoubted, false)
   }
   assert.equal(revisions.heard.value, 10)
 })
 
-test('only stale responses, for longer than an election, prove that etcd has regressed', () => {
+test('concludes that etcd was rolled back only if all responses are stale for longer than an election takes', () => {
   const { time, show } = answers()
   for (let ms = 0; ms < 10_000; ms += 1_000) {
     assert.throws(() => show(9), passing)
@@ -73,14 +73,14 @@ test('only stale responses, for longer than an election, prove that etcd has reg
   assert.throws(() => show(9), wentBack)
 })
 
-test('two stale responses, before and after a process pause, prove nothing', () => {
+test('does not conclude that etcd was rolled back from two stale responses separated by a process pause', () => {
   const { time, show } = answers()
   assert.throws(() => show(9), passing)
   time.advance(60_000)
   assert.throws(() => show(9), passing)
 })
 
-test('an etcd that has regressed and since passed the old revision is detected by its content', () => {
+test('detects from the stored data that etcd was rolled back, even if it has since passed the old revision', () => {
   const { revisions, show } = answers()
   revisions.saw({ key: 'a', revision: 9 })
   revisions.saw({ key: 'b', revision: 8 })

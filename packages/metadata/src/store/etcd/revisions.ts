@@ -1,13 +1,13 @@
 /**
  * Tracks the latest etcd revision that this process has seen, and checks each response against it.
  *
- * The revision of a linearizable response is never below one that was known when the request was sent, and all members belong to one
+ * The revision of a linearizable response is never below a revision that was known when the request was sent, and all members belong to one
  * cluster. An etcd that was restored from a backup, or has lost data, violates this rule: documents that brokers have used are gone, and no
- * compare would notice. The store then fails.
+ * conditional commit would detect that. The store then fails.
  *
- * A single stale response proves nothing: etcd before 3.4.42, 3.5.28 and 3.6.9 may send one around an election, after a process was paused.
- * Stale responses are discarded, and the request is retried. etcd is considered to have regressed only if all responses remain stale for
- * longer than any election takes.
+ * A single stale response does not prove a rollback: etcd before 3.4.42, 3.5.28 and 3.6.9 may send one around an election, after a process
+ * was paused. Stale responses are discarded, and the request is retried. etcd is considered to have been rolled back only if all responses
+ * remain stale for longer than any election takes.
  */
 import { type Deferred, deferred } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -25,7 +25,7 @@ interface Waiter {
   readonly done: Deferred<boolean>
 }
 
-/** A monotonically increasing number that callers can wait for. The guard of each watch has at most one wait. */
+/** A monotonically increasing number that callers can wait for. There are few waiters: at most one for the guard of each watch. */
 export class Level {
   readonly #timers: Timers
   readonly #waiters = new Set<Waiter>()
@@ -71,7 +71,7 @@ export class Level {
   }
 }
 
-/** A key and the revision that wrote it. An etcd that has regressed lacks this write, or has a different one. */
+/** A key and the revision that wrote it. An etcd that was rolled back lacks this write, or has a different write at that revision. */
 export interface Witness {
   readonly key: string
   readonly revision: number
@@ -83,7 +83,10 @@ interface Doubt {
   latestMs: number
 }
 
-/** Longer than any election, which takes a second or two with etcd's defaults. */
+/**
+ * How long responses may be stale before etcd is considered rolled back. This is longer than any election, which takes a second or two with
+ * etcd's defaults.
+ */
 const DOUBT_MS_MAX = 10_000
 /** A longer gap between two stale responses starts a new series, because this process may have been paused. */
 const DOUBT_GAP_MS_MAX = 5_000
@@ -146,7 +149,7 @@ export class Revisions {
     this.#doubt = null
   }
 
-  /** Clears the suspicion without a check, because there is no write to compare. */
+  /** Clears the suspicion of a rollback without verifying it, because no write is known that could be compared. */
   trust(): void {
     this.#doubt = null
   }

@@ -26,7 +26,7 @@ storeContract('the memory store', {
 
 const change = { ifRevision: [], puts: [{ key: 'a', value: '1' }], deletes: [] }
 
-it('an unknown outcome may have had an effect, or none, and is injected once', async () => {
+it('injects an unknown commit outcome once, with the commit either applied or not applied', async () => {
   const faults: { nextCommit?: 'unknown, applied' | 'unknown, lost' } = { nextCommit: 'unknown, lost' }
   await using store = new MemoryStore({ faults })
   assert.deepEqual(await store.commit(change), { type: 'unknown' })

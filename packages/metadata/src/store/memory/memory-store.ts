@@ -1,9 +1,9 @@
 /**
- * A metadata store in memory: for embedded brokers that store nothing on disk, for tests and for the simulator.
+ * An in-memory metadata store, for embedded brokers that store nothing on disk, for tests and for the simulator.
  *
- * Its content is a separate object (`memoryContent()`), so that a broker can crash and another one can open the same content:
- * all commits are there, and the leases of the dead process have ended. `faults` injects a commit of unknown outcome, with or
- * without effect.
+ * Its content is a separate object (`memoryContent()`), so that a broker can crash and another broker can open the same content. All
+ * commits are then preserved, and the leases of the crashed process have ended. `faults` injects a commit with an unknown outcome, which is
+ * either applied or not.
  */
 import { assert, deferred } from '@ottla/base'
 import {
@@ -24,7 +24,7 @@ interface HeldEntry {
   readonly leaseEpoch: number | null
 }
 
-/** What survives a crash of the broker. */
+/** The state that survives a crash of the broker. */
 export interface MemoryContent {
   revision: number
   leaseEpoch: number

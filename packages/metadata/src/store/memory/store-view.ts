@@ -24,7 +24,7 @@ export class StoreView implements MetadataStore {
 
   async commit(request: CommitRequest): Promise<CommitOutcome> {
     assert(!this.#disposed.signal.aborted, 'Cannot commit to a disposed store')
-    // Otherwise the keys would be written without a lease, and would never be removed.
+    // Reject the commit if the lease has ended. Otherwise its keys would be written without a lease, and would never be removed.
     if (request.lease?.isLive() === false) return CONFLICT
     return this.#store.commit(request)
   }

@@ -14,7 +14,7 @@ interface Sides {
   readonly owned: MemoryStore
   readonly server: StoreServer
   readonly time: FakeTime
-  /** Whether the process's requests are dropped. */
+  /** Whether the requests of the client process are dropped. */
   isSilent: boolean
 }
 
@@ -53,7 +53,7 @@ storeContract('the store of another process', {
 
 const leased = { ifRevision: [], puts: [{ key: 'a', value: '1' }], deletes: [] }
 
-it('keeps the lease of a process for as long as it runs', async () => {
+it('keeps the lease of a client process alive while that process runs', async () => {
   await using store = share(new MemoryStore())
   const { time } = sides.get(store)!
   const lease = await store.lease(9000)
@@ -76,7 +76,7 @@ it('expires the lease of an unresponsive process: first in that process, then in
   assert.equal((await owned.read('')).entries.length, 0)
 })
 
-it('does not expire a lease because the store’s owner was paused', async () => {
+it('does not expire a lease when the process that owns the store was paused', async () => {
   await using store = share(new MemoryStore())
   const { time } = sides.get(store)!
   const lease = await store.lease(9000)
@@ -86,7 +86,7 @@ it('does not expire a lease because the store’s owner was paused', async () =>
   assert.equal(lease.isLive(), true)
 })
 
-it('ends the watches and leases of a process that has died, and no others', async () => {
+it('ends the watches and leases of a process that has died, but not those of other processes', async () => {
   const owned = new MemoryStore()
   await using other = new StoreView(owned)
   const store = share(owned)

@@ -3,8 +3,8 @@
  * processes, the owner is the first process of `ottla start --brokers 3`. Otherwise it is a thread in the broker's process
  * (threaded-store.ts).
  *
- * A lease's TTL starts when the request that last renewed it was sent. The owner starts it later, so a lease always expires here first, and
- * `isLive` is correct immediately after a pause of this process.
+ * In this process, a lease's TTL starts when the request that last renewed it was sent. The owner starts the TTL later, so a lease always
+ * expires here first, and `isLive` is correct immediately after a pause of this process.
  */
 import { assert, type Deferred, deferred } from '@ottla/base'
 import type { Clock, Timer, Timers } from '@ottla/base/time'
@@ -25,7 +25,7 @@ export interface SharedStoreOptions {
   readonly clock: Clock
   readonly timers: Timers
   readonly ask: (question: StoreRequest) => void
-  /** Whether several brokers use the same owner. */
+  /** Whether several brokers use the owner's store. */
   readonly isShared: boolean
   /** Overrides the TTL of every lease. With Infinity, leases end only when this store does. */
   readonly leaseMs?: number
@@ -144,7 +144,10 @@ export class SharedStore implements MetadataStore {
     return answer.promise
   }
 
-  /** Called when no more responses will arrive. The error is null if this store was disposed, and watches then end without an error. */
+  /**
+   * Ends all pending calls because no more responses will arrive. The error is null if this store was disposed, in which case watches end
+   * without an error.
+   */
   #abandon(error: StoreBroken | null): void {
     for (const { call, answer } of this.#asked.values()) {
       if (call === 'commit') answer.resolve({ type: 'unknown' } satisfies CommitOutcome)
@@ -163,7 +166,8 @@ export class SharedStore implements MetadataStore {
     const held = this.#leases.get(epoch)
     if (held === undefined) return false
     if (this.#options.clock.monotonicMs() < held.endMs) return true
-    // The owner may not have expired the lease yet. Its keys must not remain once this broker considers it lost.
+    // Release the lease explicitly, because the owner may not have expired it yet, and its keys must not remain once this broker considers
+    // it lost.
     void this.#release(epoch)
     return false
   }

@@ -1,5 +1,5 @@
 /**
- * The messages between a broker and the process or thread that owns its metadata store. Each request has an id, which its response repeats.
+ * The messages between a broker and the process or thread that owns its metadata store. Each request has an id, which its response echoes.
  * All messages are plain data, sent as JSON between processes.
  */
 import type { ChangeSet, CommitOutcome, Snapshot, WatchEvent } from '../metadata-store.ts'
@@ -22,7 +22,7 @@ export interface StoreCalls {
   /** Returns the epoch of the new lease. With a TTL of Infinity, which JSON cannot represent, the lease lasts until it is released. */
   readonly lease: { readonly ask: { readonly ttlMs: number }; readonly answer: number }
   readonly release: { readonly ask: { readonly lease: number }; readonly answer: null }
-  /** A heartbeat. Every other request also serves as one. */
+  /** A heartbeat that renews the broker's leases. Every other request also serves as a heartbeat. */
   readonly renew: { readonly ask: null; readonly answer: null }
 }
 

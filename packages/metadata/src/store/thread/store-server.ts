@@ -1,5 +1,5 @@
 /**
- * Serves the store that this process or thread owns to another one. shared-store.ts is the other side.
+ * Serves the store that this process or thread owns to another process or thread. shared-store.ts is the other side.
  *
  * A broker's leases end when its process exits, or when it has sent no request for the lease's TTL. That time is measured in ticks of this
  * event loop, so a broker does not lose its lease because this process was busy or paused.
@@ -10,7 +10,7 @@ import type { Lease, MetadataStore, WatchEvent } from '../metadata-store.ts'
 import type { StoreCall, StoreCalls, StoreReply, StoreRequest } from './store-calls.ts'
 
 export interface StoreServerOptions {
-  /** Outlives this server. */
+  /** The store to serve. It outlives this server. */
   readonly store: MetadataStore
   readonly timers: Timers
   readonly reply: (reply: StoreReply) => void

@@ -9,7 +9,7 @@ import { openSqliteStore, type SqliteStore } from '../sqlite-store.ts'
 import type { StoreReply, StoreRequest } from './store-calls.ts'
 import { StoreServer } from './store-server.ts'
 
-/** The first message. */
+/** The first message that the thread receives. */
 export interface OpenStoreFile {
   readonly path: string
   readonly historyRevisionsMax: number | undefined

@@ -44,7 +44,7 @@ storeContract('the SQLite store in a thread', {
   settle: async () => {},
 })
 
-it('reports why the file cannot be opened', async () => {
+it('reports the reason if the database file cannot be opened', async () => {
   writeFileSync(join(root, 'metadata.sqlite'), 'no database, but long enough to have the header of one'.repeat(10))
   await assert.rejects(open({ directory: root }), { name: 'StoreBroken', message: /metadata\.sqlite.*not a database/ })
 })

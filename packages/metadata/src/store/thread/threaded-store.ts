@@ -22,8 +22,8 @@ export interface ThreadedStoreOptions {
 }
 
 /**
- * Opens one store, and exits when that store is disposed. The thread starts immediately, so a process that creates it before loading the
- * broker's code does not have to wait for it.
+ * A thread that opens one store, and exits when that store is disposed. The thread starts immediately, so a process that creates it before
+ * loading the broker's code does not have to wait for it later.
  */
 export class StoreThread {
   readonly #thread: BackgroundThread
@@ -44,7 +44,7 @@ export class StoreThread {
   async open({ directory, clock, timers, historyRevisionsMax }: ThreadedStoreOptions): Promise<MetadataStore> {
     // The process must not exit while its broker waits for the store during startup or shutdown.
     this.#thread.keepProcess()
-    // The broker and the thread end together, so no lease ends because of a pause of the process.
+    // Leases never expire here: the broker and the thread always exit together, and a pause of the process must not end a lease.
     const leaseMs = Number.POSITIVE_INFINITY
     const ask = (message: ToStoreThread): void => this.#thread.post(message)
     this.#store = new SharedStore({ isShared: false, clock, timers, ask, close: () => this.#close(), leaseMs })
