@@ -59,7 +59,7 @@ export class BrokerConfig {
   readonly #numbers = new Map<string, number | null>()
 
   constructor(parts: BrokerConfigParts, dynamic: DynamicOverrides = NO_OVERRIDES) {
-    assert(parts.listeners.length > 0, 'A broker has a listener')
+    assert(parts.listeners.length > 0, 'A broker must have at least one listener')
     this.nodeId = parts.nodeId
     this.listeners = parts.listeners
     this.#parts = parts
@@ -359,7 +359,7 @@ function settingsIn(
 
 function keyNamed(name: string): ConfigKey {
   const key = BROKER_KEYS.get(name)
-  assert(key !== undefined, `"${name}" is not a broker key`)
+  assert(key !== undefined, `"${name}" is not a broker setting`)
   return key
 }
 

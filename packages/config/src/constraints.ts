@@ -38,7 +38,7 @@ export function brokenRules(config: BrokerConfig): string[] {
 function* roles(config: BrokerConfig): Generator<string> {
   const named = config.list('process.roles')
   if (config.isSet('process.roles') && !named.includes('broker')) {
-    yield 'Cannot start with process.roles=controller: the controller lives inside a broker, set process.roles=broker,controller'
+    yield 'Cannot start with process.roles=controller: the controller always runs inside a broker, so set process.roles=broker,controller'
   } else if (config.isSet('process.roles') && !named.includes('controller')) {
     yield 'Cannot start with process.roles=broker: every broker can be the controller, set process.roles=broker,controller, and metadata.store=etcd://… on each broker of a cluster'
   }

@@ -34,8 +34,9 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'console.token':
     'The password of the console on a cluster without authentication. Required for access from other machines.',
   'controller.listener.names': 'The controller listeners of a Kafka configuration. Ottla does not open them.',
-  'controller.quorum.bootstrap.servers': 'More than one controller is rejected unless metadata.store names an etcd.',
-  'controller.quorum.voters': 'More than one controller is rejected unless metadata.store names an etcd.',
+  'controller.quorum.bootstrap.servers':
+    'Listing more than one controller is rejected unless metadata.store points to etcd.',
+  'controller.quorum.voters': 'Listing more than one controller is rejected unless metadata.store points to etcd.',
   'controller.quota.window.num': 'The number of sample windows for the quota on partition mutations.',
   'controller.quota.window.size.seconds': 'The duration of a sample window for the quota on partition mutations.',
   'cordoned.log.dirs':
@@ -60,10 +61,10 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'follower.replication.throttled.rate':
     'The maximum rate, in bytes per second, at which this broker fetches throttled replicas.',
   'gateway.allow.anonymous':
-    'Whether the HTTP gateway admits other machines without a token, on listeners that have no authentication.',
+    'Whether the HTTP gateway accepts requests from other machines without a token, on listeners that have no authentication.',
   'gateway.allowed.origins': 'The origins whose web pages may use the HTTP gateway, such as https://shop.example.com.',
   'gateway.read.only':
-    'Whether the HTTP gateway rejects writes and workers. If it is not set, console.read.only applies.',
+    'Whether the HTTP gateway rejects write requests and worker requests. If it is not set, console.read.only applies.',
   'gateway.schema.registry.token': 'A bearer token for the schema registry, instead of a user and password.',
   'gateway.schema.registry.url': 'The schema registry of the HTTP gateway. By default, it uses the built-in registry.',
   'gateway.schema.registry.user.info': 'The credentials for the schema registry: USER:PASSWORD.',
@@ -101,7 +102,7 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'log.cleaner.io.buffer.size': 'The memory for the read and write buffers of the log cleaner.',
   'log.cleaner.io.max.bytes.per.second': 'The maximum combined read and write rate of the log cleaner; 0 for no limit.',
   'log.cleaner.threads':
-    'Divides the memory of the log cleaner, as in Kafka; one thread compacts regardless. 0 pauses compaction.',
+    'The number of parts into which the memory of the log cleaner is divided, as in Kafka. Compaction always uses one thread. 0 pauses compaction.',
   'log.dir': 'The log directory, if log.dirs is not set.',
   'log.dirs': 'The log directories, which hold the data of the broker.',
   'log.flush.offset.checkpoint.interval.ms': 'How often the checkpoint files are written.',
@@ -111,9 +112,9 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'log.retention.check.interval.ms': 'How often the broker checks for segments to delete.',
   'log.write.caching': 'The default of the topic setting write.caching. It does not apply to __transaction_state.',
   'max.connection.creation.rate':
-    'The maximum number of new connections per second. Those of a separate inter-broker listener do not count.',
+    'The maximum number of new connections per second. Connections to a separate inter-broker listener are not counted.',
   'max.connections':
-    'The maximum number of open connections; further ones are closed immediately. A separate inter-broker listener accepts as many again.',
+    'The maximum number of open connections; further connections are closed immediately. A separate inter-broker listener has its own limit of the same size.',
   'max.connections.per.ip': 'The maximum number of open connections from one IP address.',
   'max.connections.per.ip.overrides': 'Overrides of max.connections.per.ip: address:limit.',
   'max.incremental.fetch.session.cache.slots':
@@ -170,7 +171,7 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'replica.fetch.max.bytes':
     'The maximum size that a follower fetches for one partition. A single larger batch is still returned. If not set, a partition may also use an equal share of replica.fetch.response.max.bytes.',
   'replica.fetch.min.bytes':
-    'The minimum size of a response to a follower. For less, the leader waits up to replica.fetch.wait.max.ms.',
+    'The minimum size of a fetch response to a follower. If less data is available, the leader waits up to replica.fetch.wait.max.ms.',
   'replica.fetch.response.max.bytes':
     'The maximum size of a response to a follower. A single larger batch is still returned.',
   'replica.fetch.wait.max.ms':
@@ -207,7 +208,7 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'security.inter.broker.protocol':
     'The security protocol between brokers. Cannot be combined with inter.broker.listener.name.',
   'share.coordinator.cold.partition.snapshot.interval.ms':
-    'How often the share coordinator writes snapshots of idle share-partitions, if that makes enough of its log obsolete.',
+    'How often the share coordinator writes snapshots of idle share-partitions, provided that the snapshots make enough of its log obsolete.',
   'share.coordinator.snapshot.update.records.per.snapshot':
     'The number of update records between two snapshots of a share-partition.',
   'share.coordinator.state.topic.compression.codec':
@@ -221,7 +222,7 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'share.coordinator.state.topic.segment.bytes': 'The segment size of __share_group_state.',
   'share.coordinator.write.timeout.ms': 'How long the share coordinator waits for a write to be committed.',
   'socket.listen.backlog.size':
-    'The maximum number of connections in the accept queue, and of those that wait for max.connection.creation.rate.',
+    'The maximum number of connections in the accept queue, and of connections that are delayed by max.connection.creation.rate.',
   'socket.request.max.bytes': 'The broker closes a connection that sends a larger request.',
   'ssl.cipher.suites': 'The enabled TLS cipher suites; empty for the defaults.',
   'ssl.client.auth':
@@ -235,7 +236,7 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'ssl.keystore.location': 'The path of the keystore file.',
   'ssl.keystore.password': 'The password of the keystore file.',
   'ssl.keystore.type':
-    'The format of the keystore: PEM or PKCS12. JKS files are rejected, with the command that converts them.',
+    'The format of the keystore: PEM or PKCS12. JKS files are rejected, and the error shows the command that converts them.',
   'ssl.principal.mapping.rules':
     'The rules that map the distinguished name of a client certificate to a principal name.',
   'ssl.trustmanager.algorithm': 'A custom algorithm is rejected where clients present certificates.',

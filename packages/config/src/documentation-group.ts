@@ -21,7 +21,7 @@ export const GROUP_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'share.renew.acknowledge.enable': 'Whether a member of a share group may renew the acquisition lock of a record.',
   'share.session.timeout.ms': 'A member of a share group is removed after this time without a heartbeat.',
   'streams.acceptable.recovery.lag':
-    'The lag up to which a Kafka Streams client is caught up with a task. It is only sent to the members: the assignor does not use it.',
+    'The maximum lag at which a Kafka Streams client is considered caught up with a task. It is only sent to the members: the assignor does not use it.',
   'streams.assignment.interval.ms': 'The minimum time between two assignments of a streams group.',
   'streams.assignor.name': 'The task assignor of a streams group. Only the built-in assignor is accepted.',
   'streams.assignor.offload.enable': 'Whether the assignment of a streams group is computed in the background.',
@@ -31,7 +31,7 @@ export const GROUP_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'streams.num.standby.replicas': 'The number of standby replicas of each task.',
   'streams.num.warmup.replicas': 'The maximum number of warm-up tasks.',
   'streams.rack.aware.assignment.tags':
-    'The client tags that each member should have; a member is notified of missing ones. Standby tasks are not placed by them.',
+    'The client tags that each member should have; a member is notified of missing tags. The tags do not affect the placement of standby tasks.',
   'streams.session.timeout.ms': 'A member of a streams group is removed after this time without a heartbeat.',
   'streams.task.offset.interval.ms': 'How often the members of a streams group report the offsets of their tasks.',
 }

@@ -25,7 +25,7 @@ export class TopicConfig {
   /** Null only for `internal.segment.bytes`, which has no default. */
   text(name: string): string | null {
     const key = TOPIC_KEYS.get(name)
-    assert(key !== undefined, `"${name}" is not a topic key`)
+    assert(key !== undefined, `"${name}" is not a topic setting`)
     return this.#own.get(name) ?? fromBroker(key, this.#broker) ?? key.defaultValue
   }
 

@@ -11,7 +11,7 @@ export interface IgnoredKey {
   readonly isWarning?: true
 }
 
-const THREADS = 'a broker is one event loop; a machine with more cores runs more brokers'
+const THREADS = 'a broker runs on a single event loop; to use more cores, run more brokers on the machine'
 const METADATA_LOG = 'cluster metadata is kept in the store that metadata.store names, not in a Raft log'
 const SASL = 'it belongs to a part of SASL that is not supported yet'
 const OPENSSL = 'TLS is implemented by OpenSSL, not by Java'
@@ -45,7 +45,7 @@ const IGNORED: readonly (readonly [pattern: RegExp, reason: string])[] = [
   [/^remote\.list\.offsets\.request\.timeout\.ms$/, 'each request to the object store has its own timeout'],
   [/^metric\.reporters$|^metrics\.|^kafka\.metrics\./, JVM_METRICS],
   [/^listener\.name\..*\bsasl\./, SASL],
-  [/^listener\.name\./, 'a single listener has no such setting here'],
+  [/^listener\.name\./, 'this setting is not supported per listener'],
 ]
 
 /**
@@ -53,8 +53,8 @@ const IGNORED: readonly (readonly [pattern: RegExp, reason: string])[] = [
  * effect. Kafka's example file sets such values for internal topics that do not exist here yet.
  */
 const IGNORED_UNLESS_DEFAULT: readonly (readonly [pattern: RegExp, reason: string])[] = [
-  [/^num\.replica\.fetchers$/, 'one connection to each leader carries all its partitions'],
-  [/^compression\.lz4\.level$/, 'LZ4 has one level here; gzip and zstd have theirs'],
+  [/^num\.replica\.fetchers$/, 'a follower fetches all partitions from a leader over one connection'],
+  [/^compression\.lz4\.level$/, 'only one LZ4 compression level is supported; gzip and zstd support levels'],
   [/^log\.preallocate$/, 'segments use disk space only as they grow'],
   [/^controlled\.shutdown\.enable$/, 'a broker always transfers its leadership at a clean shutdown'],
   [/^replica\.socket\.receive\.buffer\.bytes$/, 'the operating system sizes the socket buffers'],
@@ -70,7 +70,7 @@ const IGNORED_UNLESS_DEFAULT: readonly (readonly [pattern: RegExp, reason: strin
   [/^group\.streams\.(num|max)\.warmup\.replicas$/, 'no warm-up tasks are assigned, as in Kafka 4.4'],
   [/^group\.streams\.(assignors|topology\.description\.plugin\.class)$/, 'Java classes cannot run here'],
   [/^group\.share\.(assignors|persister\.class\.name)$/, 'Java classes cannot run here'],
-  [/^group\.share\.initialize\.retry\.interval\.ms$/, 'the next heartbeat retries'],
+  [/^group\.share\.initialize\.retry\.interval\.ms$/, 'initialization is retried at the next heartbeat'],
   [/^share\.coordinator\.append\.linger\.ms$/, 'share group records are written immediately'],
   [/^(replica\.high\.watermark|log\.flush\.start\.offset)\.checkpoint\.interval\.ms$/, CHECKPOINTS],
   [
@@ -157,7 +157,7 @@ export function isKnownBesides(key: string): boolean {
 }
 
 const JAVA_CLASS =
-  'it names a Java class, which cannot run here, and without it the broker would allow what the class forbids'
+  'it names a Java class, which cannot run here, and ignoring the class would allow operations that it forbids'
 
 const REFUSED: { readonly [key: string]: string } = {
   'create.topic.policy.class.name': JAVA_CLASS,

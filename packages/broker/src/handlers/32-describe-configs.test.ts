@@ -243,7 +243,10 @@ test('documentation is returned if requested', async () => {
   assert.match((await documented({ includeDocumentation: true })) ?? '', /older than this/)
   assert.equal(await documented({}), null)
   const threads = await ask(broker, [resource(4, '1', 'num.io.threads')], { request: { includeDocumentation: true } })
-  assert.match(threads.results[0]!.configs[0]!.documentation ?? '', /^Has no effect: a broker is one event loop/)
+  assert.match(
+    threads.results[0]!.configs[0]!.documentation ?? '',
+    /^Has no effect: a broker runs on a single event loop/,
+  )
 })
 
 test('an address that contains a password is sensitive', async () => {

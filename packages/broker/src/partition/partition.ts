@@ -208,7 +208,7 @@ export class Partition implements FollowedPartition, TieredPartition {
   }
   /** Must not be accessed while this broker is the leader. */
   get followerRole(): FollowerRole {
-    assert(this.#follower !== null, 'Only a replica that is not the leader has a follower role')
+    assert(this.#follower !== null, 'The follower role must not be accessed while this broker is the leader')
     return this.#follower
   }
   /** Records below this offset are visible to consumers. */
@@ -273,8 +273,8 @@ export class Partition implements FollowedPartition, TieredPartition {
   /** Applies the partition state that the controller has published. */
   update(image: PartitionImage): void {
     this.#isIntact &&= isTrusted(image, this.#localBrokerId)
-    assert(image.index === this.index, 'A partition keeps its index')
-    assert(image.leaderEpoch >= this.#image.leaderEpoch, 'Leader epochs never decrease')
+    assert(image.index === this.index, 'The partition index must not change')
+    assert(image.leaderEpoch >= this.#image.leaderEpoch, 'The leader epoch must not decrease')
     const isNewEpoch = image.leaderEpoch !== this.#image.leaderEpoch
     // If the metadata watch was compacted, the image may skip leader epochs, in which another broker may have led and uploaded segments.
     const hasSkipped = image.leaderEpoch > this.#image.leaderEpoch + 1
@@ -385,7 +385,7 @@ export class Partition implements FollowedPartition, TieredPartition {
     if (this.#leader === null) return
     this.remote?.comparison.elected()
     // This broker was elected during or before the truncation, so its epoch starts at the new log end.
-    assert(this.#leader.producersWaiting === 0, 'No producer waits for truncated records')
+    assert(this.#leader.producersWaiting === 0, 'No produce request may be waiting when the log is truncated')
     this.#takeRole()
   }
 
@@ -507,10 +507,10 @@ export class Partition implements FollowedPartition, TieredPartition {
    */
   verify(): void {
     if (!this.#log.isUsable) return
-    assert((this.#leader === null) !== (this.#follower === null), 'A partition has one role')
+    assert((this.#leader === null) !== (this.#follower === null), 'A partition must be either a leader or a follower')
     this.#log.verify()
     this.#highWatermark.verify()
-    assert(this.knownStableOffset <= this.highWatermark, 'The last stable offset does not exceed the high watermark')
+    assert(this.knownStableOffset <= this.highWatermark, 'The last stable offset must not exceed the high watermark')
     this.#leader?.verify()
   }
 
@@ -544,7 +544,7 @@ export class Partition implements FollowedPartition, TieredPartition {
 
   /** Closes the files of a failed log, so that it can be reopened. Requests still fail with KAFKA_STORAGE_ERROR. */
   async closeFailedLog(): Promise<void> {
-    assert(this.#isOffline, 'Only a failed log is closed while its partition is still open')
+    assert(this.#isOffline, 'Only a failed log may be closed while its partition is still open')
     await this.#log[Symbol.asyncDispose]()
   }
 

@@ -186,7 +186,7 @@ export class Partitions implements AsyncDisposable {
   }
 
   get #settings(): TopicSettings {
-    assert(this.#topicSettings !== null, 'An image was published')
+    assert(this.#topicSettings !== null, 'A metadata image must be published before topic settings are used')
     return this.#topicSettings
   }
 
@@ -238,7 +238,10 @@ export class Partitions implements AsyncDisposable {
 
   #heldOf(partition: Partition): Held {
     const held = this.#held.get(partition.topicId)?.[partition.index]
-    assert(held?.partition === partition, `Partition ${partition.topicName}-${partition.index} is held here`)
+    assert(
+      held?.partition === partition,
+      `Partition ${partition.topicName}-${partition.index} must be hosted by this broker`,
+    )
     return held
   }
 

@@ -119,7 +119,7 @@ const TOKEN_PREFIX = 'tokens/'
 
 assert(
   DOCUMENT_PARTITIONS_MAX * (PARTITION_BYTES_MAX + 1) + 64 <= PARTITIONS_BYTES_LIMIT,
-  'A full partitions document fits',
+  'A full partitions document must not exceed the size limit',
 )
 
 export const brokerKey = (id: number): string => `brokers/${id}`
@@ -320,13 +320,13 @@ export function decodeTopic(key: string, text: string): TopicDocument {
 export function encodePartitions(partitions: readonly PartitionImage[]): string {
   assert(
     partitions.length > 0 && partitions.length <= DOCUMENT_PARTITIONS_MAX,
-    'A partitions document holds 1 to 64 partitions',
+    'A partitions document must hold 1 to 64 partitions',
   )
   const version = partitions.some(isReassigned) ? MOVING_SCHEMA_VERSION : SCHEMA_VERSION
   const text = encode({ partitions: partitions.map(rowOf) }, version)
   assert(
     text.length <= PARTITIONS_BYTES_LIMIT,
-    `A partitions document has ${text.length} bytes of at most ${PARTITIONS_BYTES_LIMIT}`,
+    `A partitions document has ${text.length} bytes, which exceeds the limit of ${PARTITIONS_BYTES_LIMIT}`,
   )
   return text
 }

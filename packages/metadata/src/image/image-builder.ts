@@ -219,7 +219,10 @@ function joinPartitions(
     assert(document.first === partitions.length, `Topic ${topic.id}: no document holds partition ${partitions.length}`)
     for (const partition of document.partitions) partitions.push(partition)
   }
-  assert(partitions.length >= topic.count, `Topic ${topic.id}: ${partitions.length} of ${topic.count} partitions`)
+  assert(
+    partitions.length >= topic.count,
+    `Topic ${topic.id}: its documents hold only ${partitions.length} of ${topic.count} partitions`,
+  )
   partitions.length = topic.count
   return partitions
 }

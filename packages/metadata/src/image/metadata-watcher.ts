@@ -82,7 +82,10 @@ export class MetadataWatcher implements AsyncDisposable {
   async until(isReady: (image: MetadataImage) => boolean, { signal }: WaitOptions = {}): Promise<MetadataImage> {
     if (isReady(this.#image)) return this.#image
     if (this.#stop.signal.aborted || signal?.aborted) throw new WatcherClosed('The broker is stopping')
-    assert(this.#waiters.length < IMAGE_WAITERS_MAX, `At most ${IMAGE_WAITERS_MAX} callers wait for an image`)
+    assert(
+      this.#waiters.length < IMAGE_WAITERS_MAX,
+      `At most ${IMAGE_WAITERS_MAX} callers may wait for a metadata image`,
+    )
     const waiter = { isReady, done: deferred<MetadataImage>() }
     this.#waiters.push(waiter)
     const leave = (): void => this.#endWait(waiter)

@@ -200,7 +200,7 @@ export class EtcdStore implements MetadataStore {
           endpoints: this.#channel.endpoints,
         })
       this.#options.logger.warn(
-        "Cannot compact etcd's history; a later metadata change retries. If this persists, etcd will run out of space",
+        "Cannot compact etcd's history; retrying after a later metadata change. If this persists, etcd will run out of space",
         { event: 'etcd.compaction-failed', ...taskFields('metadata-compaction'), error },
       )
     }

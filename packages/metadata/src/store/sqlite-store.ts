@@ -324,12 +324,12 @@ function changeOf(row: Row, revision: number): Change[] {
 
 function textAt(row: Row | undefined, column: string): string {
   const value = row?.[column]
-  assert(typeof value === 'string', `Column ${column} of the metadata store is a string`)
+  assert(typeof value === 'string', `Column ${column} of the metadata store must be a string`)
   return value
 }
 
 function numberAt(row: Row | undefined, column: string): number {
   const value = row?.[column]
-  assert(typeof value === 'number', `Column ${column} of the metadata store is a number`)
+  assert(typeof value === 'number', `Column ${column} of the metadata store must be a number`)
   return value
 }

@@ -270,20 +270,16 @@ export function storeContract(name: string, fixture: StoreFixture): void {
     })
 
     const mortal = endLease === undefined ? { skip: 'its leases last as long as the store' } : {}
-    it(
-      'signals the loss of a lease that has expired in the store, after its keys have been deleted',
-      mortal,
-      async () => {
-        await using store = await fixture.open()
-        const lease = await store.lease(1000)
-        await committed(store, { ...put('goes', '1'), lease })
-        await endLease?.(store, lease)
-        await until(() => lease.lost.aborted, settle)
-        assert.equal(lease.isLive(), false)
-        assert.equal((await store.read('goes')).entries.length, 0)
-        assert.deepEqual(await store.commit({ ...put('a', '1'), lease }), { type: 'conflict' })
-      },
-    )
+    it('signals the loss of an expired lease only after its keys have been deleted', mortal, async () => {
+      await using store = await fixture.open()
+      const lease = await store.lease(1000)
+      await committed(store, { ...put('goes', '1'), lease })
+      await endLease?.(store, lease)
+      await until(() => lease.lost.aborted, settle)
+      assert.equal(lease.isLive(), false)
+      assert.equal((await store.read('goes')).entries.length, 0)
+      assert.deepEqual(await store.commit({ ...put('a', '1'), lease }), { type: 'conflict' })
+    })
 
     it('retains commits across a crash, and drops the leases of the crashed process', async () => {
       const store = await fixture.open()

@@ -36,7 +36,7 @@ const NAMED_PARTITIONS_MAX = 10
 const LEFT_BY_RESTART =
   'Quarantined diskless objects of the previous process that no partition refers to; they will be deleted in three days'
 const UNKNOWN_WRITER =
-  'Quarantined diskless objects of an unknown process that no partition refers to; they will be deleted in three days. After several restarts or the removal of a broker there is nothing to do. If a backup was restored, they may hold newer records: restore a newer backup, or copy them'
+  'Quarantined unreferenced diskless objects that an unknown broker process has written; they will be deleted in three days. This is expected after several restarts or the removal of a broker. If the cluster was restored from a backup, the objects may contain newer records: restore a newer backup, or copy the objects'
 
 export interface Place {
   readonly topicId: Uuid

@@ -87,7 +87,7 @@ export class ReplicaSession {
    * validated against them (`told`).
    */
   extension(): SessionRequest | null {
-    assert(this.isOpen, 'Only an open session is extended')
+    assert(this.isOpen, 'Only an open fetch session can be extended')
     const added = [...this.#changed].filter((key) => this.#asked.has(key) && !this.#told.has(key))
     return added.length === 0 ? null : this.#tell(added)
   }

@@ -140,7 +140,7 @@ class UnsyncedBatches {
    */
   add(baseOffset: number, log: Log): boolean {
     const { syncedOffset, logEndOffset } = log
-    assert(baseOffset < logEndOffset, 'The batch is in the log')
+    assert(baseOffset < logEndOffset, 'The base offset of the batch must be below the log end offset')
     // A duplicate batch may already be fsynced, and be waiting only for followers. It must not be added, because no further fsync would
     // remove it from the list.
     if (syncedOffset >= logEndOffset) return false
@@ -148,7 +148,7 @@ class UnsyncedBatches {
     // The batches of one event loop iteration are written and fsynced together.
     if (last !== undefined && last >= log.writtenOffset) return false
     const first = Math.max(baseOffset, syncedOffset)
-    assert(last === undefined || last <= first, 'Unsynced batches are in the order of the log')
+    assert(last === undefined || last <= first, 'Unsynced batches must be added in offset order')
     this.#firsts.push(first)
     return true
   }

@@ -65,7 +65,7 @@ export function renumbered(
       value: cursor.value(),
       headers: cursor.headers(),
     })
-    assert(appended, 'An unbounded builder accepts every record')
+    assert(appended, 'A batch builder without a size limit must accept every record')
   }
   if (cursor.position !== section.length) return { index: count, fault: 'bytes-left' }
   const attributes = batchAttributes(buffer, at)

@@ -24,7 +24,7 @@ export class HighWatermark {
 
   /** Returns false if the high watermark is already at or above `next`. */
   advance(next: number): boolean {
-    assert(next <= this.#log.logEndOffset, 'The high watermark stays within the log')
+    assert(next <= this.#log.logEndOffset, 'The high watermark must not exceed the log end offset')
     if (next <= this.#offset) return false
     this.#offset = next
     this.#log.committed(next)
@@ -39,7 +39,7 @@ export class HighWatermark {
 
   verify(): void {
     const { logStartOffset, logEndOffset } = this.#log
-    assert(this.#offset >= logStartOffset, 'Only committed records are deleted')
-    assert(this.#offset <= logEndOffset, 'The high watermark stays within the log')
+    assert(this.#offset >= logStartOffset, 'The high watermark must not be below the log start offset')
+    assert(this.#offset <= logEndOffset, 'The high watermark must not exceed the log end offset')
   }
 }

@@ -65,7 +65,10 @@ export class IsrChanges {
   }
 
   propose(proposed: ProposedIsr): void {
-    assert(this.#waiting.length < WAITING_MAX, 'A partition has one proposal at a time')
+    assert(
+      this.#waiting.length < WAITING_MAX,
+      'Too many ISR proposals are queued: a partition may have only one pending proposal',
+    )
     this.#waiting.push({ ...proposed, isRepeated: false })
     if (this.#isAsking || this.#isAsked) return
     this.#isAsked = true

@@ -99,7 +99,7 @@ export class LeaderAppends {
   }
 
   #refusalOf({ acks }: AppendRequest): BatchRefusal | null {
-    assert(!this.#leader.isOver, 'Only the leader appends')
+    assert(!this.#leader.isOver, 'Cannot append after the leader role has ended')
     if (this.#leader.rules.isMirror) return refuse('POLICY_VIOLATION', IS_MIRROR)
     if (acks !== -1) return null
     const isUnderMinIsr = this.#leader.isUnderMinIsr || this.#probes?.buggify('leader.not-enough-replicas')

@@ -178,7 +178,7 @@ export class LeaderEpochState {
 
   /** Applies the latest partition state from the controller. This clears a proposal that was based on an older state. */
   update(set: ReplicaSet, nowMs: number): void {
-    assert(set.partitionEpoch >= this.#set.partitionEpoch, 'Partition epochs never decrease')
+    assert(set.partitionEpoch >= this.#set.partitionEpoch, 'The partition epoch must not decrease')
     for (const id of this.#set.isr) if (!set.isr.includes(id)) forgetCatchUp(this.#followers.get(id))
     this.#set = set
     if (this.#proposal !== null && this.#proposal.partitionEpoch < set.partitionEpoch) this.#proposal = null
@@ -274,7 +274,7 @@ export class LeaderEpochState {
    */
   highWatermark(own: LeaderProgress, minInSyncReplicas: number): number {
     if (this.isUnderMinIsr(minInSyncReplicas)) return -1
-    assert(own.syncedOffset <= own.writtenOffset, 'The synced offset does not exceed the written offset')
+    assert(own.syncedOffset <= own.writtenOffset, 'The fsynced offset must not exceed the written offset')
     // The `acks` of batches from an earlier leader epoch are unknown.
     let end = own.syncedOffset < this.#epochStartOffset ? own.syncedOffset : countedEnd(own)
     for (const id of this.#set.isr) end = Math.min(end, this.#confirmedEndOf(id))
@@ -368,9 +368,9 @@ export class LeaderEpochState {
   }
 
   #propose(ids: readonly number[]): IsrProposal {
-    assert(this.#proposal === null, 'One change of the ISR at a time')
-    assert(ids.includes(this.#localId), 'The leader is in the ISR')
-    assert(new Set(ids).size === ids.length, 'The ISR has each replica once')
+    assert(this.#proposal === null, 'Only one ISR change may be pending at a time')
+    assert(ids.includes(this.#localId), 'The leader must be in the ISR')
+    assert(new Set(ids).size === ids.length, 'The ISR must not contain duplicate replicas')
     const isr = ids.map((id) => ({ id, brokerEpoch: this.#brokerEpochOf(id) }))
     this.#proposal = { partitionEpoch: this.#set.partitionEpoch, isr }
     return this.#proposal
@@ -395,16 +395,25 @@ export class LeaderEpochState {
   /** Checks the invariants of the replica state, for tests. O(replicas). */
   verify(logEndOffset: number): void {
     const { replicas, isr } = this.#set
-    assert(isr.includes(this.#localId), 'The leader is in the ISR')
+    assert(isr.includes(this.#localId), 'The leader must be in the ISR')
     assert(
       isr.every((id) => replicas.includes(id)),
-      'Each ISR member is a replica',
+      'Each ISR member must be an assigned replica',
     )
-    assert(this.#followers.size === replicas.length - 1, 'All other replicas are followers')
-    assert(this.#epochStartOffset <= logEndOffset, 'A leader epoch begins within the log')
+    assert(
+      this.#followers.size === replicas.length - 1,
+      'Every replica other than the leader must be tracked as a follower',
+    )
+    assert(
+      this.#epochStartOffset <= logEndOffset,
+      'The start offset of the leader epoch must not exceed the log end offset',
+    )
     for (const [id, { syncedOffset }] of this.#followers) {
-      assert(replicas.includes(id) && id !== this.#localId, 'A follower is another replica')
-      assert(syncedOffset <= logEndOffset, 'No follower is ahead of its leader')
+      assert(
+        replicas.includes(id) && id !== this.#localId,
+        'A follower must be an assigned replica other than the leader',
+      )
+      assert(syncedOffset <= logEndOffset, "A follower's offset must not exceed the leader's log end offset")
     }
   }
 

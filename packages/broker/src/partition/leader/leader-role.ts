@@ -89,7 +89,7 @@ export class LeaderRole {
    * next.
    */
   beginTerm(image: PartitionImage): void {
-    assert(!this.#isOver, 'An ended leader role is not restarted')
+    assert(!this.#isOver, 'Cannot begin a leader epoch after the leader role has ended')
     this.#image = image
     this.#term = this.#newTerm()
   }
@@ -364,7 +364,7 @@ export class LeaderRole {
 
   /** Checks the invariants of the replica state and the waiting producers, for tests. */
   verify(): void {
-    assert(!this.#isOver, 'The leader role has not ended')
+    assert(!this.#isOver, 'The leader role must not have ended')
     this.#term.verify(this.#log.logEndOffset)
     this.#acknowledgements.verify(this.#highWatermark.offset)
   }

@@ -93,14 +93,14 @@ export class OffsetWaiters {
   /** Checks that no waiter has an offset that `passed` has reached, or that is beyond the log end. O(waiters). */
   verify({ passedOffset, logEndOffset }: { readonly passedOffset: number; readonly logEndOffset: number }): void {
     for (const { offset } of this.#entries()) {
-      assert(offset > passedOffset, 'No waiter is left for an offset that has been passed')
-      assert(offset <= logEndOffset, 'No waiter waits for an offset beyond the log end')
+      assert(offset > passedOffset, 'A waiter must not remain queued after its offset has been reached')
+      assert(offset <= logEndOffset, "A waiter's offset must not exceed the log end offset")
     }
   }
 
   #enqueue(entry: Entry): void {
     const last = this.#last
-    assert(last === null || last.offset <= entry.offset, 'Waiters are added in ascending offset order')
+    assert(last === null || last.offset <= entry.offset, 'Waiters must be added in ascending offset order')
     if (last === null) this.#first = entry
     else last.next = entry
     this.#last = entry

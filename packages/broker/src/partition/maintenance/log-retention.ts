@@ -512,6 +512,9 @@ class BoundedLines {
   end(): void {
     const untold = this.#count - LINES_PER_CHECK_MAX
     if (untold > 0)
-      this.#logger.info('Deleted segments of more logs', { event: 'retention.lines-suppressed', lines: untold })
+      this.#logger.info('Deleted segments of additional logs, which are not logged individually', {
+        event: 'retention.lines-suppressed',
+        lines: untold,
+      })
   }
 }

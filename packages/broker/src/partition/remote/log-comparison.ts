@@ -51,7 +51,7 @@ export class LogComparison implements LogDoubt {
     probes?.reach('remote.comparison-timed-out')
     const { topicName: topic, index: partition, log } = this.#partition
     logger.warn(
-      'A new leader accepts records without having read its manifest. If its log is from a backup, newer records in the object store will be quarantined. Check the object store',
+      "A new leader is accepting records although it could not read the partition's manifest. If its log was restored from a backup, newer records in the object store will be quarantined. Check the object store",
       { event: 'tiering.comparison-timed-out', topic, partition, logEndOffset: log.logEndOffset },
     )
     return false

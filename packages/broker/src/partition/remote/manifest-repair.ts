@@ -58,7 +58,7 @@ export class ManifestRepair {
     if (last === undefined || rules.remote === null || rules.isDiskless) return false
     if (knownStartOffset === null || last.endOffset <= knownStartOffset || (await this.#isThere(last))) return false
     this.#host.parts.logger.warn(
-      'The last segment in the manifest of a partition does not exist: the manifest is rebuilt from the objects and the log. Find out what has changed the bucket',
+      'The last segment in the manifest of a partition does not exist; rebuilding the manifest from the objects and the log. Check whether the bucket was modified externally',
       {
         event: 'manifest.last-segment-missing',
         ...placeOf(this.#host.partition),
@@ -106,7 +106,7 @@ export class ManifestRepair {
     if (chain.length === 0 || (isGuessed && chain.at(-1)!.endOffset < log.logStartOffset)) return segments
     this.#host.parts.probes?.reach('manifest.recovered')
     this.#host.parts.logger.warn(
-      'The manifest of a partition was missing or outdated, and is rebuilt from the objects. Find out what has changed the bucket',
+      'The manifest of a partition was missing or outdated, and is rebuilt from the objects. Check whether the bucket was modified externally',
       {
         event: 'manifest.rebuilt',
         ...placeOf(this.#host.partition),

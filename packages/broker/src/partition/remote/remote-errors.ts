@@ -17,7 +17,7 @@ const UNUSABLE =
   'Cannot access the records of a partition in the object store; retrying. If this persists, check the store and its settings'
 
 const GAP =
-  'Records of a partition are in neither tier: consumers stop there, and nothing more is uploaded. Check "object.store", and restore the objects or the manifest. If they are lost, delete the records below endOffset'
+  'Records of a partition are missing from both the local log and the object store: consumers are blocked at the gap, and uploads have stopped. Check "object.store", and restore the objects or the manifest. If the records are lost, delete the records below endOffset'
 
 const MISSING =
   'The object of a segment does not exist: consumers stop at firstOffset. Restore the object. If it is lost, run "ottla bucket rebuild --skip-lost", or delete the records below endOffset'

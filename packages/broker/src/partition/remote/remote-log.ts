@@ -380,7 +380,7 @@ export class RemoteLog implements RemoteRecords {
   async update(change: (segments: readonly RemoteSegment[]) => readonly RemoteSegment[]): Promise<void> {
     for (let attempt = 1; ; attempt++) {
       const view = this.#view
-      assert(view !== null, 'A manifest was read before it is changed')
+      assert(view !== null, 'The manifest must be read before it is updated')
       const { leaderEpoch, chapters } = view
       this.assertLeads(leaderEpoch)
       const write = `${this.#writerId}.${randomUuid(this.parts.random)}`

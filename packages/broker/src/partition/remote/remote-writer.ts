@@ -490,7 +490,7 @@ export class RemoteWriter {
     // The segment list is authoritative only while this broker leads in the epoch in which it read the list.
     this.#remote.assertLeads(leaderEpoch)
     const known = this.#remote.knownSegments
-    assert(known !== null, 'The leader has taken over the manifest')
+    assert(known !== null, 'The leader must have taken over the manifest')
     const isEarlier = (name: string): boolean => (parseObjectName(name)?.leaderEpoch ?? Infinity) <= leaderEpoch
     const left = new Set(page.map(({ key }) => key).filter(isEarlier))
     // The set holds the page's names rather than the segments' names, because there may be tens of thousands of segments, and this runs

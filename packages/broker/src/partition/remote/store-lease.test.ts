@@ -130,7 +130,7 @@ test('a corrupt lease expires, and a full store does not block the deletions tha
 })
 
 for (const isRunning of [false, true]) {
-  test(`detects correctly that the lease holder ${isRunning ? 'is running' : 'has crashed'} despite rollbacks of the object store`, async () => {
+  test(`detects that the lease holder ${isRunning ? 'is running' : 'has crashed'} despite object store rollbacks`, async () => {
     const { start, run, store } = fixture()
     const [before, after] = [start('before'), start('after')]
     const older: Buffer[] = []

@@ -43,7 +43,7 @@ const RELEASED_MS = 1000
 const WRITERS_MAX = 10_000
 
 const IN_USE = 'Another running cluster with the same cluster id holds the lease on "object.store"'
-const AWAITED = 'This broker waits for the lease on "object.store", which an earlier process holds'
+const AWAITED = 'This broker is waiting for the lease on "object.store", which an earlier broker process still holds'
 
 /** Thrown instead of sending a request to the store, because this process does not hold the lease. */
 export class LeaseError extends ObjectStoreError {}

@@ -30,7 +30,7 @@ export class ReplicationQuota {
   #recordedMs = Number.NEGATIVE_INFINITY
 
   configure(settings: QuotaSettings): void {
-    assert(settings.windows >= 1 && settings.windowMs >= 1, 'A quota has a window')
+    assert(settings.windows >= 1 && settings.windowMs >= 1, 'A quota needs at least one window of at least 1 ms')
     const { bytesPerSecond, windows, windowMs } = this.#settings
     const isSame = windows === settings.windows && windowMs === settings.windowMs
     if (isSame && bytesPerSecond === settings.bytesPerSecond) return

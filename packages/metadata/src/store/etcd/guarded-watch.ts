@@ -172,7 +172,10 @@ export async function* readWatch(
       return
     }
     gathered = gathered.concat(message.events)
-    assert(gathered.length <= FRAGMENTED_EVENTS_MAX, `An etcd watch sent ${gathered.length} events at once`)
+    assert(
+      gathered.length <= FRAGMENTED_EVENTS_MAX,
+      `An etcd watch sent too many events in one response: ${gathered.length}`,
+    )
     if (message.fragment) continue
     for (const [revision, events] of byRevision(gathered)) {
       if (revision <= position) {

@@ -146,7 +146,7 @@ test('releasing a lease revokes it once, even if it was lost, and frees its slot
   await Promise.all([lost.release(), lost.release()])
   assert.deepEqual(revoked, [1n])
   for (let epoch = 2; epoch < 2 + LEASES_MAX; epoch++) hold(epoch)
-  assert.throws(() => hold(99), /a few leases/)
+  assert.throws(() => hold(99), /maximum number of leases/)
   await leases[Symbol.asyncDispose]()
   assert.equal(revoked.length, 1 + LEASES_MAX)
   assert.equal(commands.filter(({ type }) => type === 'drop').length, 1 + LEASES_MAX)

@@ -73,7 +73,7 @@ export class Leases implements AsyncDisposable {
 
   hold(grant: Grant): Lease {
     const slot = this.#leaseClock.freeSlot()
-    assert(slot !== null, 'A store holds a few leases at most')
+    assert(slot !== null, 'The store has exceeded its maximum number of leases')
     const held: Held = { ...grant, slot, lost: new AbortController(), isFailing: false, releasing: null }
     this.#held.set(grant.epoch, held)
     this.#leaseClock.setEnd(slot, grant.askedAtMs + grant.ttlMs)

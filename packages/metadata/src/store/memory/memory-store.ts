@@ -98,7 +98,7 @@ export class MemoryStore implements MetadataStore {
         await this.#changed.promise
         continue
       }
-      assert(next.revision === at + 1, 'The history has every revision')
+      assert(next.revision === at + 1, 'The history must contain every revision')
       yield { type: 'revision', ...next }
       at = next.revision
     }
