@@ -76,7 +76,7 @@ test('--json prints one object per finding, followed by the totals', async () =>
   assert.deepEqual(others, [])
 })
 
-test('reports files that startup would rebuild without failing, and prints one total for several paths', async () => {
+test('exits with code 0 if files only need a rebuild at startup, and prints one total for several paths', async () => {
   const files = dataDirectory()
   delete files['/data/t-0/00000000000000000000.index']
   const { code, out } = await run(['log', 'verify', '/data/t-0', SEGMENT], files)

@@ -13,8 +13,8 @@ import {
 const REPLICAS_MAX = 32_767
 
 const STORE_HELP = `
-STORE is the value of the brokers' object.store: s3://BUCKET/PREFIX?OPTIONS or file:///PATH. Credentials are read from the
-same places as by AWS's tools. See docs/operate/disaster-recovery.md.`
+STORE is the value of the brokers' object.store: s3://BUCKET/PREFIX?OPTIONS or file:///PATH. Credentials come from the
+default AWS credential chain. See docs/operate/disaster-recovery.md.`
 
 const VERIFY_HELP = `
 Reports missing and corrupt objects, gaps, and manifests that are lost or outdated, with their offsets and the remedy. Fails if
@@ -25,13 +25,13 @@ Rewrites manifests that are lost, corrupt or older than the objects, and deletes
 that have lost their logs. A running leader reads the new manifest within ten minutes.`
 
 const ATTACH_HELP = `
-STORE is that of the new cluster. Each topic is copied into the new cluster's folder, and then created with its name, partitions,
+STORE is the new cluster's object store. Each topic is copied into the new cluster's folder, and then created with its name, partitions,
 settings and offsets. The old objects are only read. After an interruption, run the same command again to resume.
 A topic from version 0.1.0, which stored no names, needs: --topic ID --as NAME --partitions N, and its settings as --config.`
 
 const RESTORE_HELP = `
-KEY is from "ottla bucket quarantine"; several must be of one partition. The new topic has one partition and unlimited retention,
-and the records have their original offsets. The quarantined objects are only read.`
+KEY is an object key listed by "ottla bucket quarantine". All keys must belong to the same partition. The new topic has one
+partition and unlimited retention, and the records keep their original offsets. The quarantined objects are only read.`
 
 export function addBucket(program: Command, run: Runner): void {
   const bucket = brokerGroup(program, 'bucket', 'check and repair the object store, and recover topics from it')

@@ -10,12 +10,12 @@ The credentials for the source cluster come from a client properties file (--fro
 const PROMOTE_HELP = `
 Stop the producers and consumers of the topics first. The command waits until this cluster matches the source, as "ottla link verify"
 compares them, and fails on any difference that --accept does not name. Then open transactions are aborted, and the topics accept
-writes. With --now differences are only printed: use it if the source is gone.`
+writes. With --now, differences are printed but do not stop the promotion. Use it if the source cluster is lost.`
 
 const VERIFY_HELP = `
-Reads both clusters now, and compares topics, partitions, settings, start and end offsets, the last batch of each partition, the offsets
-of groups, and ACLs and quotas if the link mirrors them. Whatever the link's user may not access is reported as unknown. The exit code is 1
-if there is a difference. Each one has a name, such as topic:orders, records:orders, group:billing or acls.`
+Queries both clusters, and compares topics, partitions, settings, start and end offsets, the last batch of each partition, the offsets
+of groups, and ACLs and quotas if the link mirrors them. Resources that the link's user may not access are reported as unknown.
+The exit code is 1 if there is a difference. Each difference has a name, such as topic:orders, records:orders, group:billing or acls.`
 
 const ACCEPT = [
   '--accept <name>',

@@ -3,12 +3,12 @@ import { type Command, Option } from 'commander'
 import { brokerCommand, type Runner, registryOption } from './command-options.ts'
 
 const SQL_HELP = `
-Without a query, statements are read from --file, from standard input, or from a prompt. It needs the npm package
+Without a query, statements are read from --file, from standard input, or from a prompt. The command needs the npm package
 @duckdb/node-api. Each topic is a table, with the columns _key, _timestamp, _partition, _offset and _headers:
   ottla sql "select country, sum(total) from orders group by 1"
   ottla sql 'from latest."user-profiles"' --output profiles.parquet
 latest.TOPIC has the last value of each key, raw.TOPIC the undecoded values, and rejected.TOPIC the records that
-do not fit. See docs/develop/sql.md.`
+cannot be decoded as rows. See docs/develop/sql.md.`
 
 export function addSql(program: Command, run: Runner): void {
   const format = new Option(

@@ -4,8 +4,9 @@ import { brokerCommand, brokerGroup, collect, type Runner } from './command-opti
 
 const HELP = `
 A client pushes the metrics of all subscriptions that match it, at the shortest of their intervals. Brokers expose them at /metrics.
-PATTERN is a regular expression for the whole value. Clients can be matched by client_id, client_instance_id, client_software_name,
-client_software_version, client_source_address and client_source_port. Without --match all clients match.`
+PATTERN is a regular expression that must match the whole value.
+Clients can be matched by client_id, client_instance_id, client_software_name, client_software_version,
+client_source_address and client_source_port. Without --match all clients match.`
 
 export function addTelemetry(program: Command, run: Runner): void {
   const telemetry = brokerGroup(program, 'telemetry', 'choose the metrics that clients push to the brokers')

@@ -10,7 +10,7 @@ export interface ChildProcesses {
 }
 
 export interface ChildProcess {
-  /** Undefined if the process could not be started. */
+  /** The process id, or undefined if the process could not be started. */
   readonly pid: number | undefined
   readonly channel: MessageChannel
   /** Resolves with a description of the exit, once the process has exited and its last message has been read. Never rejects. */

@@ -14,7 +14,7 @@ export interface OutgoingRequest {
   readonly headers?: Readonly<Record<string, string>>
   /** The request body. If it is set, the request is a POST. */
   readonly body?: string
-  /** Default: GET, or POST with a body. */
+  /** The HTTP method. It defaults to GET, or to POST if there is a body. */
   readonly method?: 'DELETE'
   /** The maximum size of the response body. Default: 1 MiB. */
   readonly replyBytesMax?: number

@@ -59,7 +59,7 @@ export type HttpHandler = (request: HttpRequest) => HttpAnswer | Promise<HttpAns
 
 export interface HttpServerOptions {
   readonly host: string
-  /** 0 selects a free port. */
+  /** The port to listen on. Port 0 selects a free port. */
   readonly port: number
   readonly answer: HttpHandler
   /** Returns the TLS settings, and is called for each connection. Absent for plaintext HTTP. */

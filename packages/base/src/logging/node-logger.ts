@@ -87,7 +87,7 @@ function jsonLine(time: string, level: LogLevel, message: string, fields: LogFie
   }
 }
 
-/** JSON cannot represent bigints and errors. */
+/** Converts bigints and errors, which JSON cannot represent. */
 function plainValue(name: string, value: unknown): unknown {
   if (typeof value === 'string') return shortened(value, name === 'stack' ? ERROR_LENGTH_MAX : TEXT_LENGTH_MAX)
   if (typeof value === 'bigint') return value.toString()

@@ -32,7 +32,7 @@ export interface ListenOptions {
 export interface Listening {
   /** The bound port, even if port 0 was requested. */
   readonly port: number
-  /** Accepts no more connections. Open connections stay open. */
+  /** Stops accepting connections. Established connections stay open. */
   stop(): Promise<void>
 }
 
@@ -41,7 +41,7 @@ export interface ConnectOptions {
   readonly port: number
   readonly timeoutMs: number
   readonly signal?: AbortSignal
-  /** Connects with TLS. */
+  /** If set, the connection uses TLS with these settings. */
   readonly tls?: ClientTls
 }
 

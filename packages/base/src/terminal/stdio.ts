@@ -1,6 +1,6 @@
 /**
- * Owns standard input, output and error of a command, and files that are read from start to end. Data directories belong to the
- * Disk port.
+ * Provides a command's standard input, output and error, and reads files sequentially. Data directories are accessed through the
+ * Disk interface instead.
  *
  * If the reader of the output is slow, `write` returns a promise. If the output fails, `outputClosed` aborts and later output is
  * dropped; `write` does not throw. A reader that closes the pipe (`| head`) is normal. Any other failure, such as a full disk,

@@ -1,6 +1,6 @@
 /**
- * Owns the terminal during a full-screen command: key presses and the window size. The terminal is restored for the shell on exit, after a
- * crash, and while the process is suspended (Ctrl-Z).
+ * Controls the terminal during a full-screen command, and reports key presses and the window size. The terminal is restored for the shell
+ * on exit, after a crash, and while the process is suspended (Ctrl-Z).
  */
 import { emitKeypressEvents, type Interface } from 'node:readline'
 
@@ -16,7 +16,7 @@ export interface TerminalListener {
   readonly onLost: () => void
 }
 
-/** Disposal restores the terminal. */
+/** A terminal in full-screen mode. Disposing it restores the previous terminal state. */
 export interface Terminal extends Disposable {
   readonly size: TerminalSize
   write(text: string): void

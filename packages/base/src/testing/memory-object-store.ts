@@ -71,7 +71,7 @@ export class MemoryObjectStore implements ObjectStore {
       })
   }
 
-  /** Uploads to this store leave nothing to remove. */
+  /** Does nothing, because this store has no incomplete uploads. */
   async removeUploads(): Promise<void> {}
 
   async [Symbol.asyncDispose](): Promise<void> {}

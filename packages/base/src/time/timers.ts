@@ -53,7 +53,7 @@ export function nextTurn(timers: Pick<Timers, 'endOfTurn'>): Promise<void> {
 
 export interface PauseOptions {
   readonly timers: Pick<Timers, 'sleep'>
-  /** Ends the pause. */
+  /** Aborting this signal ends the pause early. */
   readonly signal: AbortSignal
 }
 

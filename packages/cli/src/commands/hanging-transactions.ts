@@ -92,7 +92,7 @@ export async function abort(
   else if (isExecuted) await print(context, 'The transaction is aborted.\n')
 }
 
-/** Throws if the partition cannot be described. */
+/** Whether the transaction is still open. Throws if the partition cannot be described. */
 async function isOpen(client: Client, transaction: OpenTransaction, signal: AbortSignal): Promise<boolean> {
   const { open, errors } = await openTransactions(client, [transaction], { signal })
   throwFirst(errors)

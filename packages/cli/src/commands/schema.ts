@@ -80,7 +80,7 @@ export async function register(
     for (const file of files) {
       const [path, body] = [subjectPath(file.subject), requestOf(file, versions)]
       const stored = await registry.ask({ path: `${path}/versions${query}`, body })
-      // Some registries respond with the id alone.
+      // Some registries return only the id, so the version must be looked up separately.
       const { id, version } = 'version' in stored ? stored : await registry.ask({ path: path + query, body })
       versions.set(file, Number(version))
       rows.push({ subject: file.subject, version: Number(version), id: Number(id) })
@@ -124,7 +124,7 @@ export async function remove(
   })
 }
 
-/** Prints the result of `act`. */
+/** Runs `act` against the registry, and prints its result. */
 async function withRegistry(
   context: CommandContext,
   options: Options,

@@ -36,7 +36,7 @@ export interface Row {
 export interface Section {
   readonly columns: readonly Column[]
   readonly rows: readonly Row[]
-  /** Shown if there are no rows. */
+  /** The text to show if there are no rows. */
   readonly empty: string
 }
 
@@ -278,7 +278,7 @@ const OFFSET_COLUMNS: readonly Column[] = [
   { title: 'MEMBER', width: 40, isTight: true },
 ]
 
-/** docs/operate/console.md explains the same verdicts. */
+/** The explanations of a group's health. docs/operate/console.md describes the same states. */
 const VERDICTS: Readonly<Record<Verdict, string>> = {
   fine: 'Fine: the group is keeping up.',
   'catching-up': 'Catching up: the group is behind, but its lag is decreasing.',

@@ -18,7 +18,7 @@ export function isOutdated(row: RecordRow): boolean {
   return isCut(row) || row.transaction === 'open'
 }
 
-/** Omits the records of aborted and open transactions. */
+/** Returns the records with their full content, and omits those of aborted and open transactions. */
 export async function wholeRecords(topic: string, rows: readonly RecordRow[]): Promise<RecordRow[]> {
   const whole: RecordRow[] = []
   for (let at = 0; at < rows.length; at += REQUESTS_MAX) {

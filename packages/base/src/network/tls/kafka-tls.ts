@@ -13,7 +13,7 @@ import type { ClientTls, ServerTls, TlsIdentity, TlsSettings, TlsVersion } from 
 export interface TlsSources {
   /** Returns the value of a setting such as `ssl.keystore.type`, or null if the setting is unset and has no default. */
   readonly setting: (name: string) => string | null
-  /** Throws if the file cannot be read. */
+  /** Reads a file, and throws if it cannot be read. */
   readonly readFile: (path: string) => Buffer
 }
 

@@ -58,7 +58,7 @@ const ITERATIONS_MAX = 10_000_000
 const OLD_CIPHER =
   'it uses a legacy encryption algorithm; convert it with keytool -importkeystore -srckeystore OLD -destkeystore NEW -deststoretype PKCS12'
 
-/** Throws Pkcs12Error. */
+/** Parses and decrypts a PKCS#12 file. Throws Pkcs12Error if that fails. */
 export function readPkcs12(file: Buffer, password: string): Pkcs12Content {
   try {
     return contentOf(file, password)

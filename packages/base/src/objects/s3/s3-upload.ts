@@ -28,7 +28,7 @@ export interface UploadOptions {
   readonly library: S3Library
   readonly client: S3Client
   readonly source: ObjectSource
-  /** Bucket, key and encryption. */
+  /** The bucket, key and encryption settings of the object. */
   readonly target: Target
   readonly condition: Pick<PutOptions, 'onlyIfAbsent' | 'ifMatch'>
   readonly id: string

@@ -22,7 +22,7 @@ import { partitionForKey } from '@ottla/protocol/records'
 import type { RecordLine, RecordRow, SearchEnd } from '../../api.ts'
 import { TestConsole } from '../../testing/console-fixture.ts'
 
-/** 1 January 2026. */
+/** The timestamp of 1 January 2026. */
 const START_MS = 1_767_225_600_000
 
 async function open(partitions = 1, configs: Record<string, string> = {}) {
@@ -312,7 +312,9 @@ test('a search continues past deleted records, and stops at its initial end offs
   assert.deepEqual([values.length, values[0], values.at(-1), end.reason], [50, '250', '299', 'complete'])
 })
 
-test('a search stops at the current end offset if its cursor points beyond the end of the topic', { timeout: 20_000 }, async () => {
+test('a search stops at the current end offset if its cursor points beyond the end of the topic', {
+  timeout: 20_000,
+}, async () => {
   await using opened = await open(1)
   await send(opened.client, spread(10, 1))
   for (const order of ['o', 'n']) {

@@ -28,14 +28,14 @@ export interface ApiCall {
 
 export interface Route {
   readonly method: 'GET' | 'POST' | 'PATCH' | 'DELETE'
-  /** For example `/topics/{name}`. */
+  /** The path template, for example `/topics/{name}`. */
   readonly path: string
   readonly summary: string
   /** The types in api.ts of the request body and of the response, with `[]` for an array. */
   readonly takes?: string
   readonly gives?: string
   readonly query?: Readonly<Record<string, string>>
-  /** False for a POST that changes nothing. */
+  /** Set to false for a POST route that changes nothing. */
   readonly changes?: false
   /** Resolves with the value to send as JSON, undefined for no body, or a stream of lines for JSON Lines. */
   readonly answer: (call: ApiCall, context: ApiContext) => Promise<unknown> | AsyncIterable<string>
