@@ -1,4 +1,4 @@
-/** Opens the etcd that `metadata.store` specifies, and reads its password file. */
+/** Connects to the etcd cluster that `metadata.store` specifies, and reads the etcd password file. */
 
 import { decodeText } from '@ottla/base'
 import type { Disk } from '@ottla/base/disk'
@@ -7,13 +7,13 @@ import { type EtcdStore, type EtcdStoreOptions, openEtcdStore } from '@ottla/met
 
 type Ports = Pick<EtcdStoreOptions, 'clock' | 'timers' | 'backgroundThreads' | 'logger'> & { readonly disk: Disk }
 
-/** Rejects with DiskError if a file cannot be read, with StoreUnavailable, or with StoreBroken. */
+/** Rejects with DiskError if a file cannot be read, and with StoreUnavailable or StoreBroken if the store cannot be opened. */
 export async function openConfiguredEtcd(place: EtcdPlace, { disk, ...ports }: Ports): Promise<EtcdStore> {
   const { addresses, prefix, compacts, tls } = place
   return openEtcdStore({ ...ports, addresses, prefix, compacts, tls, account: accountOf(place, disk) })
 }
 
-/** The file may have any encoding. Throws DiskError. */
+/** Returns the etcd credentials. The password file may have any text encoding. Throws DiskError if the file cannot be read. */
 export function accountOf({ account }: Pick<EtcdPlace, 'account'>, disk: Disk): EtcdStoreOptions['account'] {
   return account && { user: account.user, password: passwordOf(account.password, disk) }
 }

@@ -35,7 +35,7 @@ test('a duplicate of one of the last five batches returns its original offset an
   assert.equal((await fetchOne(client)).highWatermark, 6)
 })
 
-test('a batch is a duplicate only if its first and last sequence are the same', async () => {
+test('a batch is treated as a duplicate only if both its first and its last sequence number match a cached batch', async () => {
   await using opened = await open()
   const { send } = opened
   assert.equal(await send(0, { count: 3 }), 'NONE 0')
@@ -45,7 +45,7 @@ test('a batch is a duplicate only if its first and last sequence are the same', 
   assert.equal(await send(3), 'NONE 3')
 })
 
-test('a gap in the sequence is rejected, and the missing batch is still accepted', async () => {
+test('rejects a batch after a gap in the sequence numbers, and still accepts the missing batch', async () => {
   await using opened = await open()
   const { send } = opened
   assert.equal(await send(0), 'NONE 0')
@@ -61,11 +61,15 @@ test('a new producer epoch begins at sequence 0, and an old epoch is fenced', as
   assert.equal(await send(1, { epoch: 1 }), 'OUT_OF_ORDER_SEQUENCE_NUMBER -1')
   assert.equal(await send(0, { epoch: 1 }), 'NONE 1')
   assert.equal(await send(1, { epoch: 0 }), 'INVALID_PRODUCER_EPOCH -1')
-  assert.equal(await send(0, { epoch: 0 }), 'INVALID_PRODUCER_EPOCH -1', 'not even as a duplicate')
+  assert.equal(
+    await send(0, { epoch: 0 }),
+    'INVALID_PRODUCER_EPOCH -1',
+    'the old epoch is fenced even for a duplicate batch',
+  )
   assert.equal(await send(1, { epoch: 1 }), 'NONE 2')
 })
 
-test('an unknown producer may begin with any sequence', async () => {
+test('accepts any first sequence number from an unknown producer', async () => {
   await using opened = await open()
   const { send } = opened
   assert.equal(await send(41, { epoch: 3 }), 'NONE 0')
@@ -93,7 +97,7 @@ test('the response to a duplicate has the timestamp of the first append', async 
   assert.equal(second.logAppendTimeMs, first.logAppendTimeMs)
 })
 
-test('sequences are independent between producers and between partitions', async () => {
+test('sequence numbers are tracked separately per producer and partition', async () => {
   await using opened = await open()
   const { client, send } = opened
   const { producerId } = await client.ask(InitProducerId, 4, { transactionalId: null, transactionTimeoutMs: 1000 })
@@ -104,7 +108,7 @@ test('sequences are independent between producers and between partitions', async
   assert.equal(await send(1), 'NONE 2')
 })
 
-test('a restarted broker knows the last batch of each producer', async () => {
+test('a broker restores the last batch of each producer after a restart', async () => {
   const opened = await open()
   assert.equal(await opened.send(0), 'NONE 0')
   assert.equal(await opened.send(1), 'NONE 1')

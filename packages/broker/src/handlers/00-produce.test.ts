@@ -27,7 +27,7 @@ async function open(options: { settings?: Settings; configs?: Settings; partitio
   return { fixture, client, topicId, [Symbol.asyncDispose]: () => fixture[Symbol.asyncDispose]() }
 }
 
-/** Creates an internal topic in the way that clients trigger its creation. */
+/** Creates an internal topic by sending the client request that triggers its creation. */
 async function openInternal(fixture: BrokerFixture): Promise<{ plain: RawClient; admin: RawClient }> {
   const plain = await fixture.connect()
   await plain.ask(Metadata, 12, { topics: [{ name: '__consumer_offsets' }] })
@@ -56,7 +56,7 @@ test('a batch is appended in every version and with every acks value, and the re
   assert.equal((await fetchOne(client)).highWatermark, next + 1)
 })
 
-test('an invalid Produce request returns Kafka’s error', async () => {
+test('an invalid Produce request returns the same error as in Kafka', async () => {
   await using opened = await open()
   const { client } = opened
   const [damaged, marked, offset] = [batchOf({ records: [{}, {}] }), batchOf(), batchOf()]
@@ -101,20 +101,20 @@ test('from version 13, a topic is resolved by id, and is never auto-created', as
   )
 })
 
-test('zstd needs version 7', async () => {
+test('zstd batches require Produce version 7 or later', async () => {
   await using opened = await open()
   const batch = batchOf({ codec: 'zstd' })
   assert.equal(await produceError(opened.client, batch, { version: 6 }), 'UNSUPPORTED_COMPRESSION_TYPE')
   assert.equal(await produceError(opened.client, batch, { version: 7 }), 'NONE')
 })
 
-test('a request with several faults returns the error that Kafka checks first', async () => {
+test('a request that is invalid in several ways returns the error that Kafka checks first', async () => {
   await using opened = await open({ settings: { 'offsets.topic.num.partitions': '1' } })
   const { fixture } = opened
   const { plain } = await openInternal(fixture)
   const [zstd, tooLarge] = [batchOf({ codec: 'zstd' }), batchOf({ records: [{ value: 'v'.repeat(1_100_000) }] })]
   const internal = '__consumer_offsets'
-  // The order is existence, record format, acks, internal topic, and then the contents of the batch.
+  // The checks run in this order: existence, record format, acks, internal topic, and then the contents of the batch.
   assert.equal(await produceError(plain, Buffer.alloc(0), { topic: 'none', acks: 5 }), 'UNKNOWN_TOPIC_OR_PARTITION')
   assert.equal(await produceError(plain, Buffer.alloc(0), { acks: 5 }), 'INVALID_RECORD')
   assert.equal(await produceError(plain, zstd, { acks: 5, version: 6 }), 'UNSUPPORTED_COMPRESSION_TYPE')
@@ -151,7 +151,7 @@ test('one transactional batch without a transactional id fails the whole request
   assert.equal((await fetchOne(client)).highWatermark, 0)
 })
 
-test('a batch of an unknown transaction is rejected, and the next request waits for that check', async () => {
+test('rejects a batch of an unknown transaction, and the next request waits until the verification has finished', async () => {
   await using opened = await open()
   const request = { ...produceRequest(batchOf(TRANSACTIONAL)), transactionalId: 'x' }
   await opened.client.ask(FindCoordinator, 4, { keyType: 1, coordinatorKeys: ['x'] })
@@ -172,7 +172,7 @@ test('transactional batches of two producers in one request are rejected', async
   assert.deepEqual(errors, ['INVALID_PRODUCER_ID_MAPPING', 'INVALID_PRODUCER_ID_MAPPING'])
 })
 
-test('null records fail the whole request', async () => {
+test('a partition with null records fails the whole request', async () => {
   await using opened = await open({ partitions: 2 })
   const { client, fixture } = opened
   const partitionData = [
@@ -302,7 +302,7 @@ test('acks=all waits for the fsync, acks=1 does not, and responses are in reques
   assert.deepEqual([client.takeFrame()?.readInt32BE(0), client.takeFrame()?.readInt32BE(0)], [2, 3])
 })
 
-test('an fsync that exceeds the producer’s timeout returns REQUEST_TIMED_OUT, and the batch stays in the log', async () => {
+test('a produce returns REQUEST_TIMED_OUT if the fsync exceeds the request timeout, and the batch stays in the log', async () => {
   await using opened = await open()
   const { client, fixture } = opened
   fixture.disk.holdSyncs()
@@ -339,7 +339,7 @@ test('on a full disk, only the partition whose write failed returns KAFKA_STORAG
   assert.equal(await produceError(client, batchOf(), { partition: 1 }), 'NONE')
 })
 
-test('a log that cannot roll a new segment fails only its own partition', async () => {
+test('a failure to roll a new segment affects only that partition', async () => {
   await using opened = await open({ partitions: 2, configs: { 'segment.bytes': '1048576' } })
   const { client, fixture } = opened
   const large = batchOf({ records: [{ value: 'v'.repeat(700_000) }] })

@@ -52,22 +52,22 @@ type Request = RequestOf<typeof Produce>
 type Response = ResponseInputOf<typeof Produce>
 
 /**
- * The minimum produce timeout. In Kafka the producer's timeout covers only replication, so a topic with one replica needs none, and
- * kafka_ex sends 0 by default. In Ottla the timeout also covers the fsync.
+ * The minimum produce timeout. In Kafka, the timeout covers only replication, so it is irrelevant for a topic with one replica, and the
+ * kafka_ex client sends 0 by default. In Ottla, the timeout also covers the fsync, which needs some time.
  */
 const TIMEOUT_MS_MIN = 1000
 
 /** The state of one request until its response is sent. */
 interface Producing {
   readonly parts: Pick<BrokerParts, 'image' | 'partitions' | 'leaderTransactions'>
-  /** Null for a batch that has already waited for its partition. */
+  /** Lets a batch wait for its partition to open. Null if the batch has already waited once. */
   readonly coming: ComingPartitions | null
   readonly context: RequestContext
   readonly request: Request
   readonly rejection: ReturnType<typeof rejectionOfAll>
   readonly inspections: RequestInspections
   readonly pending: PendingReply
-  /** Resolves when the object store has caught up with diskless topics; null if there is no backlog. */
+  /** Resolves when the uploads of diskless topics to the object store have caught up. Null if there is no backlog. */
   whenRoom: Promise<void> | null
 }
 
@@ -77,7 +77,7 @@ interface AskedBatch extends AskedPartition {
 
 type ReadyBatch = ProducedBatch & Pick<AppendRequest, 'inspection' | 'guard'>
 
-/** The response entry of a batch or, if the batch has to wait, a promise of the function that appends it. */
+/** The response entry for a batch. If the batch has to wait, this is instead a promise for the function that appends it. */
 type Produced = Row | Promise<() => Produced>
 
 /** A batch that has to wait, and its position in the response. */
@@ -102,7 +102,7 @@ export function produce(parts: Parts): ServedApi<typeof Produce> {
   return { ...serve(Produce, handle, failedReply, hasRejectedBatch), bytesQuota: () => 'producer_byte_rate' }
 }
 
-/** Appends the batches that need not wait, and returns the others. */
+/** Appends the batches that do not need to wait, and returns the remaining batches. */
 function produceAll(producing: Producing): Postponed[] {
   const { parts, context, request, pending } = producing
   const postponed: Postponed[] = []
@@ -149,7 +149,7 @@ function appendTo(producing: Producing, topic: TopicImage, partition: Partition,
   return appendWhenInspected(producing, partition, inspection)
 }
 
-/** If the batch may begin a transaction, checks with the coordinator first. */
+/** Appends a transactional batch. If the batch may begin a transaction, it is first verified with the transaction coordinator. */
 function appendInTransaction(producing: Producing, partition: Partition, batch: ReadyBatch): Produced {
   const { parts, context, request } = producing
   if (!mayBeginTransaction(partition, batch)) return append(producing, partition, batch)
@@ -175,10 +175,11 @@ function answer({ request, pending }: Producing) {
   return request.acks === 0 ? closedOnError(pending.reply) : pending.whenSafe()
 }
 
-// The functions for batches that wait are separate, because V8 allocates the variables of a closure each time its outer function is called.
+// The code for waiting batches is in separate functions, because V8 allocates the variables that a closure captures on every call of the
+// enclosing function, even if the closure is not created.
 
 function produceOnArrival(producing: Producing, asked: AskedBatch, arrival: Promise<void>): Produced {
-  // The connection reuses the request buffer as soon as the handler has returned.
+  // Copy the records, because the connection reuses the request buffer as soon as the handler has returned.
   const kept = { ...asked, records: Buffer.from(asked.records) }
   return arrival.then(() => () => {
     const topicNow = resolveTopic(producing.parts.image(), kept, kept.byId)
@@ -188,14 +189,18 @@ function produceOnArrival(producing: Producing, asked: AskedBatch, arrival: Prom
   })
 }
 
-/** The batch does not wait for the other partitions of the request, so that their checks with the coordinator are batched. */
+/**
+ * The batch continues without waiting for the other partitions of the request, so that their verifications with the transaction coordinator
+ * can be sent together.
+ */
 function appendWhenInspected(producing: Producing, partition: Partition, inspection: Promise<InspectedCopy>): Produced {
   const continued = inspection.then((inspected) => {
     const produced = appendInTransaction(producing, partition, inspected)
     freeBuffer(inspected.buffer)
     return () => produced
   })
-  // `appendPostponed` may still await an earlier batch, and an unhandled rejection would crash the process.
+  // Attach a handler now, because `appendPostponed` may still be awaiting an earlier batch, and an unhandled rejection would crash the
+  // process.
   continued.catch(() => {})
   return continued
 }
@@ -213,7 +218,10 @@ function appendWhenVerified(producing: Producing, partition: Partition, first: F
   })
 }
 
-/** The response entry of a batch whose records are uploaded to the object store first. It is filled in before the response is sent. */
+/**
+ * Returns the response entry for a batch whose records must first be uploaded to the object store. The entry is filled in before the
+ * response is sent.
+ */
 function rowWhenStored(waiter: PendingBatch, stored: Promise<AppendResult>): Row {
   const row: Row = { index: waiter.partition.index, errorCode: 0, baseOffset: -1 }
   waiter.expect()
@@ -226,12 +234,15 @@ function rowWhenStored(waiter: PendingBatch, stored: Promise<AppendResult>): Row
 
 function answerAfter(producing: Producing, postponed: readonly Postponed[]) {
   const appended = appendPostponed(postponed)
-  // Appending the postponed batches may set `whenRoom`.
+  // Read `whenRoom` only afterwards, because appending the postponed batches may set it.
   producing.context.holdNext(appended.then(() => producing.whenRoom))
   return appended.then(() => answer(producing))
 }
 
-/** Appends in request order. A partition that has become available may still need the check with the transaction coordinator. */
+/**
+ * Appends the postponed batches in request order. A batch whose partition has become available may still need to be verified with the
+ * transaction coordinator.
+ */
 async function appendPostponed(postponed: readonly Postponed[]): Promise<void> {
   for (const { rows, at, batch } of postponed) {
     let produced = batch
@@ -240,7 +251,7 @@ async function appendPostponed(postponed: readonly Postponed[]): Promise<void> {
   }
 }
 
-/** With acks=0 there is no error response either: the connection is closed. */
+/** With acks=0, the broker closes the connection instead of sending an error response. */
 function failedReply({ acks, topicData }: Request, { code, message }: Failure): Response {
   if (acks === 0) throw new ConnectionCloseError(`a Produce request with acks=0 failed: ${message}`)
   const responses = topicData.map(({ name, topicId, partitionData }) => ({

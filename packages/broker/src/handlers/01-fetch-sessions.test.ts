@@ -41,7 +41,7 @@ async function ask(client: RawClient, sessionId: number, sessionEpoch: number, r
   return { error: errorName(reply.errorCode), id: reply.sessionId, told, responses: reply.responses }
 }
 
-test('the first response has the session id and all partitions, and later responses only changes', async () => {
+test('the first response of a fetch session has the session id and all partitions, and later responses contain only changes', async () => {
   await using opened = await open()
   const { client } = opened
   const first = await ask(client, 0, 0, { topics: asking([0, 0], [1, 0], [2, 0]) })
@@ -51,16 +51,20 @@ test('the first response has the session id and all partitions, and later respon
   assert.deepEqual([quiet.id, quiet.told], [first.id, []])
   await produceOne(client, batchOf(), { partition: 1 })
   assert.deepEqual((await ask(client, first.id, 2)).told, [1], 'there are records')
-  assert.deepEqual((await ask(client, first.id, 3, { topics: asking([1, 1]) })).told, [], 'they have been read')
+  assert.deepEqual(
+    (await ask(client, first.id, 3, { topics: asking([1, 1]) })).told,
+    [],
+    'the records have already been read',
+  )
 })
 
-test('a new high watermark or log start offset is sent once, and an error until it clears', async () => {
+test('a new high watermark or log start offset is sent once, and an error is sent in every response until it clears', async () => {
   await using opened = await open()
   const { client } = opened
   await produceOne(client, batchOf())
   const { id } = await ask(client, 0, 0, { topics: asking([0, 1], [1, 0]) })
   await produceOne(client, batchOf())
-  assert.deepEqual((await ask(client, id, 1, { topics: asking([0, 2]) })).told, [0], 'the high watermark')
+  assert.deepEqual((await ask(client, id, 1, { topics: asking([0, 2]) })).told, [0], 'the high watermark has changed')
   assert.deepEqual((await ask(client, id, 2)).told, [])
   await client.ask(DeleteRecords, 2, {
     timeoutMs: 1000,
@@ -85,7 +89,7 @@ test('a request can add and remove partitions without listing the others', async
   assert.deepEqual((await ask(client, id, 3)).told, [2])
 })
 
-test('a session that has no partitions left is closed with the response', async () => {
+test('a fetch session is closed when its last partition is removed', async () => {
   await using opened = await open()
   const { client } = opened
   const { id } = await ask(client, 0, 0, { topics: asking([0, 0]) })
@@ -107,7 +111,7 @@ test('a wrong session id, epoch or kind of topic identifier returns a top-level 
   assert.equal((await ask(client, id, 2)).error, 'NONE', 'the session continues')
 })
 
-test('a session may be used over another connection', async () => {
+test('a fetch session can be continued on another connection', async () => {
   await using opened = await open()
   const { id } = await ask(opened.client, 0, 0, { topics: asking([0, 0]) })
   assert.equal((await ask(await opened.fixture.connect(), id, 1)).error, 'NONE')
@@ -132,7 +136,7 @@ test('a partition that returned data moves to the end of the order, so that the 
   }
 })
 
-test('an incremental fetch waits for records like any other, and its response contains only changes', async () => {
+test('an incremental fetch waits for records like a full fetch, and its response contains only changes', async () => {
   await using opened = await open()
   const { client, fixture } = opened
   const { id } = await ask(client, 0, 0, { topics: asking([0, 0], [1, 0]) })
@@ -147,7 +151,7 @@ test('an incremental fetch waits for records like any other, and its response co
   )
 })
 
-test('a session with topic ids survives the deletion of a topic, and reports it', async () => {
+test('a fetch session that uses topic ids survives the deletion of a topic, and returns an error for that topic', async () => {
   await using opened = await open()
   const { client, topicId } = opened
   const topics = [{ topicId, partitions: asking([0, 0])[0]!.partitions }]
@@ -158,7 +162,7 @@ test('a session with topic ids survives the deletion of a topic, and reports it'
   assert.equal(errorName(reply.responses[0]!.partitions[0]!.errorCode), 'UNKNOWN_TOPIC_ID')
 })
 
-test('a client is served without a session if all slots are taken', async () => {
+test('a fetch is served without a session if the session cache is full', async () => {
   await using opened = await open({ settings: { 'max.incremental.fetch.session.cache.slots': '1' } })
   const { client } = opened
   assert.ok((await ask(client, 0, 0, { topics: asking([0, 0]) })).id > 0)

@@ -115,7 +115,7 @@ test('a fetch with maxWaitMs or minBytes of 0 returns immediately', async () => 
   }
 })
 
-test('an error is returned immediately, together with the available records', async () => {
+test('a fetch with a partition error returns immediately, together with the available records', async () => {
   await using opened = await open({ partitions: 2 })
   const { fixture, client, producer } = opened
   await produceOne(producer, batchOf())
@@ -136,7 +136,7 @@ test('an error is returned immediately, together with the available records', as
   assert.deepEqual(offsetsOf(reply), [0])
 })
 
-test('a missing partition does not end the wait for others, and its error is returned at the end', async () => {
+test('an unknown partition does not end the wait for the other partitions, and its error is included in the final response', async () => {
   await using opened = await open()
   const { fixture, client, producer } = opened
   await produceOne(producer, batchOf())

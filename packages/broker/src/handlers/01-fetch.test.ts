@@ -69,7 +69,7 @@ async function fetchMany(
   return reply.responses.flatMap(({ partitions }) => partitions)
 }
 
-test('a fetch from inside a batch returns the whole batch and the following ones', async () => {
+test('a fetch at an offset inside a batch returns the whole batch and the following batches', async () => {
   await using opened = await open()
   await fill(opened.client, [3, 3, 3])
   const expected = [[0, 3, 6], [0, 3, 6], [0, 3, 6], [3, 6], [3, 6], [3, 6], [6], [6], [6], []]
@@ -80,7 +80,7 @@ test('a fetch from inside a batch returns the whole batch and the following ones
   }
 })
 
-test('an offset outside the log is out of range, and the response contains no other offsets', async () => {
+test('a fetch at an offset outside the log returns OFFSET_OUT_OF_RANGE and no partition offsets', async () => {
   await using opened = await open()
   const { client } = opened
   await fill(client, [5])
@@ -118,7 +118,7 @@ test('uncommitted records are not returned, and fetching their offsets is not an
   assert.deepEqual(offsetsOf(await fetchOne(client, { offset: 1 })), [1, 2])
 })
 
-test('a partition returns whole batches up to its limit, and at least one', async () => {
+test('a fetch returns whole batches up to the partition’s byte limit, and at least one batch', async () => {
   await using opened = await open()
   const { client } = opened
   await fill(client, [1, 1, 1, 1])
@@ -142,7 +142,7 @@ test('a partition returns whole batches up to its limit, and at least one', asyn
   }
 })
 
-test('the first partition with records returns a batch of any size, and the others only what fits', async () => {
+test('only the first partition with records may return a batch that exceeds the byte limits', async () => {
   await using opened = await open({ partitions: 4 })
   const { client } = opened
   for (const partition of [1, 2, 3]) await fill(client, [1, 1], { valueBytes: 1000, partition })
@@ -168,13 +168,13 @@ test('the first partition with records returns a batch of any size, and the othe
   assert.deepEqual(await counts(1_000_000, size - 1), [0, 1, 0, 0])
 })
 
-test('fetch.max.bytes bounds every response', async () => {
+test('fetch.max.bytes limits the size of every response', async () => {
   await using opened = await open({ settings: { 'fetch.max.bytes': '1024' } })
   await fill(opened.client, [1, 1, 1], { valueBytes: 400 })
   assert.equal(offsetsOf(await fetchOne(opened.client, { maxBytes: 1_000_000 })).length, 2)
 })
 
-test('each missing topic and partition has its own error', async () => {
+test('each unknown topic and partition gets its own error', async () => {
   await using opened = await open()
   const { client, topicId } = opened
   const named = async (topic: string, partition: number) =>
@@ -193,7 +193,7 @@ test('each missing topic and partition has its own error', async () => {
   ])
 })
 
-test('a leader epoch below the broker’s is fenced, and one above is unknown', async () => {
+test('an older leader epoch returns FENCED_LEADER_EPOCH, and a newer leader epoch returns UNKNOWN_LEADER_EPOCH', async () => {
   await using opened = await open()
   await fill(opened.client, [1])
   const ask = async (currentLeaderEpoch: number, offset = 0) => fetchOne(opened.client, { currentLeaderEpoch, offset })
@@ -208,7 +208,7 @@ test('a leader epoch below the broker’s is fenced, and one above is unknown', 
   assert.equal((await ask(0)).currentLeader.leaderId, -1, 'the leader hint is sent only when needed')
 })
 
-test('a diverging reader receives the end of the shared history, and a reader with a later epoch is out of range', async () => {
+test('a fetcher with a diverged log receives the diverging epoch, and a later last fetched epoch is out of range', async () => {
   await using opened = await open()
   await fill(opened.client, [5])
   const same = await fetchOne(opened.client, { offset: 3, lastFetchedEpoch: 0 })
@@ -237,7 +237,7 @@ test('fetches from brokers that are not replicas are rejected in every version',
   }
 })
 
-test('aborted transactions are an empty list for read_committed, and null otherwise', async () => {
+test('the list of aborted transactions is empty for read_committed, and null for read_uncommitted', async () => {
   await using opened = await open()
   await fill(opened.client, [1])
   for (const offset of [0, 1]) {
@@ -281,7 +281,7 @@ test('concurrent file reads of several partitions return the same as reads from 
     [1_000_000, 0, [0, 1, 0, 0]],
     [2 * size, size, [0, 1, 1, 0]],
   ] as const) {
-    // Restart for each case, because records that were read once are cached in memory.
+    // Restart the broker for each case, because records are cached in memory after the first read.
     opened.fixture = await opened.fixture.restart()
     const replies = await fetchMany(await opened.fixture.connect(), Array(4).fill({ partitionMaxBytes }), { maxBytes })
     assert.deepEqual(
@@ -307,7 +307,7 @@ test('a corrupt log does not starve a later partition whose batch exceeds its li
   assert.deepEqual(offsetsOf(large!), [0])
 })
 
-test('corrupt logs do not starve a batch that exceeds its limit while a later partition has records', async () => {
+test('corrupt logs do not starve a partition with an oversized batch, even if a later partition has records', async () => {
   const opened = await open({ partitions: 4 })
   for (const partition of [0, 1, 2, 3]) await fill(opened.client, [1], { partition, valueBytes: 1000 })
   await using fixture = await opened.fixture.restart()
@@ -322,7 +322,7 @@ test('corrupt logs do not starve a batch that exceeds its limit while a later pa
   assert.deepEqual((await fetchMany(client, asked)).map(offsetsOf), [[], [], [0], [0]])
 })
 
-test('a first batch above the limit of its partition counts against the limit of the fetch', async () => {
+test('a first batch that exceeds the partition’s byte limit counts toward the byte limit of the request', async () => {
   const opened = await open({ partitions: 3 })
   for (const partition of [0, 1, 2]) await fill(opened.client, [1], { partition, valueBytes: 1000 })
   await using fixture = await opened.fixture.restart()
@@ -351,7 +351,7 @@ async function openTiered(partitions: number, settings: Settings = {}) {
   return { fixture, fetch, [Symbol.asyncDispose]: () => fixture[Symbol.asyncDispose]() }
 }
 
-test('a fetch of throttled tiered partitions reads each at most twice', async (t) => {
+test('a fetch reads each throttled tiered partition at most twice', async (t) => {
   const partitions = 12
   await using opened = await openTiered(partitions, { 'remote.log.manager.fetch.max.bytes.per.second': '1' })
   await opened.fetch()
@@ -360,7 +360,7 @@ test('a fetch of throttled tiered partitions reads each at most twice', async (t
   assert.equal(Math.max(...reads.map((read) => read.callCount())), 2)
 })
 
-test('an unresponsive object store does not starve a local batch that exceeds its limit', async (t) => {
+test('an unresponsive object store does not starve a local partition whose batch exceeds the partition’s byte limit', async (t) => {
   await using opened = await openTiered(2)
   const store = deferred<void>()
   const { objects } = opened.fixture

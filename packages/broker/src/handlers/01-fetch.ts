@@ -1,10 +1,10 @@
 /**
- * Fetch (1): reads whole batches, starting with the one that contains the requested offset. Responds immediately if `minBytes` are
- * available, there is an error, or there is nothing to wait for. Otherwise it waits until a partition changes or `maxWaitMs` has elapsed
- * (fetch-operation.ts). Sessions are in fetch-sessions.ts.
+ * Fetch (1): reads whole batches, starting with the batch that contains the requested offset. The handler responds immediately if
+ * `minBytes` are available, there is an error, or there is nothing to wait for. Otherwise it waits until a partition changes or `maxWaitMs`
+ * has elapsed (fetch-operation.ts). Fetch sessions are implemented in fetch-sessions.ts.
  *
- * A follower fetches like a consumer, but also reads uncommitted records. Its fetch offset reports what it has fsynced. While its fetch is
- * waiting, a second request can add partitions to it.
+ * A follower fetches like a consumer, but also reads uncommitted records. Its fetch offset reports how far it has fsynced its log. While a
+ * follower's fetch is waiting, a second request can add partitions to it.
  *
  * Unlike Kafka, Ottla never ends a response with a partial batch.
  */
@@ -70,7 +70,7 @@ export function fetch(
   return { ...serve(Fetch, handle, failedReply, neverLogged), bytesQuota }
 }
 
-/** One response must not exceed what the consumer's quota allows within the quota window. */
+/** Returns the size limit that the quota imposes: one response must not exceed what the consumer may fetch within the quota window. */
 function burstOf({ quotas }: Pick<BrokerParts, 'quotas'>, { principal, clientId }: RequestContext): number {
   return quotas.count === 0 ? Infinity : quotas.burstOf('consumer_byte_rate', { user: userOf(principal), clientId })
 }

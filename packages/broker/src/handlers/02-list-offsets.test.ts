@@ -57,7 +57,7 @@ async function list(client: RawClient, timestamp: number, options: Options = {})
   return [found.offset, found.timestamp, found.leaderEpoch]
 }
 
-test('the latest offset is not older than what an earlier Fetch or Produce of the connection has returned', async () => {
+test('the latest offset is never lower than an offset that an earlier Fetch or Produce on the same connection returned', async () => {
   await using opened = await open()
   const { fixture, client } = opened
   const topics = [{ name: 't', partitions: [{ partitionIndex: 0, timestamp: LATEST }] }]
@@ -78,7 +78,7 @@ test('the latest offset is not older than what an earlier Fetch or Produce of th
   assert.deepEqual([baseOffset, await latest()], [1, 2])
 })
 
-test('each special timestamp is supported from its first version', async () => {
+test('each special timestamp is supported from the request version that introduced it', async () => {
   await using opened = await open()
   await produceOne(opened.client, batchOf({ records: [{}, { timestampMs: NOW_MS + 5 }, {}] }))
   const rows: [timestamp: number, from: number, expected: [number, number, number]][] = [
@@ -210,7 +210,7 @@ test('unknown partitions and wrong leader epochs return their errors', async () 
   )
 })
 
-test('both entries of a duplicate partition are rejected, and the other partitions succeed', async () => {
+test('rejects both entries of a partition that is listed twice, and serves the other partitions', async () => {
   await using opened = await open()
   const asked = (partitionIndex: number) => ({ partitionIndex, timestamp: LATEST })
   const topics = [
@@ -229,7 +229,7 @@ test('both entries of a duplicate partition are rejected, and the other partitio
   assert.deepEqual(await errors(split), [['INVALID_REQUEST'], ['NONE'], ['INVALID_REQUEST']])
 })
 
-test('the topic authorization error takes precedence over all others', async () => {
+test('TOPIC_AUTHORIZATION_FAILED takes precedence over all other errors', async () => {
   const partitions = [
     { partitionIndex: 0, timestamp: -99 },
     { partitionIndex: 0, timestamp: LATEST },

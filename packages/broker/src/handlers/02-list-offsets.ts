@@ -132,9 +132,10 @@ async function listOne(
   if (epochError) return epochError
   if (!partition.isLeader && request.replicaId !== DEBUG_REPLICA) return 'NOT_LEADER_OR_FOLLOWER'
   if (partition.isOffline) return 'KAFKA_STORAGE_ERROR'
-  // This replica was elected while truncating its log. Its offsets will be available shortly.
+  // This replica was elected while it was truncating its log. Its offsets will be available shortly.
   if (!partition.log.isUsable) return 'NOT_LEADER_OR_FOLLOWER'
-  // A follower learns its tiered start offset from a leader, and the controller needs the follower's response to elect a leader.
+  // This check applies only to leaders. A follower learns its tiered start offset from the leader, and the controller needs the follower's
+  // response before it can elect a leader.
   if (partition.isLeader && partition.logStart.isUnknown) return 'NOT_LEADER_OR_FOLLOWER'
   const bound = boundOf(partition, request)
   const isLagging =
@@ -148,7 +149,7 @@ async function listOne(
   }
 }
 
-/** The end offset visible to the client: that of committed records for consumers, and of all records for replicas. */
+/** Returns the end offset that the client may see. Consumers see only committed records, and replicas see all records. */
 function boundOf(partition: Partition, { replicaId, isolationLevel }: Request): number {
   if (replicaId !== CONSUMER) return partition.logEndOffset
   return isolationLevel === 1 ? partition.lastStableOffset : partition.highWatermark
@@ -158,7 +159,8 @@ async function find(partition: Partition, timestamp: number, bound: number): Pro
   const { log } = partition
   switch (timestamp) {
     case LATEST: {
-      // In a follower's response, the epoch shows which replica has the newest records (replica-log-questions.ts).
+      // A follower returns the epoch of its last record, so that the controller can find the replica with the newest records
+      // (replica-log-questions.ts).
       const leaderEpoch = partition.isLeader ? partition.leaderEpoch : partition.lastRecordEpoch
       return { offset: bound, timestamp: -1, leaderEpoch }
     }

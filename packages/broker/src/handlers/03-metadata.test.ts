@@ -57,7 +57,7 @@ for (const version of VERSIONS) {
   })
 }
 
-test('all topics are requested by an empty list in version 0, and by null later', async () => {
+test('an empty topic list requests all topics in version 0, and a null list does so in later versions', async () => {
   await using broker = await withTopics('a', 'b')
   assert.equal((await ask(broker, 0, {})).topics.length, 2)
   assert.equal((await ask(broker, 1, {})).topics.length, 0)
@@ -91,7 +91,7 @@ test('the first request for a deleted topic reports it as unknown, and starts it
   assert.notEqual(broker.image().topicsByName.get('a')!.id, id)
 })
 
-test('a missing topic with an internal name is reported as internal', async () => {
+test('an unknown topic with the name of an internal topic is flagged as internal', async () => {
   await using broker = await controllerFixture()
   const topics = names('__consumer_offsets', '__consumer_offset')
   const reply = await ask(broker, 12, { topics, allowAutoTopicCreation: false })
@@ -154,18 +154,18 @@ test('a failed auto-creation is logged with its cause once a minute, however oft
   assert.deepEqual(
     [told().length, logger.lines[3]!.fields],
     [4, { event: 'topic.auto-creation-failed', others: 2 }],
-    'one line per request',
+    'one line is logged per request',
   )
 })
 
-test('internal topics are created with settings of their own', async () => {
+test('internal topics are auto-created with their own settings', async () => {
   await using broker = await controllerFixture({ settings: { 'offsets.topic.replication.factor': '1' } })
   const { topics } = await ask(broker, 12, { topics: names('__consumer_offsets') })
   assert.deepEqual([topics[0]!.isInternal, topics[0]!.partitions.length], [true, 50])
   assert.equal(broker.image().topicsByName.get('__consumer_offsets')!.configs.get('cleanup.policy'), 'compact')
 })
 
-test('topics are found by id, with the name ignored, and ids below version 12 are invalid', async () => {
+test('a lookup by topic id ignores the topic name, and is rejected below version 12', async () => {
   await using broker = await withTopics('a')
   const { id } = broker.image().topicsByName.get('a')!
   const topics = [{ topicId: id, name: null }, { topicId: 'AAAAAAAAAAAAAAAAAAAAAQ', name: null }, { name: 'zzz' }]
@@ -178,7 +178,7 @@ test('topics are found by id, with the name ignored, and ids below version 12 ar
   await assert.rejects(async () => await ask(broker, 11, { topics }), { error: 'INVALID_REQUEST' })
 })
 
-test('topics that the client may not describe are omitted from all topics, and denied by name and by id', async () => {
+test('unauthorized topics are omitted when all topics are requested, and denied when requested by name or id', async () => {
   await using broker = await withTopics('a', 'b')
   const denied: Denied = [['describe', 'topic', 'a']]
   const { id } = broker.image().topicsByName.get('a')!

@@ -1,10 +1,10 @@
 /**
  * Metadata (3): returns brokers, topics, partitions and their leaders, either for all topics or for topics given by name or id.
  *
- * A missing topic is auto-created if the request, the broker's settings and the ACLs allow it. Kafka first returns
- * UNKNOWN_TOPIC_OR_PARTITION, and the client retries. Ottla delays the response by the few milliseconds until the topic exists. If the
- * creation fails, the error is Kafka's: UNKNOWN_TOPIC_OR_PARTITION, or INVALID_TOPIC_EXCEPTION for an invalid name. The creation is charged
- * to the client's controller mutation quota, and is skipped if that quota is exceeded.
+ * An unknown topic is auto-created if the request, the broker's settings and the ACLs allow it. Kafka first returns
+ * UNKNOWN_TOPIC_OR_PARTITION, and the client retries. Ottla instead delays the response for the few milliseconds until the topic exists. If
+ * the creation fails, Ottla returns the same error as Kafka: UNKNOWN_TOPIC_OR_PARTITION, or INVALID_TOPIC_EXCEPTION for an invalid name.
+ * The creation is charged to the client's controller mutation quota, and is skipped if that quota is exceeded.
  *
  * The first request for a deleted topic receives the same response as from Kafka, so that the application that deleted the topic sees that
  * it is gone.
@@ -48,9 +48,12 @@ type Response = ResponseInputOf<typeof Metadata>
 type TopicReply = NonNullable<Response['topics']>[number]
 type PartitionReply = NonNullable<TopicReply['partitions']>[number]
 
-/** The maximum wait for auto-creation. The connection's next requests, including Produce and Fetch, wait for this response. */
+/**
+ * The maximum time to wait for auto-creation. It is short, because later requests on the connection, including Produce and Fetch, wait for
+ * this response.
+ */
 const CREATE_MS_MAX = 1000
-/** Topics are created in groups of this size, because each takes time and brokers serve other requests between the groups. */
+/** The maximum number of topics created in one batch. Each topic takes time to create, and brokers serve other requests between batches. */
 const CREATED_AT_ONCE_MAX = 100
 /**
  * The minimum interval between two log lines for the same topic that cannot be created, and the maximum number of topics tracked for this
@@ -153,7 +156,7 @@ interface Rejected {
 class MissingTopics {
   readonly #parts: Parts
   readonly #inFlight = new Map<string, Promise<void>>()
-  /** Time of the last log line for each topic. */
+  /** The time at which a failure was last logged for each topic. */
   readonly #loggedMs = new Map<string, number>()
 
   constructor(parts: Parts) {
@@ -203,8 +206,8 @@ class MissingTopics {
   }
 
   /**
-   * Logs the cause, because the client sees only that the topics do not exist, and retries several times per second. It may request
-   * thousands of topics, so one line summarizes them.
+   * Logs why the creation failed, because the client sees only that the topics do not exist. The client retries several times per second
+   * and may request thousands of topics, so a single line summarizes the failures.
    */
   #logFailures(rejected: readonly Rejected[]): void {
     const [first, ...others] = rejected.filter(({ name, rejection }) => this.#isNews(name, rejection))

@@ -23,7 +23,7 @@ test('offsets are committed and fetched in every version', async () => {
   }
 })
 
-test('rejected partitions do not block the others', async () => {
+test('a rejected partition does not prevent the offsets of other partitions from being committed', async () => {
   await using fixture = await GroupFixture.open()
   const topics = [
     { name: 'missing', partitions: [partition(0)] },
@@ -66,7 +66,7 @@ async function rejected(options: { version?: number; denied?: Parameters<typeof 
   return errorName(reply.topics[0]!.partitions[0]!.errorCode)
 }
 
-test('unauthorized topics and unknown topic ids do not reach the coordinator', async () => {
+test('offsets for unauthorized topics and unknown topic ids are not passed to the coordinator', async () => {
   assert.equal(await rejected({ denied: [['read', 'topic', 't']] }), 'TOPIC_AUTHORIZATION_FAILED')
   assert.equal(await rejected({ denied: [['read', 'topic', 'u']], topic: { name: 'u' } }), 'TOPIC_AUTHORIZATION_FAILED')
   assert.equal(await rejected({ version: 10, topic: { topicId: 'AAAAAAAAAAAAAAAAAAAABQ' } }), 'UNKNOWN_TOPIC_ID')
@@ -81,7 +81,7 @@ test('a request for an unauthorized group does not reach the coordinator', async
   })
 })
 
-test('an offset that is committed by name is stored with the topic’s id, as a later topic may have the same name', async () => {
+test('an offset committed by topic name is stored with the topic id, because the topic may be recreated with the same name', async () => {
   for (const version of [2, 9, 10]) {
     const stored: unknown[] = []
     const commitOffsets = ({ request: { topics } }: CommitCall) => {

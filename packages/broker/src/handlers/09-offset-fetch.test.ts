@@ -25,7 +25,7 @@ test('offsets are returned with epoch and metadata, and missing offsets as -1, i
   }
 })
 
-test('a request without topics returns all topics, from version 2 on', async () => {
+test('from version 2, a request without a topic list returns the offsets of all topics', async () => {
   await using fixture = await GroupFixture.open()
   await fixture.commit(6, { 1: 7, 2: 8 })
   for (let version = 2; version <= 10; version++) {
@@ -78,7 +78,7 @@ async function fetch(version: number, request: object, denied: Denied = []) {
   return { asked, reply }
 }
 
-test('unauthorized topics are omitted from all topics, and denied when requested explicitly', async () => {
+test('unauthorized topics are omitted when all offsets are requested, and denied when requested explicitly', async () => {
   const denied = [['describe', 'topic', 'b']] as const
   const all = await fetch(8, { groups: [{ groupId: 'g', topics: null }] }, denied)
   assert.deepEqual(
@@ -93,7 +93,7 @@ test('unauthorized topics are omitted from all topics, and denied when requested
   assert.equal(a!.name, 'a')
 })
 
-test('unknown topic ids are rejected, and deleted topics are omitted from all topics', async () => {
+test('unknown topic ids are rejected, and deleted topics are omitted when all offsets are requested', async () => {
   const topics = ['b', 'a'].map((name) => ({ topicId: topicIdOf(name), partitionIndexes: [0] }))
   const named = await fetch(10, { groups: [{ groupId: 'g', topics }] })
   assert.deepEqual(named.asked, [['a']])
@@ -107,7 +107,7 @@ test('unknown topic ids are rejected, and deleted topics are omitted from all to
   )
 })
 
-test('a group that the client may not describe fails individually, in the error field of the version', async () => {
+test('only the unauthorized group of a request fails, and the error is in the field that the request version defines', async () => {
   const denied = [['describe', 'group', 'g']] as const
   const topics = [{ name: 'a', partitionIndexes: [3] }]
   const rejected = 'GROUP_AUTHORIZATION_FAILED'
@@ -148,7 +148,7 @@ test('a top-level failure can be encoded in every version', () => {
   assert.equal(failedReply(request, { code: -1, message: '', version: 8 }).groups![0]!.errorCode, -1)
 })
 
-test('a request by name refers to the current topic of that name, not a deleted one', async () => {
+test('a request by topic name returns the offsets of the current topic, not those of a deleted topic with the same name', async () => {
   const asked: unknown[] = []
   const fetchOffsets = ({ groupId, topics }: { groupId: string; topics: { name: string; topicId: string }[] }) => {
     asked.push(...topics.map(({ name, topicId }) => [name, topicId]))

@@ -25,7 +25,7 @@ type AskedTopic = NonNullable<AskedGroup['topics']>[number]
 type GroupReply = NonNullable<Response['groups']>[number]
 type TopicReply = GroupReply['topics'][number]
 
-/** The first versions with a group-level error, with several groups, and with topic ids. */
+/** The first versions that support a group-level error, several groups per request, and topic ids, respectively. */
 const GROUP_ERROR_FROM = 2
 const BATCHES_FROM = 8
 const IDS_FROM = 10
@@ -80,13 +80,13 @@ async function fetchGroup(
     return await fetch(parts, context, { request, group })
   } catch (error) {
     if (!(error instanceof ProtocolError)) throw error
-    // As in Kafka: older Java consumers handle only NOT_COORDINATOR here, and treat the other error as fatal.
+    // As in Kafka, return NOT_COORDINATOR, because older Java consumers treat COORDINATOR_NOT_AVAILABLE as fatal here.
     const reported = error.error === 'COORDINATOR_NOT_AVAILABLE' ? 'NOT_COORDINATOR' : error.error
     return groupError(context, group, reported)
   }
 }
 
-/** Topics that the client may not describe are omitted, as if the group had no offsets for them. */
+/** Returns all offsets of the group. Topics that the client may not describe are omitted, as if the group had no offsets for them. */
 async function fetchAll(
   { groups, image }: Pick<BrokerParts, 'groups' | 'image'>,
   context: RequestContext,
@@ -122,7 +122,10 @@ async function fetchNamed(
   }
 }
 
-/** Resolves the name of a topic given by id, and the id of a topic given by name, because a deleted topic may have had the same name. */
+/**
+ * Resolves the name of a topic that is given by id. Also resolves the id of a topic that is given by name, because a deleted topic may have
+ * had the same name.
+ */
 function checkTopic(
   image: MetadataImage,
   context: RequestContext,

@@ -23,7 +23,7 @@ async function find(version: number, keyType: number, keys: readonly string[], d
   return call(handler, { version, request, denied })
 }
 
-test('the coordinator of a group is the leader of its partition, in every version', async () => {
+test('the coordinator of a group is the leader of the group’s offsets topic partition, in every version', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0 })
   using client = await RawClient.connect(broker.port)
   for (let version = 0; version <= 6; version++) {
@@ -36,7 +36,7 @@ test('the coordinator of a group is the leader of its partition, in every versio
   assert.deepEqual([topics[0]!.partitions.length, topics[0]!.isInternal], [50, true])
 })
 
-test('without the internal topic, every key returns COORDINATOR_NOT_AVAILABLE', async () => {
+test('returns COORDINATOR_NOT_AVAILABLE for every key if the internal topic cannot be created', async () => {
   for (let version = 0; version <= 6; version++) {
     for (const keyType of [0]) {
       const reply = await find(version, keyType, ['a', 'b'])
@@ -71,7 +71,7 @@ test('the transaction state topic is created on first use', async () => {
   }
 })
 
-test('a coordinator that is not available yet is not logged', async () => {
+test('logs nothing if the coordinator is not available yet', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   await client.ask(FindCoordinator, 6, { keyType: 2, coordinatorKeys: [SHARE_KEY] })
@@ -85,14 +85,14 @@ test('a request without keys returns no coordinators', async () => {
   assert.deepEqual((await find(4, 0, [])).coordinators, [])
 })
 
-test('an unknown key type is an invalid request', async () => {
+test('rejects an unknown key type with INVALID_REQUEST', async () => {
   for (const keyType of [3, -1, 127]) {
     assert.equal(errorName((await find(3, keyType, ['a'])).errorCode), 'INVALID_REQUEST')
     assert.deepEqual(errorsOf((await find(6, keyType, ['a'])).coordinators), ['INVALID_REQUEST'])
   }
 })
 
-test('share-partitions have coordinators from version 6, under three-part keys', async () => {
+test('from version 6, returns the share coordinator for a key that consists of group id, topic id and partition', async () => {
   assert.deepEqual(errorsOf((await find(5, 2, [SHARE_KEY])).coordinators), ['INVALID_REQUEST'])
   const keys = [
     SHARE_KEY,

@@ -1,7 +1,7 @@
 /**
  * FindCoordinator (10): finds the coordinators of groups, transactional ids and share-partitions. Any broker can respond, because the
  * coordinator is the leader of the partition that the key maps to. While the internal topic is being created, Kafka returns
- * COORDINATOR_NOT_AVAILABLE; Ottla waits for the topic. Only brokers request the coordinators of share-partitions.
+ * COORDINATOR_NOT_AVAILABLE, whereas Ottla waits for the topic. Only brokers request the coordinators of share-partitions.
  */
 
 import { endpointOf, type MetadataImage, type PartitionImage } from '@ottla/metadata'
@@ -20,10 +20,10 @@ type Response = ResponseInputOf<typeof FindCoordinator>
 const GROUP = 0
 const TRANSACTION = 1
 const SHARE = 2
-/** The first versions with several keys in a request, and with share groups. */
+/** The first versions that support several keys per request, and share groups, respectively. */
 const BATCHES_FROM = 4
 const SHARE_FROM = 6
-/** `group:topicUuid:partition` */
+/** Matches a share-partition key, which has the form `group:topicUuid:partition`. */
 const SHARE_KEY = /^.+:[A-Za-z0-9_-]{22}:\d+$/
 
 interface Found {
@@ -46,7 +46,10 @@ export function findCoordinator(parts: Parts): ServedApi<typeof FindCoordinator>
   )
 }
 
-/** On success the error message is Kafka's: NONE for a single key, and empty in a batch. */
+/**
+ * Builds the response for the request version. As in Kafka, the error message on success is "NONE" for a single key, and empty in a batched
+ * response.
+ */
 function shaped({ apiVersion }: RequestContext, keys: readonly string[], places: readonly Found[]): Response {
   if (apiVersion < BATCHES_FROM) {
     const [{ error, ...place }] = places as [Found]
@@ -95,7 +98,7 @@ function failedReply({ coordinatorKeys }: Request, { code, message, version }: F
   return version >= BATCHES_FROM ? { coordinators: coordinatorKeys.map((key) => ({ key, ...unknown })) } : unknown
 }
 
-/** Whether the response has an error worth logging. A coordinator that is not available yet is normal. */
+/** Whether the response contains an error that should be logged. A coordinator that is not available yet is normal, and is not logged. */
 function hasPermanentError(reply: Response): boolean {
   const errors = [reply.errorCode ?? 0, ...(reply.coordinators ?? []).map(({ errorCode }) => errorCode)]
   return errors.some((code) => code !== 0 && code !== errorCode('COORDINATOR_NOT_AVAILABLE'))

@@ -16,7 +16,7 @@ const STORELESS =
 
 export function describeRemoteLogs(parts: Pick<BrokerParts, 'partitions'>): ServedApi<typeof DescribeRemoteLogs> {
   const handle: Handler<Request, Response> = (context, { topic }) => {
-    // Requires the same permission as DescribeLogDirs.
+    // This API requires the same permission as DescribeLogDirs.
     if (!context.authorize('describe', 'cluster', CLUSTER_RESOURCE_NAME)) {
       return { errorCode: errorCode('CLUSTER_AUTHORIZATION_FAILED'), partitions: [] }
     }

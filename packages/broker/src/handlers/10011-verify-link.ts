@@ -12,7 +12,7 @@ type Response = ResponseInputOf<typeof VerifyLink>
 
 export function verifyLink(parts: Pick<BrokerParts, 'verifyLink'>): ServedApi<typeof VerifyLink> {
   const handle: Handler<Request, Response> = async (context, request) => {
-    // The response reveals topics, groups, ACLs and quotas of both clusters.
+    // Both permissions are required, because the response reveals the topics, groups, ACLs and quotas of both clusters.
     const operations = ['describe', 'describeConfigs'] as const
     if (!operations.every((operation) => context.authorize(operation, 'cluster', CLUSTER_RESOURCE_NAME))) {
       return failed(new ProtocolError('CLUSTER_AUTHORIZATION_FAILED'))

@@ -49,7 +49,7 @@ test('a member joins, syncs, heartbeats and leaves in every version', async () =
   }
 })
 
-test('a waiting join delays only later requests of its own connection', async () => {
+test('a pending JoinGroup blocks only later requests on the same connection', async () => {
   await using fixture = await GroupFixture.open()
   const { client, base } = fixture
   const { memberId, generationId } = await fixture.member()
@@ -113,12 +113,12 @@ test('from version 5, a SyncGroup without protocol type or name is rejected for 
   assert.equal(await errorIn(4, {}), 'UNKNOWN_MEMBER_ID')
 })
 
-test('a broker that shuts down responds to pending joins', async () => {
+test('a broker that shuts down responds to pending JoinGroup requests', async () => {
   const fixture = await GroupFixture.open({ 'group.initial.rebalance.delay.ms': '60000' })
   const { client } = fixture
   client.send(JoinGroup, 3, { ...JOIN, rebalanceTimeoutMs: 300_000, protocols: PROTOCOLS })
   using other = await fixture.base.connect()
-  // Requests on two connections are read in any order, so send this one after the join has been read.
+  // Requests on different connections are read in any order, so send this request only after the JoinGroup has been read.
   for (let waits = false; !waits; ) waits = (await phaseOf(other)) === 'PreparingRebalance'
   const stopped = fixture.base[Symbol.asyncDispose]()
   const reply = await client.receive(JoinGroup, 3)

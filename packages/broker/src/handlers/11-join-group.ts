@@ -1,6 +1,6 @@
 /**
- * JoinGroup (11): joins a classic group and takes part in its rebalance. The response is sent through the ticket when all members have
- * joined, which may take minutes: see `announceGeneration` in coordinator/group/classic/rebalance.ts.
+ * JoinGroup (11): joins a classic group and takes part in its rebalance. The response is deferred (through the request's ticket) until all
+ * members have joined, which may take minutes. See `announceGeneration` in coordinator/group/classic/rebalance.ts.
  */
 
 import { errorName } from '@ottla/protocol'
@@ -24,7 +24,7 @@ export function joinGroup({ groups }: Pick<BrokerParts, 'groups'>): ServedApi<ty
       const caller = callerOf(context)
       return groups.ask(groupId, (machine, ticket, nowMs) => machine.join({ request, caller, ticket }, nowMs))
     },
-    // The response to a request that is rejected here or fails in the coordinator.
+    // This builds the response to a request that is rejected by this handler or fails in the coordinator.
     ({ memberId }, { code, version }) => joinRejection(version, errorName(code), memberId),
     neverLogged,
   )

@@ -46,7 +46,7 @@ test('groups are listed in every version, with a state filter from version 4 and
   assert.deepEqual(await list(5, { statesFilter: [], typesFilter: ['consumer'] }), [])
 })
 
-test('empty groups are deleted in every version, with their offsets; others are not', async () => {
+test('deletes empty groups and their offsets in every version, and does not delete other groups', async () => {
   await using fixture = await GroupFixture.open()
   await fixture.member('busy')
   for (let version = 0; version <= 2; version++) {
@@ -63,7 +63,7 @@ test('empty groups are deleted in every version, with their offsets; others are 
 
 const named = (groupId: string) => ({ groupId, protocolType: '', groupState: 'Empty', groupType: 'classic' })
 
-test('a client that may not describe the cluster sees the groups that it may describe', async () => {
+test('a client without Describe on the cluster lists only the groups that it may describe', async () => {
   const parts = { groups: { list: async () => [named('a'), named('b')] } } as never
   const ask = async (denied: Parameters<typeof call>[1]['denied'] & object) => {
     const { groups } = await call(listGroups(parts), { version: 5, request: {}, denied })
@@ -100,7 +100,7 @@ test('requests for unauthorized groups do not reach the coordinator', async () =
   )
 })
 
-test('an unavailable group does not affect the others', async () => {
+test('an unavailable group does not affect the other groups in the request', async () => {
   const deleteGroup = async (groupId: string) => {
     if (groupId === 'b') throw new ProtocolError('NOT_COORDINATOR')
     return { groupId, errorCode: 0 }

@@ -14,7 +14,7 @@ async function open(settings: Settings = {}) {
   return { fixture, client: await fixture.connect(), [Symbol.asyncDispose]: () => fixture[Symbol.asyncDispose]() }
 }
 
-test('every version lists the same APIs, and Produce from version 0 on for old librdkafka', async () => {
+test('every version lists the same APIs, and advertises Produce from version 0 for compatibility with old librdkafka', async () => {
   await using opened = await open()
   for (let version = 0; version <= 5; version++) {
     const reply = await opened.client.ask(ApiVersions, version, version >= 3 ? HELLO : {})
@@ -41,7 +41,7 @@ test('an unstable version is listed and served only if the operator has enabled 
   assert.ok([...all.keys()].some((key) => unstable.includes(key)))
 })
 
-test('an invalid client software name or version is an invalid request', async () => {
+test('rejects an invalid client software name or version with INVALID_REQUEST', async () => {
   await using opened = await open()
   const good = ['a', 'a-b.c', '9', 'librdkafka', 'apache-kafka-java']
   const bad = ['', '-a', 'a-', '.a', 'a b', 'a_b', 'ä', 'a/b']
@@ -58,7 +58,7 @@ test('an invalid client software name or version is an invalid request', async (
   }
 })
 
-test('supported and finalized features are listed, and features with a lowest level of 0 from version 4 on', async () => {
+test('lists supported and finalized features, and includes features with a minimum level of 0 only from version 4', async () => {
   await using opened = await open()
   for (let version = 0; version <= 5; version++) {
     const reply = await opened.client.ask(ApiVersions, version, version >= 3 ? HELLO : {})
@@ -76,7 +76,7 @@ test('supported and finalized features are listed, and features with a lowest le
   }
 })
 
-test('a client that expects another broker or cluster at the address is asked to rebootstrap', async () => {
+test('a client that expects a different broker or cluster at this address receives REBOOTSTRAP_REQUIRED', async () => {
   await using opened = await open()
   const { clusterId, brokers } = await opened.client.ask(DescribeCluster, 0, {
     includeClusterAuthorizedOperations: false,
@@ -94,7 +94,7 @@ test('a client that expects another broker or cluster at the address is asked to
   assert.equal(await told({ nodeId }), 'INVALID_REQUEST')
 })
 
-test('a newer client receives the supported versions and continues', async () => {
+test('a client that sends an unsupported newer version receives the supported versions, and can retry on the same connection', async () => {
   await using opened = await open()
   const request = Buffer.from('0000000c0012006300000007ffff0000', 'hex')
   opened.client.write(request)

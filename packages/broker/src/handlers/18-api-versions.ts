@@ -21,7 +21,7 @@ const SOFTWARE = /^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$/
 /** Before version 4 a feature whose lowest level is 0 cannot be sent (KIP-584). */
 const ZERO_LEVELS_FROM = 4
 const API_VERSIONS_KEY = 18
-/** Sent by a client that does not know which node is at the address (KIP-1242). */
+/** The node id that a client sends if it does not know which node is at the address (KIP-1242). */
 const NO_NODE = -1
 /** Ottla's own APIs have keys above this value, well beyond any that Kafka may assign. */
 const KAFKA_KEY_MAX = 9_999
@@ -64,7 +64,7 @@ export function apiVersions(
       knowsCaller: caller !== null,
     }
   }
-  // Exempt from quotas, because brokers also send this request before they can be distinguished from clients.
+  // ApiVersions is exempt from quotas, because other brokers also send it before they can be distinguished from clients.
   return { ...serve(ApiVersions, handle, (_, { code }) => ({ errorCode: code, apiKeys: [] })), bytesQuota: () => null }
 }
 
@@ -78,7 +78,7 @@ function addressMismatch(
   return clusterId === image().clusterId && nodeId === brokerId ? null : 'REBOOTSTRAP_REQUIRED'
 }
 
-/** Omits inter-broker APIs, and omits Ottla's own APIs unless the client is Ottla's. */
+/** Returns the APIs to advertise. Inter-broker APIs are omitted, and Ottla's own APIs are included only for Ottla's client. */
 function advertised(served: readonly Versions[], software: string): Response['apiKeys'] {
   const keyMax = software === OWN_CLIENT ? Number.POSITIVE_INFINITY : KAFKA_KEY_MAX
   const forClients = served.filter(({ api }) => api.listeners.includes('broker') && api.key <= keyMax)

@@ -47,7 +47,7 @@ for (const version of [2, 3, 4, 5, 6, 7]) {
   })
 }
 
-test('each topic has its own error, and a duplicate topic is rejected once', async () => {
+test('returns a separate error for each topic, and a single error for a topic that is listed twice', async () => {
   await using broker = await controllerFixture()
   await ask(broker, 7, [topic('there')])
   const { topics } = await ask(broker, 7, [
@@ -72,7 +72,7 @@ test('each topic has its own error, and a duplicate topic is rejected once', asy
   assert.notEqual(topics[1]!.errorMessage, null)
 })
 
-test('settings are hidden from a client that may not describe them', async () => {
+test('omits the topic’s settings from the response if the client may not describe them', async () => {
   await using broker = await controllerFixture()
   const { topics } = await ask(broker, 7, [topic('a')], { denied: [['describeConfigs', 'topic', 'a']] })
   assert.deepEqual([topics[0]!.topicConfigErrorCode, topics[0]!.numPartitions, topics[0]!.configs], [29, -1, []])

@@ -35,7 +35,7 @@ function ask(broker: Asked, version: number, request: object, denied: Denied = [
 const named = (name: string) => ({ name, topicId: ZERO_UUID })
 
 for (const version of [1, 2, 3, 4, 5]) {
-  test(`version ${version} deletes by name`, async () => {
+  test(`version ${version} deletes a topic by name`, async () => {
     await using broker = await withTopics(['a', 'b'])
     const { responses } = await ask(broker, version, { topicNames: ['a', 'missing'] })
     assert.deepEqual(
@@ -70,7 +70,7 @@ test('a client that may not delete a topic cannot resolve its id to a name', asy
   }
 })
 
-test('version 6 deletes by name or id, and returns both', async () => {
+test('version 6 deletes a topic by name or id, and returns both the name and the id', async () => {
   await using broker = await withTopics(['a', 'b'])
   const [a, b] = ['a', 'b'].map((name) => broker.image().topicsByName.get(name)!.id)
   const unknown = 'AAAAAAAAAAAAAAAAAAAAAQ'
@@ -97,7 +97,7 @@ test('a topic that was created through another broker a moment ago can be delete
   assert.equal(image().topicsById.size, 0)
 })
 
-test('a topic listed twice, even by name and by id, is rejected once', async () => {
+test('a topic that is listed twice gets a single error, even if it is listed once by name and once by id', async () => {
   await using broker = await withTopics(['a'])
   const topicId = broker.image().topicsByName.get('a')!.id
   const { responses } = await ask(broker, 6, { topics: [named('a'), { topicId }, named('x'), named('x')] })
@@ -105,14 +105,14 @@ test('a topic listed twice, even by name and by id, is rejected once', async () 
   assert.equal(broker.image().topicsById.size, 1)
 })
 
-test('specifying both name and id, or neither, is an invalid request', async () => {
+test('rejects a topic with both a name and an id, or with neither, with INVALID_REQUEST', async () => {
   await using broker = await withTopics(['a'])
   const topicId = broker.image().topicsByName.get('a')!.id
   const { responses } = await ask(broker, 6, { topics: [{ name: 'a', topicId }, { topicId: ZERO_UUID }] })
   assert.deepEqual(errorsOf(responses), ['INVALID_REQUEST', 'INVALID_REQUEST'])
 })
 
-test('a broker with topic deletion disabled returns the error of the request version', async () => {
+test('if topic deletion is disabled, the broker returns the error code that the request version supports', async () => {
   await using broker = await withTopics(['a'], { 'delete.topic.enable': 'false' })
   assert.deepEqual(errorsOf((await ask(broker, 3, { topicNames: ['a'] })).responses), ['TOPIC_DELETION_DISABLED'])
   assert.deepEqual(errorsOf((await ask(broker, 2, { topicNames: ['a'] })).responses), ['INVALID_REQUEST'])

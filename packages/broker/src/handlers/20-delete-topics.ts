@@ -1,6 +1,6 @@
 /**
- * DeleteTopics (20): deletes topics by name or, from version 6, by id. Internal topics can be deleted. Responds when the topics are gone
- * from this broker's metadata; their files are removed later. Unlike Kafka's, the response preserves the order of the request.
+ * DeleteTopics (20): deletes topics by name or, from version 6, by id. Internal topics can be deleted. The handler responds once the topics
+ * are gone from this broker's metadata, and their files are removed later. Unlike in Kafka, the response lists the topics in request order.
  */
 
 import { type MetadataImage, type TopicImage, type Uuid, ZERO_UUID } from '@ottla/metadata'
@@ -21,7 +21,10 @@ type Parts = Pick<BrokerParts, 'controllerAs' | 'config' | 'image' | 'newestImag
 /** The first version in which a client that exceeds its controller mutation quota is rejected. */
 const STRICT_SINCE = 5
 
-/** A request may list thousands of topics, and capturing an error's stack trace costs more than all other work per topic. */
+/**
+ * This error is shared, because a request may list thousands of topics, and capturing a stack trace costs more than all other work per
+ * topic.
+ */
 const DENIED = errorWithoutStack('TOPIC_AUTHORIZATION_FAILED')
 const MISSING = errorWithoutStack('UNKNOWN_TOPIC_OR_PARTITION')
 
@@ -70,7 +73,7 @@ function deletionDisabled({ apiVersion }: RequestContext): ProtocolError {
     : new ProtocolError('INVALID_REQUEST', 'Topic deletion is disabled.')
 }
 
-/** A missing topic may just have been created through another broker, so it is looked up again in the latest image. */
+/** Looks up unknown topics again in the latest image, because they may just have been created through another broker. */
 async function judgeOnNewest(parts: Parts, context: RequestContext, targets: readonly Target[]): Promise<Verdict[]> {
   const verdicts = judge(parts.image(), context, targets)
   return verdicts.some(isUnknown) ? judge(await parts.newestImage(), context, targets) : verdicts
@@ -93,11 +96,14 @@ function judge(image: MetadataImage, context: RequestContext, targets: readonly 
       name: same.find(({ name }) => name !== null)?.name ?? null,
       topicId: same.find(({ topicId }) => topicId !== ZERO_UUID)?.topicId ?? ZERO_UUID,
     }
-    return [{ shown, outcome: new ProtocolError('INVALID_REQUEST', 'The topic is named more than once.') }]
+    return [{ shown, outcome: new ProtocolError('INVALID_REQUEST', 'The request lists the topic more than once.') }]
   })
 }
 
-/** If a request lists a topic both by name and by id, the duplicate error would reveal the name that belongs to the id. */
+/**
+ * Whether to hide the topic's name. If a request lists a topic both by name and by id, the duplicate error would otherwise reveal the name
+ * that belongs to the id.
+ */
 function mustHideName(image: MetadataImage, context: RequestContext, same: readonly Target[]): boolean {
   const names = new Set(same.map(({ name }) => name))
   const topic = image.topicsById.get(same.find(({ name }) => name === null)?.topicId ?? ZERO_UUID)

@@ -60,7 +60,7 @@ test('an offset at or below the log start offset changes nothing and succeeds', 
   assert.equal(await remove(opened.client, 2), 6)
 })
 
-test('-1 means the high watermark; offsets above it or below -1 are out of range', async () => {
+test('offset -1 means the high watermark, and offsets above the high watermark or below -1 are out of range', async () => {
   await using opened = await open()
   const { client } = opened
   assert.equal(await remove(client, 11), 'OFFSET_OUT_OF_RANGE')
@@ -93,17 +93,21 @@ test('unknown partitions, internal topics and compacted topics are rejected', as
   assert.equal(
     await remove(client, 0, { topic: '__consumer_offsets' }),
     'INVALID_TOPIC_EXCEPTION',
-    'checked before the cleanup policy',
+    'this is checked before the cleanup policy',
   )
   await fixture.createTopic(client, 'compacted', { configs: { 'cleanup.policy': 'compact' } })
-  assert.equal(await remove(client, 99, { topic: 'compacted' }), 'POLICY_VIOLATION', 'checked before the offset')
+  assert.equal(
+    await remove(client, 99, { topic: 'compacted' }),
+    'POLICY_VIOLATION',
+    'the cleanup policy is checked before the offset',
+  )
   await fixture.createTopic(client, 'both', { configs: { 'cleanup.policy': 'compact,delete' } })
   assert.equal(await remove(client, -1, { topic: 'both' }), 0)
   await fixture.createTopic(client, 'protected', { configs: { 'deletion.protection': 'true' } })
   assert.equal(await remove(client, -1, { topic: 'protected' }), 'POLICY_VIOLATION')
 })
 
-test('failed partitions do not block the others', async () => {
+test('an error in one partition does not affect the other partitions', async () => {
   await using opened = await open()
   const partitions = [5, 99, -2].map((offset, i) => ({ partitionIndex: i === 2 ? 1 : 0, offset }))
   const topics = [
@@ -164,7 +168,7 @@ class Leader {
   }
 }
 
-test('DeleteRecords waits for followers up to the requested offset, not up to the log start', async () => {
+test('DeleteRecords waits until followers have deleted up to the requested offset, not up to the leader’s log start offset', async () => {
   const timers = new FakeTime()
   assert.equal(await deletedEverywhere(new Leader(), { offset: 40, timeoutMs: TIMEOUT_MS, timers }), 50)
   const leader = new Leader()

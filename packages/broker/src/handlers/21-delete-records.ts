@@ -16,7 +16,7 @@ import type { BrokerParts } from './request/broker-parts.ts'
 import type { RequestContext } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
-/** The polling interval. Polling is needed because the partition does not change when an out-of-sync replica dies. */
+/** The polling interval. Polling is needed because the partition does not notify its waiters when an out-of-sync replica dies. */
 const CHECK_AGAIN_MS = 500
 
 type Request = RequestOf<typeof DeleteRecords>
@@ -99,7 +99,7 @@ export async function deletedEverywhere(
     else if (partition.isOffline) done.reject(new ProtocolError('KAFKA_STORAGE_ERROR'))
     else if (partition.lowWatermark >= offset) done.resolve()
   }
-  // Called when a follower reports a new offset, and when the partition changes.
+  // The waiter is woken when a follower reports a new offset, and when the partition changes.
   const waiter: PartitionListener = { isFollower: true, wake: check }
   partition.waiters.add(waiter)
   const late = timers.after(timeoutMs, () => done.reject(new ProtocolError('REQUEST_TIMED_OUT')))

@@ -52,7 +52,7 @@ async function errorOf(request: object, options: ErrorOptions = {}) {
   return errorName(reply.errorCode)
 }
 
-test('a producer id without an epoch or vice versa, and an empty transactional id, are invalid', async () => {
+test('rejects a producer id without an epoch, an epoch without a producer id, and an empty transactional id', async () => {
   assert.equal(await errorOf({ transactionalId: '' }), 'INVALID_REQUEST')
   assert.equal(await errorOf({ producerId: 5, producerEpoch: -1 }), 'INVALID_REQUEST')
   assert.equal(await errorOf({ producerId: -1, producerEpoch: 5 }), 'INVALID_REQUEST')
@@ -60,7 +60,7 @@ test('a producer id without an epoch or vice versa, and an empty transactional i
   assert.equal(await errorOf({ transactionalId: 'x', producerId: 5 }), 'INVALID_REQUEST')
 })
 
-test('the transaction timeout must be within the broker’s limit, and a fenced producer receives the error of its version', async () => {
+test('rejects a transaction timeout above the broker’s limit, and returns the version’s error code to a fenced producer', async () => {
   for (const transactionTimeoutMs of [0, -1, 900_001]) {
     assert.equal(await errorOf({ transactionalId: 'x', transactionTimeoutMs }), 'INVALID_TRANSACTION_TIMEOUT')
   }
@@ -68,7 +68,7 @@ test('the transaction timeout must be within the broker’s limit, and a fenced 
   assert.equal(await errorOf({ transactionalId: 'x' }, { version: 4 }), 'PRODUCER_FENCED')
 })
 
-test('authorization is checked first', async () => {
+test('authorization is checked before the request is validated', async () => {
   const cluster: Denied = [
     ['idempotentWrite', 'cluster', 'kafka-cluster'],
     ['write', 'topic', '*'],
@@ -81,7 +81,7 @@ test('authorization is checked first', async () => {
   )
 })
 
-test('a transaction without a timeout requires its own permission', async () => {
+test('a transaction without a timeout requires an additional permission', async () => {
   const request = { transactionalId: 'x', enable2Pc: true }
   const settings = { 'transaction.two.phase.commit.enable': 'true' }
   const denied: Denied = [['twoPhaseCommit', 'transactionalId', 'x']]

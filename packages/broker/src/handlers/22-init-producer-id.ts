@@ -19,7 +19,7 @@ type Parts = Pick<BrokerParts, 'producerIds' | 'transactions' | 'config'>
 
 /** The first version that supports PRODUCER_FENCED. */
 const FENCED_FROM = 4
-/** The timeout of a two-phase commit, which an external coordinator ends. */
+/** The timeout of a transaction that uses two-phase commit. It never expires, because an external coordinator ends the transaction. */
 const NO_TIMEOUT_MS = 2_147_483_647
 
 export function initProducerId(parts: Parts): ServedApi<typeof InitProducerId> {
@@ -59,7 +59,7 @@ function check(parts: Parts, context: RequestContext, request: Request): ErrorNa
   if (transactionalId !== null && !context.authorize('write', 'transactionalId', transactionalId)) {
     return 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED'
   }
-  // Such a transaction never times out, so it can block consumers indefinitely.
+  // A two-phase commit transaction never times out and can block consumers indefinitely, so it requires its own permission.
   if (
     enable2Pc &&
     transactionalId !== null &&

@@ -24,7 +24,7 @@ async function open() {
   return { fixture, ask, [Symbol.asyncDispose]: () => fixture[Symbol.asyncDispose]() }
 }
 
-test('the current epoch ends at the end of the log, in every version', async () => {
+test('returns the log end offset for the current leader epoch, in every version', async () => {
   await using opened = await open()
   for (let version = 2; version <= 4; version++) assert.deepEqual(await opened.ask(0, { version }), ['NONE', 0, 3])
 })
@@ -35,7 +35,7 @@ test('an unknown epoch returns no offset and no error', async () => {
   assert.deepEqual(await opened.ask(-1), ['NONE', -1, -1])
 })
 
-test('unknown partitions and leader epochs return their errors', async () => {
+test('returns an error for an unknown partition or an unknown current leader epoch', async () => {
   await using opened = await open()
   assert.deepEqual(await opened.ask(0, { topic: 'none' }), ['UNKNOWN_TOPIC_OR_PARTITION', -1, -1])
   assert.deepEqual(await opened.ask(0, { partition: 5 }), ['UNKNOWN_TOPIC_OR_PARTITION', -1, -1])

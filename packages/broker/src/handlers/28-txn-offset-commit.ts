@@ -22,7 +22,10 @@ type Parts = Pick<BrokerParts, 'groups' | 'image' | 'leaderTransactions'>
 
 /** Clients below this version may crash on COORDINATOR_LOAD_IN_PROGRESS (KAFKA-7296). */
 const LOADING_FROM = 2
-/** The first versions in which a client supports TRANSACTION_ABORTABLE, and in which it relies on the coordinator to add the partition. */
+/**
+ * The first versions in which a client supports TRANSACTION_ABORTABLE, and in which it relies on the coordinator to add the offsets
+ * partition to the transaction, respectively.
+ */
 const ABORTABLE_FROM = 4
 const BY_LEADER_FROM = 5
 /** The first version that identifies topics by id. */

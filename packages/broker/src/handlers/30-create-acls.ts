@@ -1,6 +1,6 @@
 /**
  * CreateAcls (30): creates ACLs. Valid ACLs are created even if others are rejected. Unlike Kafka, Ottla rejects a host or principal that
- * no client can have, because a deny rule that matches no client would be noticed too late.
+ * cannot match any client, because an operator would notice an ineffective DENY rule too late.
  */
 import {
   ACL_OPERATIONS,
@@ -50,7 +50,7 @@ async function create(
   return {
     results: asked.map((acl) => {
       const outcome = acl instanceof ProtocolError ? acl : byAcl.get(acl)
-      // Unlike other responses, this one has an empty error message on success.
+      // Unlike other responses, CreateAcls returns an empty error message on success.
       return outcome instanceof ProtocolError ? errorFields(outcome) : { errorCode: 0, errorMessage: '' }
     }),
   }

@@ -33,7 +33,15 @@ async function remove(controller: ControllerClient, asked: RequestOf<typeof Dele
   return {
     filterResults: filters.map((filter) => {
       if (filter !== null) return { ...errorFields(null), matchingAcls: byFilter.get(filter)!.map(deletedAcl) }
-      return { ...errorFields(new ProtocolError('INVALID_REQUEST', 'Unknown code in the filter')), matchingAcls: [] }
+      return {
+        ...errorFields(
+          new ProtocolError(
+            'INVALID_REQUEST',
+            'The ACL filter contains an unknown resource type, pattern type, operation or permission type',
+          ),
+        ),
+        matchingAcls: [],
+      }
     }),
   }
 }

@@ -55,7 +55,7 @@ for (const version of [1, 2, 3, 4]) {
   })
 }
 
-test('listener-specific settings are returned, but no secrets', async () => {
+test('returns listener-specific settings, but hides their secret values', async () => {
   const settings = {
     'listener.name.front.ssl.client.auth': 'required',
     'listener.name.front.plain.sasl.jaas.config': 'PlainLoginModule required user_a="hush";',
@@ -122,7 +122,7 @@ test('synonyms are listed in order of precedence', async () => {
   }
 })
 
-test('a broker returns its static and read-only settings, and never a secret', async () => {
+test('returns the static and read-only settings of a broker, and never returns a secret value', async () => {
   await using broker = await withTopic({ 'num.partitions': '3', 'ssl.key.password': 'hush-hush' })
   const request = { includeSynonyms: true }
   const { results } = await ask(broker, [resource(4, '1')], { request })
@@ -153,7 +153,7 @@ test('the cluster-wide broker default contains only dynamic values', async () =>
   )
 })
 
-test('groups and client metrics return their own values, or else the defaults', async () => {
+test('returns the configured values of groups and client metrics, and the defaults for unset settings', async () => {
   await using broker = await withTopic({ 'group.share.record.lock.duration.ms': '31000' })
   await set(broker, 'group', 'g', ['consumer.session.timeout.ms', '50000'])
   const { results } = await ask(broker, [
@@ -185,7 +185,7 @@ test("a group setting has the broker's setting for all groups as a synonym", asy
   ])
 })
 
-test('each resource has its own error', async () => {
+test('returns a separate error for each resource', async () => {
   await using broker = await withTopic()
   const resources = [
     resource(2, 'b'),
@@ -249,7 +249,7 @@ test('documentation is returned if requested', async () => {
   )
 })
 
-test('an address that contains a password is sensitive', async () => {
+test('a URL setting that contains a password is marked as sensitive', async () => {
   await using broker = await controllerFixture({
     settings: { 'console.schema.registry.url': 'http://u:secret@registry:8081' },
   })

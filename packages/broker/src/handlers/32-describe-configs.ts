@@ -69,8 +69,8 @@ export function describeConfigs(parts: Parts): ServedApi<typeof DescribeConfigs>
 }
 
 /**
- * Merges duplicate resources, combining their requested keys. Otherwise, a few request bytes that repeat a resource would add all its
- * settings to the response again.
+ * Merges duplicate resources, and combines their requested keys. Otherwise a small request that repeats a resource many times would produce
+ * a huge response.
  */
 function eachOnce(resources: readonly Resource[]): Resource[] {
   const groups = Map.groupBy(resources, ({ resourceType, resourceName }) => `${resourceType} ${resourceName}`)
@@ -95,7 +95,7 @@ function describeResource(
   const keys = new Set(resource.configurationKeys)
   const wanted = keys.size === 0 ? entries : entries.filter(({ key }) => keys.has(key.name))
   return {
-    // Kafka sends "" here, and null in all other successful responses.
+    // On success, Kafka sends an empty error message in this response, and null in all other responses.
     errorCode: errorCode('NONE'),
     errorMessage: '',
     resourceType: resource.resourceType,

@@ -77,7 +77,7 @@ test('each directory is described separately, by its full path as in Kafka', asy
   assert.deepEqual([counts[0]! + counts[1]!, Math.min(...counts)], [3, 1])
 })
 
-test('new partitions are placed in directories that are not cordoned, and version 5 reports cordoned ones', async () => {
+test('new partitions are not placed in cordoned directories, and version 5 reports which directories are cordoned', async () => {
   await using opened = await open({ 'log.dirs': './one,./two', 'cordoned.log.dirs': './one' })
   const { results } = await opened.client.ask(DescribeLogDirs, 5, { topics: null })
   assert.deepEqual(

@@ -1,6 +1,6 @@
 /**
- * DescribeLogDirs (35): returns the log directories and the partitions in each. Version 4 adds the total and free disk space, and version 5
- * whether a directory accepts new partitions. Partitions that are not on this broker are omitted from the response.
+ * DescribeLogDirs (35): returns the log directories and the partitions in each directory. Version 4 adds the total and free disk space, and
+ * version 5 adds whether a directory accepts new partitions. Partitions that are not on this broker are omitted from the response.
  */
 import { resolve } from 'node:path'
 import { errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'

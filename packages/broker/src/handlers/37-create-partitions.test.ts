@@ -40,7 +40,7 @@ for (const version of [0, 1, 2, 3]) {
   })
 }
 
-test('each topic has its own error, and a duplicate topic is rejected once', async () => {
+test('returns a separate error for each topic, and a single error for a topic that is listed twice', async () => {
   await using broker = await withTopic()
   const same = { name: 'b', count: 2, assignments: null }
   const { results } = await ask(broker, 3, [same, same, { ...same, name: 'c' }, { ...same, name: 'a', count: 1 }])

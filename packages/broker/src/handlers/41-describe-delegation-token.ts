@@ -1,6 +1,6 @@
 /**
- * DescribeDelegationToken (41): returns the tokens that the client owns, may renew, or is authorized to describe. There may be thousands,
- * so they are scanned in time slices that yield to the event loop.
+ * DescribeDelegationToken (41): returns the tokens that the client owns, may renew, or is authorized to describe. There may be thousands of
+ * tokens, so they are scanned in time slices that yield to the event loop.
  */
 import { SlicedJobs } from '@ottla/base/time'
 import type { MetadataImage, TokenImage } from '@ottla/metadata'

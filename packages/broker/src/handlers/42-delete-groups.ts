@@ -20,7 +20,7 @@ export function deleteGroups(parts: Pick<BrokerParts, 'shareOffsets'>): ServedAp
   )
 }
 
-/** A group that the request lists twice has one result. */
+/** Returns only one result for a group that the request lists twice. */
 async function remove(
   { shareOffsets }: Pick<BrokerParts, 'shareOffsets'>,
   context: RequestContext,

@@ -70,14 +70,14 @@ for (const version of [0, 1, 2]) {
   })
 }
 
-test('a request for all partitions returns only those with an election', async () => {
+test('a request for all partitions returns only the partitions that needed an election', async () => {
   await using broker = await moved()
   assert.deepEqual(await ask(broker, []), ['NONE'])
   assert.deepEqual(await ask(broker, null), ['NONE', ['a', [0, 'NONE']]])
   assert.deepEqual(await ask(broker, null), ['NONE', ['a']])
 })
 
-test('an election of an unknown type, or without authorization, changes nothing', async () => {
+test('a request with an unknown election type or from an unauthorized client elects no leader', async () => {
   await using broker = await moved()
   const asked = [{ topic: 'a', partitions: [0] }]
   const denied: Denied = [['alter', 'cluster', 'kafka-cluster']]

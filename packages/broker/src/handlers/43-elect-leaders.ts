@@ -39,14 +39,14 @@ async function elect(
   if (!context.authorize('alter', 'cluster', CLUSTER_RESOURCE_NAME)) {
     return rejected('CLUSTER_AUTHORIZATION_FAILED')
   }
-  // As in Kafka, this precedes the validation of the election type.
+  // As in Kafka, an empty request succeeds before the election type is validated.
   if (topicPartitions?.length === 0) return failedReply(request, { code: errorCode('NONE'), version })
   const election = ELECTIONS[electionType]
   if (election === undefined) return rejected('INVALID_REQUEST')
   const partitions = topicPartitions?.flatMap(({ topic, partitions }) => partitions.map((index) => ({ topic, index })))
   const outcome = await parts.controllerAs(context).electLeaders({ election, partitions: partitions ?? null })
   if (outcome instanceof ProtocolError) return rejected(outcome.error)
-  // Kafka's response contains every requested topic, even one without results.
+  // As in Kafka, the response contains every requested topic, even if the topic has no partition results.
   const topics = topicPartitions?.map(({ topic }) => topic) ?? [...parts.image().topicsByName.keys()]
   const results = Map.groupBy(outcome, ({ topic }) => topic)
   return {

@@ -6,7 +6,7 @@ import { type ControllerFixture, controllerFixture, plaintext } from '../testing
 import { alterPartitionReassignments } from './45-alter-partition-reassignments.ts'
 import { listPartitionReassignments } from './46-list-partition-reassignments.ts'
 
-/** Topics `a` of two partitions and `b` of one, all on broker 1; 2 and 3 are registered. */
+/** Topic `a` has two partitions and topic `b` has one, all on broker 1. Brokers 2 and 3 are registered. */
 async function cluster(): Promise<ControllerFixture> {
   const broker = await controllerFixture({ others: [plaintext(2), plaintext(3)] })
   const rest = { partitionCount: -1, replicationFactor: -1, configs: [] }

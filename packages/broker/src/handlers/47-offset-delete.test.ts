@@ -12,7 +12,7 @@ const topic = (name: string, ...indexes: number[]) => ({
   partitions: indexes.map((partitionIndex) => ({ partitionIndex })),
 })
 
-test('offsets are deleted, and a missing topic or partition does not block the others', async () => {
+test('deletes offsets, even if the request also lists an unknown topic or partition', async () => {
   await using fixture = await GroupFixture.open()
   await fixture.commit(8, { 0: 1, 1: 2 })
   const request = { groupId: 'g', topics: [topic('missing', 0), topic('t', 0, 9, 2)] }
@@ -23,7 +23,7 @@ test('offsets are deleted, and a missing topic or partition does not block the o
   assert.deepEqual([await fixture.fetched(0), await fixture.fetched(1)], [-1, 2])
 })
 
-test('with a group-level error, the response has no partitions', async () => {
+test('the response contains no partitions if there is a group-level error', async () => {
   await using fixture = await GroupFixture.open()
   await fixture.member('workers', 'connect')
   const ask = async (groupId: string) => {
@@ -37,7 +37,7 @@ test('with a group-level error, the response has no partitions', async () => {
   assert.deepEqual([errorName(none.errorCode), none.topics], ['GROUP_ID_NOT_FOUND', []])
 })
 
-test('a topic to which a member subscribes keeps its offsets', async () => {
+test('does not delete the offsets of a topic that a group member subscribes to', async () => {
   await using fixture = await GroupFixture.open()
   const member = await fixture.member()
   await fixture.commit(8, { 0: 1 }, member)
@@ -46,7 +46,7 @@ test('a topic to which a member subscribes keeps its offsets', async () => {
   assert.equal(await fixture.fetched(0), 1)
 })
 
-test('unauthorized groups and topics do not reach the coordinator', async () => {
+test('unauthorized groups and topics are not passed to the coordinator', async () => {
   const asked: string[][] = []
   const deleteOffsets = ({ topics }: { topics: { name: string }[] }) => {
     asked.push(topics.map(({ name }) => name))

@@ -15,7 +15,7 @@ import { type ServedApi, serve } from './request/served-api.ts'
 
 type Component = RequestOf<typeof DescribeClientQuotas>['components'][number]
 
-/** The sort orders of Kafka's response. Some clients rely on them. */
+/** The response uses the same sort orders as Kafka, because some clients rely on them. */
 const ENTITY_ORDER: readonly QuotaEntityType[] = ['ip', 'client-id', 'user']
 const VALUE_ORDER: readonly QuotaName[] = [
   'connection_creation_rate',

@@ -36,7 +36,7 @@ export function alterClientQuotas(parts: Parts): ServedApi<typeof AlterClientQuo
   )
 }
 
-/** The controller's plans are pure functions, so the broker that receives the request resolves the host names. */
+/** The broker that receives the request resolves the host names, because the controller's planners are pure functions and cannot do I/O. */
 async function alter(
   { controller, addressOf }: Pick<Parts, 'addressOf'> & { readonly controller: ControllerClient },
   alterations: readonly AlterQuotas[],
@@ -62,8 +62,8 @@ async function hostProblem(
 }
 
 /**
- * The command may be forwarded to the controller as JSON, which serializes non-finite numbers as null, and null removes a quota. They are
- * therefore mapped to 0 or the largest numbers, which the controller rejects.
+ * Maps non-finite numbers to 0 or to the largest finite numbers, which the controller rejects. This is needed because the command may be
+ * forwarded to the controller as JSON, which would serialize them as null, and a null value removes a quota.
  */
 function finite(value: number): number {
   if (Number.isNaN(value)) return 0

@@ -27,13 +27,13 @@ export function describeUserScramCredentials(
       const twice = duplicates(asked, (name) => name)
       const names = asked.length === 0 ? [...known.keys()] : [...new Set(asked)]
       const results = names.map((user) => resultOf(user, twice.has(user) ? 'twice' : known.get(user)))
-      // Kafka sends "" on success here, as in DescribeConfigs.
+      // As in DescribeConfigs, Kafka sends an empty error message on success.
       return { errorCode: 0, errorMessage: '', results }
     },
     ({ users }, { code, message }) => ({
       errorCode: code,
       errorMessage: message,
-      // Kafka repeats the error for each user, without the name.
+      // Like Kafka, repeat the error once per requested user, but without the user names.
       results: (users ?? []).map(() => ({ user: '', errorCode: code, errorMessage: null, credentialInfos: [] })),
     }),
   )

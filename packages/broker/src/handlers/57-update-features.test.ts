@@ -64,7 +64,7 @@ for (const version of [0, 1, 2]) {
   })
 }
 
-test('a feature is disabled only by a downgrade, and is then not stored', async () => {
+test('disabling a feature requires a downgrade, and removes the feature from the stored levels', async () => {
   for (const type of [SAFE_DOWNGRADE, UNSAFE_DOWNGRADE]) {
     await using broker = await controllerFixture()
     assert.equal(await errorOf(broker, [['group.version', 0]]), 'INVALID_UPDATE_VERSION')
@@ -108,7 +108,7 @@ const REJECTED: readonly Level[] = [
 ]
 
 for (const rejected of REJECTED) {
-  test(`${rejected.join(' ')} is rejected, together with the rest of the request`, async () => {
+  test(`the update ${rejected.join(' ')} is rejected, and fails the rest of the request`, async () => {
     await using broker = await controllerFixture()
     const { features } = broker.image()
     const { errorCode, errorMessage, results } = await ask(broker, [[ELR, 0, SAFE_DOWNGRADE], rejected], { version: 1 })
@@ -118,7 +118,7 @@ for (const rejected of REJECTED) {
   })
 }
 
-test('a dependency can be fulfilled by another feature in the same request', async () => {
+test('a feature’s dependency can be satisfied by another update in the same request', async () => {
   await using broker = await formatted({ 'metadata.version': 22 })
   assert.equal(await errorOf(broker, [[ELR, 1]]), 'INVALID_UPDATE_VERSION')
   assert.equal(

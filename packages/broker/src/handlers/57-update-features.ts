@@ -18,7 +18,7 @@ type Response = ResponseInputOf<typeof UpdateFeatures>
 
 const DIRECTIONS: readonly FeatureUpdate['direction'][] = ['unknown', 'upgrade', 'safe downgrade', 'unsafe downgrade']
 const NAMES_FEATURES_UNTIL = 1
-/** Kafka sends the error's name as the message here, and null in other responses. */
+/** On success, Kafka sends "NONE" as the error message in this response, whereas it sends null in other responses. */
 const DONE = { errorCode: errorCode('NONE'), errorMessage: 'NONE' }
 
 export function updateFeatures(parts: Pick<BrokerParts, 'controllerAs'>): ServedApi<typeof UpdateFeatures> {

@@ -61,7 +61,7 @@ const TOPIC = { partitionCount: 1, replicationFactor: 1, assignments: [], config
 const DENIED_TOPIC = ['TOPIC_AUTHORIZATION_FAILED']
 const DENIED_CLUSTER = 'CLUSTER_AUTHORIZATION_FAILED'
 
-/** The result that User:nobody receives for each command. A new command needs a line here. */
+/** The result that User:nobody receives for each command. Every new command needs an entry here. */
 const COMMANDS: { readonly [method in ControllerMethod]: { args: unknown[]; told: unknown } } = {
   createTopics: { args: [[{ ...TOPIC, name: 'new' }], { validateOnly: false }], told: DENIED_TOPIC },
   deleteTopics: { args: [['ID OF t']], told: DENIED_TOPIC },
@@ -163,7 +163,7 @@ test('the controller denies every command of an unauthorized client, regardless 
   assert.equal(fixture.one.image().revision, revision)
 })
 
-test('of several commands, the controller executes those that the client is authorized for', async () => {
+test('the controller executes only those commands of a request that the client is authorized for', async () => {
   await using fixture = await guarded()
   const rootMay = { principal: 'User:root', address: '10.0.0.1' }
   const args = [[{ ...TOPIC, name: 'new' }], { validateOnly: false }]
@@ -171,12 +171,12 @@ test('of several commands, the controller executes those that the client is auth
   assert.ok(fixture.one.image().topicsByName.has('new'))
 })
 
-test('a broker without an authorizer that forwards no client identity can run only the commands that brokers need', async () => {
+test('a broker that has no authorizer and forwards no client identity may run only the commands that brokers themselves need', async () => {
   await using fixture = await guarded()
   const create = (from: number, names: string[]) =>
     fixture.ask(from, 'createTopics', { args: [names.map((name) => ({ ...TOPIC, name })), { validateOnly: false }] })
   assert.deepEqual(await create(2, ['a', '__consumer_offsets', 'b']), [...DENIED_TOPIC, null, ...DENIED_TOPIC])
-  assert.deepEqual(await create(3, ['a']), [null], 'a broker of an earlier version that has authorized its client')
+  assert.deepEqual(await create(3, ['a']), [null], 'a broker of an earlier version has authorized its client itself')
   for (const [method, { args }] of Object.entries(COMMANDS)) {
     const isBrokers = ['allocateProducerIds', 'alterPartitions', 'reportFailedLogs'].includes(method)
     const answer = [await fixture.ask(2, method as ControllerMethod, { args })].flat()

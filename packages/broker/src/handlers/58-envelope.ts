@@ -54,7 +54,7 @@ const CHECKS: { readonly [Method in ControllerMethod]: Check<Method> } = {
       owner === requester || access.authorize('createTokens', 'user', owner),
       'DELEGATION_TOKEN_AUTHORIZATION_FAILED',
     ),
-  // A token's owner and its renewers may do this. The controller checks them.
+  // The token's owner and its renewers may alter a token. The controller checks that when it executes the command.
   alterToken: () => null,
   updateFeatures: clusterCheck('alter'),
   electLeaders: clusterCheck('alter'),
@@ -117,7 +117,10 @@ function authorizerFor({ authorizer, image }: Parts, { caller }: ForwardedCall, 
   return sender !== null && controlsAccess(image(), sender) ? () => true : isForBrokers
 }
 
-/** Allows what brokers request on their own behalf: all ClusterAction operations, and the creation of the coordinators' topics. */
+/**
+ * Allows the operations that brokers request on their own behalf: all ClusterAction operations, and the creation of the coordinators'
+ * internal topics.
+ */
 const isForBrokers: Authorize = (operation, type, name) =>
   operation === 'clusterAction' || (operation === 'create' && type === 'topic' && isInternalTopic(name))
 
@@ -132,8 +135,8 @@ type Check<Method extends ControllerMethod> = (access: Access, command: Command<
 
 /**
  * Checks the permissions that a forwarded command needs. Returns the authorization error, or null if the caller may run the command. The
- * broker that received the client's request checks them too, and builds its response accordingly, but it may have no authorizer, or
- * different super users than the controller.
+ * broker that received the client's request also checks these permissions to build its response. That check is not sufficient, because that
+ * broker may have no authorizer, or different super users than the controller.
  */
 function rejectionOf(method: ControllerMethod, command: unknown, access: Access): ProtocolError | null {
   return (CHECKS[method] as (access: Access, command: unknown) => ProtocolError | null)(access, command)

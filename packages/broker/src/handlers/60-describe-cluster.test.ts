@@ -55,7 +55,7 @@ test('fenced brokers are returned in version 2 if requested', async () => {
   )
 })
 
-test('the elected controller is reported, even if another broker responds', async () => {
+test('reports the elected controller, even if a different broker handles the request', async () => {
   await using broker = await controllerFixture({ others: [plaintext(3)] })
   const image = () => ({ ...broker.image(), controllerId: 3 })
   assert.equal((await ask({ ...broker, image }, 2)).controllerId, 3)

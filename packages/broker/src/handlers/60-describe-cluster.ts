@@ -1,7 +1,7 @@
 /**
- * DescribeCluster (60): returns the cluster id, and the brokers on the client's listener. It reports the elected controller, because
- * operators read this response. Metadata reports the responding broker instead, because clients send requests to the controller listed
- * there.
+ * DescribeCluster (60): returns the cluster id, and the brokers on the client's listener. This API reports the elected controller, because
+ * operators read its response. The Metadata API reports the responding broker as the controller instead, because clients send admin
+ * requests to the broker that it names.
  */
 
 import { endpointOf } from '@ottla/metadata'

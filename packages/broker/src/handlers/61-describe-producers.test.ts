@@ -38,7 +38,7 @@ test('the producers of a partition are returned with their last sequence, even a
   assert.deepEqual(await ask(next, 't', [1, 0]), expected)
 })
 
-test('missing topics and partitions return their errors', async () => {
+test('returns an error for each unknown topic and partition', async () => {
   await using fixture = await BrokerFixture.start()
   await fixture.createTopic(await fixture.connect(), 't')
   assert.deepEqual(await ask(fixture, 't', [5]), [[5, 'UNKNOWN_TOPIC_OR_PARTITION', []]])
@@ -46,7 +46,7 @@ test('missing topics and partitions return their errors', async () => {
   assert.deepEqual(await ask(fixture, 'not a name', [0]), [[0, 'INVALID_TOPIC_EXCEPTION', []]])
 })
 
-test('an error includes a message', async () => {
+test('a partition error includes an error message', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   const names = ['none', 'not a name']

@@ -1,7 +1,7 @@
 /**
  * ListTransactions (66): lists the transactional ids that this broker coordinates, filtered by state, producer, duration and pattern
- * (KIP-664). There may be thousands, and matching a client's pattern may take milliseconds, so they are scanned in time slices that yield
- * to the event loop.
+ * (KIP-664). There may be thousands of ids, and matching a client's pattern may take milliseconds, so the ids are scanned in time slices
+ * that yield to the event loop.
  */
 import { SlicedJobs } from '@ottla/base/time'
 import { clientPattern } from '@ottla/config'
@@ -16,7 +16,7 @@ type Request = RequestOf<typeof ListTransactions>
 type Response = ResponseInputOf<typeof ListTransactions>
 type Parts = Pick<BrokerParts, 'transactions' | 'clock' | 'timers'>
 
-/** Kafka has two more states, in which no transactional id is ever listed. */
+/** The states that a filter may name. Kafka defines two extra states, which never match a listed transactional id. */
 const STATES: readonly string[] = [...TRANSACTION_STATES, 'Dead', 'PrepareEpochFence']
 
 export function listTransactions(parts: Parts): ServedApi<typeof ListTransactions> {
@@ -51,7 +51,7 @@ function* fitting(
   const found: Transaction[] = []
   for (const transaction of transactions) {
     if (closed.aborted) return []
-    // Authorize first, so that no time is spent on the pattern of an unauthorized client.
+    // Authorize first, so that no time is spent matching the pattern of an unauthorized client.
     const isVisible = context.authorize('describe', 'transactionalId', transaction.transactionalId)
     if (isVisible && fits(transaction)) found.push(transaction)
     yield

@@ -13,7 +13,7 @@ import { consumerGroupDescribe } from './69-consumer-group-describe.ts'
 const JOIN = { groupId: 'g', memberId: 'm', memberEpoch: 0, rebalanceTimeoutMs: 30_000, topicPartitions: [] }
 const TOPICS = { subscribedTopicNames: ['t'] }
 
-test('a member joins, is assigned, described, commits and leaves, in both versions', async () => {
+test('a member can join, receive an assignment, be described, commit offsets and leave, in both versions', async () => {
   await using fixture = await GroupFixture.open()
   for (const version of [0, 1]) {
     const groupId = `g${version}`
@@ -60,7 +60,7 @@ test('a broker with the consumer protocol disabled returns an error', async () =
   assert.equal(errorName(groups[0]!.errorCode), 'UNSUPPORTED_VERSION')
 })
 
-test('the features advertise support for the consumer protocol', async () => {
+test('the broker’s features advertise support for the consumer group protocol', async () => {
   await using fixture = await GroupFixture.open()
   const request = { clientSoftwareName: 'test', clientSoftwareVersion: '1' }
   const { finalizedFeatures, supportedFeatures } = await fixture.client.ask(ApiVersions, 4, request)
@@ -114,7 +114,7 @@ function problem(memberId: string, said: Said, apiVersion = 1): string {
   return found === null ? 'none' : `${found.error}: ${found.message}`
 }
 
-test('an inconsistent request is rejected before the group is accessed', () => {
+test('rejects an invalid heartbeat before it accesses the group', () => {
   const join = joining(['t'])
   assert.equal(problem('m', join), 'none')
   assert.equal(problem('', join), "INVALID_REQUEST: MemberId can't be empty.")

@@ -24,13 +24,13 @@ export function consumerGroupHeartbeat(parts: Pick<BrokerParts, 'groups'>): Serv
         machine.consumerHeartbeat({ request, caller, ticket }, nowMs),
       )
     },
-    // The response to a request that is rejected here or by the group.
+    // This builds the response to a request that is rejected by this handler or by the group.
     (_, { code, message }) => ({ errorCode: code, errorMessage: message, memberEpoch: 0, heartbeatIntervalMs: 0 }),
     neverLogged,
   )
 }
 
-/** The topics that match a regular expression are filtered by permission instead of failing the request. */
+/** A regular expression subscription is not rejected here. Unauthorized topics that match it are filtered out instead. */
 function rejection(
   { groups }: Pick<BrokerParts, 'groups'>,
   context: RequestContext,
@@ -45,7 +45,7 @@ function rejection(
   return heartbeatProblem(request, { apiVersion: context.apiVersion, assignors })
 }
 
-/** The validation that does not need the group, in Kafka's order. */
+/** Runs the checks that do not need the group's state, in the same order as Kafka. */
 export function heartbeatProblem(
   request: Request,
   { apiVersion, assignors }: { readonly apiVersion: number; readonly assignors: readonly string[] },
@@ -81,7 +81,7 @@ function incompleteJoin(request: Request): string | null {
   const { rebalanceTimeoutMs, topicPartitions, subscribedTopicNames, subscribedTopicRegex } = request
   if (rebalanceTimeoutMs === -1) return 'RebalanceTimeoutMs must be provided in first request.'
   if (topicPartitions === null || topicPartitions.length > 0) return 'TopicPartitions must be empty when (re-)joining.'
-  // An empty list of topics is valid. Two null fields are not.
+  // An empty list of topics is valid, but the topic names and the regular expression must not both be null.
   const lacksSubscription = subscribedTopicNames === null && subscribedTopicRegex === null
   return lacksSubscription
     ? 'Either SubscribedTopicNames or SubscribedTopicRegex must be non-null when (re-)joining.'

@@ -9,7 +9,7 @@ import { telemetryClient } from './telemetry/telemetry-client.ts'
 
 type Response = ResponseInputOf<typeof GetTelemetrySubscriptions>
 
-/** In order of preference, as in Kafka. */
+/** The accepted compression types, in the same order of preference as in Kafka. */
 const CODECS = (['zstd', 'lz4', 'gzip', 'snappy'] as const).map(compressionNumber)
 
 export function getTelemetrySubscriptions(
@@ -28,7 +28,7 @@ export function getTelemetrySubscriptions(
         acceptedCompressionTypes: CODECS,
         pushIntervalMs: subscription.intervalMs,
         telemetryMaxBytes: parts.config().int('telemetry.max.bytes'),
-        // Cumulative counters need no state from earlier pushes, which another broker may have received.
+        // Request cumulative counters, because they need no state from earlier pushes, which another broker may have received.
         deltaTemporality: false,
         requestedMetrics: subscription.metrics,
       }

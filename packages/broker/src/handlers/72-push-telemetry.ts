@@ -6,7 +6,7 @@ import type { BrokerParts } from './request/broker-parts.ts'
 import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
 import { telemetryClient } from './telemetry/telemetry-client.ts'
 
-/** UUIDs that Kafka reserves. */
+/** The UUIDs that Kafka reserves, which are not valid client instance ids. */
 const NO_CLIENTS: ReadonlySet<string> = new Set([ZERO_UUID, 'AAAAAAAAAAAAAAAAAAAAAQ'])
 
 export function pushTelemetry(parts: Pick<BrokerParts, 'clientTelemetry'>): ServedApi<typeof PushTelemetry> {

@@ -41,7 +41,7 @@ test('an empty list returns all topics, sorted by name', async () => {
   )
 })
 
-test('the pages together contain every partition once', async () => {
+test('pagination returns every partition exactly once', async () => {
   await using broker = await withTopics()
   for (const responsePartitionLimit of [1, 2, 3, 4, 9]) {
     const seen: string[] = []
@@ -59,7 +59,7 @@ test('the pages together contain every partition once', async () => {
   }
 })
 
-test('a limit below 1 is treated as 1', async () => {
+test('a partition limit below 1 is treated as 1', async () => {
   await using broker = await withTopics()
   const { topics } = await ask(broker, { responsePartitionLimit: -5 })
   assert.deepEqual(
@@ -93,7 +93,7 @@ test('unknown, invalid and unauthorized topics return their errors', async () =>
   )
 })
 
-test('a cursor outside of the list, or with a negative partition, is an invalid request', async () => {
+test('rejects a cursor whose topic is not in the request, or whose partition is negative, with INVALID_REQUEST', async () => {
   await using broker = await withTopics()
   const invalid = [
     { topicName: 'b', partitionIndex: 0 },
@@ -119,7 +119,7 @@ test('pagination of all topics continues if a topic is deleted between two pages
   )
 })
 
-test('a missing topic with an internal name is reported as internal', async () => {
+test('an unknown topic with the name of an internal topic is flagged as internal', async () => {
   await using broker = await withTopics()
   const { topics } = await ask(broker, { topics: names('__consumer_offset', '__consumer_offsets') })
   assert.deepEqual(

@@ -45,7 +45,7 @@ export function describeTopicPartitions(parts: Parts): ServedApi<typeof Describe
   }))
 }
 
-/** The topic names, sorted and without duplicates, from the cursor's topic on. */
+/** Returns the sorted, deduplicated topic names, starting at the cursor's topic. */
 function wantedNames(image: MetadataImage, request: Request): string[] {
   const asked = request.topics.map(({ name }) => name)
   const names = asked.length === 0 ? [...image.topicsByName.keys()] : [...new Set(asked)]
@@ -88,7 +88,7 @@ function describe(
   if (topic === undefined) {
     const error = topicNameProblem(name) === null ? 'UNKNOWN_TOPIC_OR_PARTITION' : 'INVALID_TOPIC_EXCEPTION'
     const topicAuthorizedOperations = authorizedOperations(context, 'topic', name)
-    // As in Kafka, the response for a missing topic also indicates whether it would be internal.
+    // As in Kafka, the response for an unknown topic also indicates whether its name is that of an internal topic.
     return { ...failed(error, name), isInternal: isInternalTopic(name), topicAuthorizedOperations }
   }
   return {

@@ -10,7 +10,7 @@ import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof ShareGroupHeartbeat>
 
-/** The length of a UUID. */
+/** The maximum length of a member id, which is the length of a UUID string. */
 const MEMBER_ID_LENGTH_MAX = 36
 
 export function shareGroupHeartbeat(parts: Pick<BrokerParts, 'groups'>): ServedApi<typeof ShareGroupHeartbeat> {
@@ -42,7 +42,7 @@ function rejection(
   return mayDescribeAll ? heartbeatProblem(request) : 'TOPIC_AUTHORIZATION_FAILED'
 }
 
-/** The validation that does not need the group, in Kafka's order. */
+/** Runs the checks that do not need the group's state, in the same order as Kafka. */
 function heartbeatProblem(request: Request): ProtocolError | null {
   const { memberId, groupId, rackId, memberEpoch, subscribedTopicNames } = request
   const blank = [

@@ -11,7 +11,7 @@ import { ACCEPT, deliveredOf, GAP, REJECT, RELEASE, RENEW, ShareFixture, TOPIC }
 const EARLIEST = { group: { 'share.auto.offset.reset': 'earliest' } }
 const ID = { groupId: 'g', topicId: TOPIC, partition: 0 }
 
-test('two consumers of a group acquire different records, and each record is finished when it is acknowledged', async () => {
+test('two consumers of a share group acquire different records, and acknowledged records are not delivered again', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   const [a, b] = [fixture.consumer('a'), fixture.consumer('b')]
   await fixture.produce({ count: 3 }, { count: 2 }, { count: 5 })
@@ -23,17 +23,17 @@ test('two consumers of a group acquire different records, and each record is fin
   assert.deepEqual([acknowledged, acquired, fixture.states.of(ID)!.startOffset], ['NONE', [], 10])
 })
 
-test('a new group starts at its configured offset, and so does the next leader after a leader change', async () => {
+test('a new share group starts at its configured offset, and a new partition leader uses the same start offset', async () => {
   const fixture = await ShareFixture.open()
   await fixture.produce({ count: 3 })
   const consumer = fixture.consumer('a')
   assert.deepEqual((await consumer.fetch()).acquired, [])
-  assert.equal(fixture.states.of(ID)!.startOffset, 3, 'The start is stored before any record is delivered')
+  assert.equal(fixture.states.of(ID)!.startOffset, 3, 'The start offset is stored before any record is delivered')
   await fixture.produce({ count: 2 })
   assert.deepEqual((await consumer.fetch()).acquired, ['3-4 x1'])
 })
 
-test('a fetch waits for new records, for expiring locks and for leaving consumers', async () => {
+test('a waiting share fetch is woken by new records, expired locks and consumers that leave', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   const [a, b] = [fixture.consumer('a'), fixture.consumer('b')]
   const waiting = a.send({ maxWaitMs: 1000 })
@@ -48,7 +48,7 @@ test('a fetch waits for new records, for expiring locks and for leaving consumer
   const third = b.send({ maxWaitMs: 1000 })
   await a.die()
   assert.deepEqual(deliveredOf(await third).acquired, ['0-0 x2'])
-  assert.equal(fixture.time.monotonicMs(), 30_500, 'No time has passed since')
+  assert.equal(fixture.time.monotonicMs(), 30_500, 'No further time has passed')
 })
 
 test('a fetch without records returns at its timeout', async () => {
@@ -61,7 +61,7 @@ test('a fetch without records returns at its timeout', async () => {
   assert.equal(fixture.replyBytes.usedBytes, 0)
 })
 
-test('acknowledgements that cannot be stored leave the record with its consumer', async () => {
+test('a record stays acquired by its consumer if its acknowledgement cannot be stored', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   await fixture.produce({ count: 2 })
   const [a, b] = [fixture.consumer('a'), fixture.consumer('b')]
@@ -96,7 +96,7 @@ test('the acknowledgements of one event loop turn are stored together, one write
   )
 })
 
-test('a broker that loses leadership returns an error, and the next leader delivers the unfinished records', async () => {
+test('a broker that loses leadership returns an error, and the next leader redelivers the unacknowledged records', async () => {
   const fixture = await ShareFixture.open({
     ...EARLIEST,
     image: { ...LEADER, replicas: [1, 2], isr: [1, 2], leaderEpoch: 1 },
@@ -116,7 +116,7 @@ test('a broker that loses leadership returns an error, and the next leader deliv
   assert.equal(await a.acknowledge([0, 0, ACCEPT]), 'UNKNOWN_TOPIC_OR_PARTITION')
 })
 
-test('an error that another broker cannot resolve has no leader hint', async () => {
+test('no leader hint is returned with an error that a retry at another broker would not fix', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   const a = fixture.consumer('a')
   const partitions = [{ partitionIndex: 0, acknowledgementBatches: [] }]
@@ -131,7 +131,7 @@ test('an error that another broker cannot resolve has no leader hint', async () 
   assert.deepEqual(nodeEndpoints, [])
 })
 
-test('a reinitialized state is reloaded', async () => {
+test('the leader reloads the share-partition state after it has been reinitialized', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   await fixture.produce({ count: 5 }, { count: 5 })
   const a = fixture.consumer('a')
@@ -162,7 +162,7 @@ test('a new consumer starts at the offset that an operator has set, even if a fo
   assert.equal((await c.fetch({ maxWaitMs: 500 })).error, 'NONE', 'Nothing has changed')
 })
 
-test('a leaving consumer releases its records, and the last one frees the memory', async () => {
+test('a consumer that leaves releases its records, and the memory is freed when the last consumer leaves', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   await fixture.produce({ count: 5 })
   const a = fixture.consumer('a')
@@ -254,7 +254,7 @@ test('records lost in an unclean election do not hide new records at the same of
   assert.deepEqual((await a.fetch()).acquired, ['5-9 x1'])
 })
 
-test('new records at the offsets of lost ones are delivered, even if the group is loaded only afterwards', async () => {
+test('new records that reuse the offsets of lost records are delivered, even if the group’s state is loaded afterwards', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   await fixture.produce({ count: 5 })
   await fixture.states.initialize(ID, { stateEpoch: 4, startOffset: 0 })
@@ -289,7 +289,7 @@ test('a request for very many nonexistent partitions is rejected immediately', a
   assert.equal(error, 'INVALID_REQUEST')
 })
 
-test('an append wakes only as many of a hundred consumers as it has records for', async () => {
+test('an append wakes only as many of a hundred waiting consumers as can acquire the new records', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   const { partition } = fixture.source
   const waiting = Array.from({ length: 100 }, (_, i) => fixture.consumer(`m${i}`).send({ maxWaitMs: 1000 }))
@@ -308,7 +308,7 @@ test('an append wakes only as many of a hundred consumers as it has records for'
   assert.deepEqual(delivered.slice(0, 3), [['0-2 x1'], ['3-5 x1'], []])
 })
 
-test('a group has its own limits, and may forbid lock renewal', async () => {
+test('a share group can configure its own limits, and can disable lock renewal', async () => {
   const own = { 'share.delivery.count.limit': '2', 'share.renew.acknowledge.enable': 'false' }
   const fixture = await ShareFixture.open({ group: { ...EARLIEST.group, ...own } })
   await fixture.produce({ count: 1 })
@@ -333,7 +333,7 @@ test('the archiving of a record is stored later if the share coordinator does no
   assert.equal(fixture.states.of(ID)!.startOffset, 1)
 })
 
-test('an archived record is written to the dead-letter topic before it is finished', async () => {
+test('an archived record is written to the dead-letter topic before its delivery is completed', async () => {
   const own = { 'errors.deadletterqueue.topic.name': 'dlq.t', 'errors.deadletterqueue.copy.record.enable': 'true' }
   const fixture = await ShareFixture.open({ group: { ...EARLIEST.group, ...own, 'share.delivery.count.limit': '2' } })
   await fixture.addLetters({ 'errors.deadletterqueue.group.enable': 'true' })
@@ -356,7 +356,7 @@ test('an archived record is written to the dead-letter topic before it is finish
   assert.equal(fixture.states.of(ID)!.startOffset, 5)
 })
 
-test('a record stays unfinished while its dead letter cannot be written, and the failure is logged', async () => {
+test('a record is not archived while the write to the dead-letter topic fails, and the failure is logged', async () => {
   const fixture = await ShareFixture.open({
     group: { ...EARLIEST.group, 'errors.deadletterqueue.topic.name': 'dlq.t' },
   })
@@ -372,7 +372,7 @@ test('a record stays unfinished while its dead letter cannot be written, and the
   assert.deepEqual([fixture.states.of(ID)!.startOffset, fixture.letters!.partition.logEndOffset], [1, 1])
 })
 
-test('a dead letter that is too large for its topic is sent alone or without its value, as is one whose value cannot be read', async () => {
+test('an oversized dead letter is sent alone or without its value, and an unreadable value is omitted', async () => {
   const own = { 'errors.deadletterqueue.topic.name': 'dlq.t', 'errors.deadletterqueue.copy.record.enable': 'true' }
   const fixture = await ShareFixture.open({ group: { ...EARLIEST.group, ...own } })
   await fixture.addLetters({ 'errors.deadletterqueue.group.enable': 'true' })
@@ -406,7 +406,7 @@ test('a dead letter that is too large for its topic is sent alone or without its
   )
 })
 
-test('the dead letters of scattered records read their batch once', async () => {
+test('a batch is read only once to create dead letters for several non-consecutive records in it', async () => {
   const own = { 'errors.deadletterqueue.topic.name': 'dlq.t', 'errors.deadletterqueue.copy.record.enable': 'true' }
   const fixture = await ShareFixture.open({ group: { ...EARLIEST.group, ...own } })
   await fixture.addLetters({ 'errors.deadletterqueue.group.enable': 'true' })
@@ -420,7 +420,7 @@ test('the dead letters of scattered records read their batch once', async () => 
   assert.deepEqual([read.mock.callCount(), letters.map(({ value }) => value?.length)], [1, [10, 10, 10]])
 })
 
-test('a connection that opens sessions repeatedly tracks the last one', async () => {
+test('a connection that opens several share sessions in turn tracks only the latest session', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   const closed = new AbortController()
   const begin = (memberId: string) =>
@@ -457,5 +457,5 @@ test('a read_committed group waits for open transactions, and never receives rec
   await end(8, 'commit')
   assert.deepEqual((await a.fetch()).acquired, ['2-5 x1'])
   await a.acknowledge([2, 5, ACCEPT])
-  assert.equal(fixture.states.of(ID)!.startOffset, 8, 'The markers are finished, too')
+  assert.equal(fixture.states.of(ID)!.startOffset, 8, 'The start offset also advances past the transaction markers')
 })

@@ -1,9 +1,10 @@
 /**
  * ShareFetch (78): a share consumer acquires records that no other consumer of its group holds (KIP-932), and acknowledges earlier records
- * in the same request. The request waits like Fetch (share-partition/share-fetch.ts). The share session (share-partition/share-sessions.ts)
- * caches the partitions.
+ * in the same request. The request waits for records like a Fetch (share-partition/share-fetch.ts). The share session
+ * (share-partition/share-sessions.ts) caches the partitions.
  *
- * A client that exceeds its quota is throttled after the response. Kafka instead empties the response, whose records stay locked.
+ * A client that exceeds its quota receives its records, and is throttled afterwards. Kafka instead sends an empty response, although the
+ * acquired records stay locked.
  */
 import { pause } from '@ottla/base/time'
 import { type ErrorName, errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
@@ -81,7 +82,7 @@ function fetch(parts: Parts, context: RequestContext, request: Request): Handled
   const { isRenewAck = false } = request
   const acknowledging = acknowledgeAll(parts, { context, groupId, memberId, isRenewAck }, acknowledged)
   const fetchesNothing = epoch === FINAL_EPOCH || isRenewAck || request.maxRecords <= 0 || request.maxBytes <= 0
-  // A consumer that does not want records yet can still trigger the initialization of a new group's start offsets.
+  // A consumer that does not want records yet can send this request to initialize the start offsets of a new group.
   const onlyLoads = epoch === 0 && request.maxRecords === 0 && request.maxWaitMs > 0
   const targets = fetchesNothing && !onlyLoads ? { failed: [], found: [] } : targetsOf(parts, context, session)
   if (epoch === 0) for (const one of targets.found) void one.compareWithStored()
@@ -204,8 +205,8 @@ function withAcknowledgements(rows: readonly TopicRow[], results: readonly Ackno
 }
 
 /**
- * Kafka's clients retry immediately after this error, so the response is delayed, as in Kafka, but only until a session slot is free: the
- * consumers that held the slots may just have closed their connections.
+ * Delays the error response, as Kafka does, because Kafka's clients retry immediately after this error. The delay ends early when a session
+ * slot becomes free, because the consumers that held the slots may just have closed their connections.
  */
 function failedLater(
   { timers, shareDelivery }: Parts,

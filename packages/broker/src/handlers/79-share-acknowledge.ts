@@ -1,6 +1,6 @@
 /**
- * ShareAcknowledge (79): a share consumer accepts, releases or rejects records, or renews their locks (KIP-932). The final epoch also
- * closes the session, which releases the consumer's remaining records to others.
+ * ShareAcknowledge (79): a share consumer accepts, releases or rejects records, or renews their locks (KIP-932). A request with the final
+ * session epoch also closes the session, which releases the consumer's remaining records to other consumers.
  */
 
 import { type ErrorName, errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'

@@ -1,4 +1,4 @@
-/** InitializeShareGroupState (83): creates or reinitializes share-partition state. An inter-broker API. */
+/** InitializeShareGroupState (83): creates or reinitializes share-partition state. Only brokers send this request. */
 import { InitializeShareGroupState } from '@ottla/protocol/apis/83-initialize-share-group-state.ts'
 import { initializeStates } from '../coordinator/share/share-requests.ts'
 import type { BrokerParts } from './request/broker-parts.ts'

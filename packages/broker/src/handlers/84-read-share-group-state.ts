@@ -1,4 +1,4 @@
-/** ReadShareGroupState (84): returns share-partition state to partition leaders. An inter-broker API. */
+/** ReadShareGroupState (84): returns share-partition state to partition leaders. Only brokers send this request. */
 import { ReadShareGroupState } from '@ottla/protocol/apis/84-read-share-group-state.ts'
 import { readStates } from '../coordinator/share/share-requests.ts'
 import type { BrokerParts } from './request/broker-parts.ts'

@@ -1,4 +1,4 @@
-/** WriteShareGroupState (85): stores partition leaders' changes to share-partition state. An inter-broker API. */
+/** WriteShareGroupState (85): stores partition leaders' changes to share-partition state. Only brokers send this request. */
 import { WriteShareGroupState } from '@ottla/protocol/apis/85-write-share-group-state.ts'
 import { writeStates } from '../coordinator/share/share-requests.ts'
 import type { BrokerParts } from './request/broker-parts.ts'

@@ -1,4 +1,4 @@
-/** DeleteShareGroupState (86): deletes share-partition state. An inter-broker API. */
+/** DeleteShareGroupState (86): deletes share-partition state. Only brokers send this request. */
 import { DeleteShareGroupState } from '@ottla/protocol/apis/86-delete-share-group-state.ts'
 import { deleteStates } from '../coordinator/share/share-requests.ts'
 import type { BrokerParts } from './request/broker-parts.ts'

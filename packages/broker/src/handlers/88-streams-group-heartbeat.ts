@@ -21,7 +21,7 @@ import { callerOf, rejectWith } from './request/group-requests.ts'
 import { payerOf } from './request/quota-entity.ts'
 import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
 
-/** Topics are created in groups of this size, because each takes time and brokers serve other requests between the groups. */
+/** The maximum number of topics created in one batch. Each topic takes time to create, and brokers serve other requests between batches. */
 const CREATED_AT_ONCE_MAX = 100
 /** The maximum number of cached failures. */
 const FAILURES_MAX = 1000
@@ -143,7 +143,7 @@ class InternalTopics {
 
   #note(name: string, outcome: unknown, retryMs: number): void {
     this.#failures.delete(name)
-    // Another broker may have created it for another member.
+    // An existing topic is not a failure, because another broker may have created it for another member.
     if (!(outcome instanceof ProtocolError) || outcome.error === 'TOPIC_ALREADY_EXISTS') return
     if (this.#failures.size >= FAILURES_MAX) this.#failures.delete(this.#failures.keys().next().value!)
     this.#failures.set(name, { message: outcome.message, untilMs: this.#parts.clock.monotonicMs() + retryMs })

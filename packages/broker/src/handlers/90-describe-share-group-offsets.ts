@@ -68,7 +68,10 @@ async function describeAll(parts: Parts, context: RequestContext, groupId: strin
   }))
 }
 
-/** A topic that does not exist, or that the group has not consumed, has no offsets. That is not an error. */
+/**
+ * Describes the requested topics. A topic that does not exist, or that the group has not consumed, is returned without offsets and without
+ * an error.
+ */
 async function describeNamed(
   parts: Parts,
   context: RequestContext,

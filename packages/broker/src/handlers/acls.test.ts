@@ -49,7 +49,7 @@ const [CLUSTER, LITERAL, PREFIXED, MATCH, ALL, ANYBODY] = [4, 3, 4, 2, 2, 'User:
 const [READ, WRITE, DENY] = [3, 4, 2]
 const ADMIN_HOST = '10.0.0.1'
 
-/** A broker on which clients at ADMIN_HOST may do everything, and others what a test allows. */
+/** A broker on which clients at ADMIN_HOST have all permissions, and other clients have only the permissions that a test grants. */
 async function guarded(): Promise<{ fixture: BrokerFixture; admin: RawClient; client: RawClient } & AsyncDisposable> {
   const settings = { 'authorizer.class.name': AUTHORIZER, 'allow.everyone.if.no.acl.found': 'true' }
   const fixture = await BrokerFixture.start({ settings })
@@ -76,7 +76,7 @@ async function shown(client: RawClient, filter: Partial<RequestInputOf<typeof De
   return resources.map(({ resourceName, acls }) => `${resourceName} ${acls.map(({ operation }) => operation)}`).sort()
 }
 
-test('an ACL takes effect with its response, survives a restart, and ends with its deletion', async () => {
+test('an ACL is enforced as soon as CreateAcls responds, survives a restart, and is no longer enforced after its deletion', async () => {
   await using one = await guarded()
   const { admin, client, fixture } = one
   assert.equal(await produceError(client, batchOf()), 'TOPIC_AUTHORIZATION_FAILED')
@@ -130,7 +130,7 @@ test('filters match ACLs as in Kafka', async () => {
   assert.deepEqual(await shown(admin, { ...named, operation: 99 }), [])
 })
 
-test('invalid ACLs are rejected individually, and the code 0 closes the connection', async () => {
+test('invalid ACLs are rejected individually, and an ACL with the UNKNOWN code (0) closes the connection', async () => {
   await using one = await guarded()
   const wrong = [
     { resourceType: CLUSTER, resourceName: 'mine' },

@@ -69,7 +69,7 @@ test('entities and quotas are returned in Kafka’s order', async () => {
 test('the time spent reading requests and writing responses is charged to request_percentage', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect({ clientId: 'busy' })
-  // One millisecond in ten seconds.
+  // The quota allows one millisecond in ten seconds.
   await alter(client, [{ 'client-id': 'busy' }, { request_percentage: 0.01 }])
   let asked = 1
   while ((await client.ask(Metadata, 12, { topics: [] })).throttleTimeMs === 0 && asked < 100) asked++
@@ -108,7 +108,7 @@ test('pipelined produce requests are throttled too, even while the first one wai
   assert.equal(await stored(), 2)
 })
 
-test('a producer that far exceeds its quota receives its response, with the largest throttle time that fits', async () => {
+test('a producer that far exceeds its quota receives a response with the throttle time capped at the maximum of the field', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   await fixture.createTopic(client, 't', { partitions: 4 })
@@ -119,7 +119,7 @@ test('a producer that far exceeds its quota receives its response, with the larg
   assert.equal((await client.ask(Produce, 12, request)).throttleTimeMs, 2 ** 31 - 1)
 })
 
-test('a fetch that is waiting when the first quota is set is not charged for its wait', async () => {
+test('a fetch that is waiting when the first quota is set is not charged for the time that it has waited', async () => {
   await using fixture = await BrokerFixture.start()
   const [admin, reader] = [await fixture.connect(), await fixture.connect()]
   await fixture.createTopic(admin, 't')
@@ -223,7 +223,7 @@ test('the quota of an unknown host is rejected, and the other quotas in the requ
   assert.deepEqual(altered, ['app.example', '::1', 'null'])
 })
 
-test('a non-finite quota is still invalid when it reaches the controller, and removes nothing', async () => {
+test('the controller rejects a non-finite quota value, and does not treat it as a removal', async () => {
   const arrived: unknown[] = []
   const controller = clientOf(async (sent) => {
     const { args } = decodeCall(encodeCall(sent))

@@ -208,7 +208,7 @@ test('a push is validated for its timing, subscription id, size and format', asy
   assert.equal(fixture.shown().length, 2)
 })
 
-test('a client’s metrics remain for a minute after it has left, and inactive clients expire', async () => {
+test('a client’s metrics are retained for a minute after it terminates, and inactive clients expire', async () => {
   const fixture = new Fixture()
   fixture.subscribe({ all: { metrics: '*' } })
   const { subscriptionId } = await fixture.ask()

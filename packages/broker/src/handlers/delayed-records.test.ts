@@ -1,4 +1,4 @@
-/** Delayed delivery to share groups: the header `ottla-deliver-at`, and the topic setting `share.delivery.delay.ms`. */
+/** Tests delayed delivery to share groups, with the header `ottla-deliver-at` and the topic setting `share.delivery.delay.ms`. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { TestBatch } from '@ottla/storage/testing/log-fixture.ts'
@@ -36,7 +36,7 @@ test('a delayed record is delivered when it is due, and blocks no other record',
   }
 })
 
-test('a released record that compaction removes does not block the records after delayed ones', async () => {
+test('a released record that compaction has removed does not block the records that follow delayed records', async () => {
   const fixture = await ShareFixture.open({ group: GROUP })
   await fixture.produce(batchOf([null]), batchOf([fixture.time.wallMs() + DAY_MS]))
   const a = fixture.consumer('a')
@@ -65,7 +65,7 @@ test('a record without a delay is delivered immediately, even if its producer’
   assert.deepEqual((await fixture.consumer('a').fetch()).acquired, ['0-0 x1'])
 })
 
-test("a topic can delay all its records, a record's own time takes precedence, and a new setting applies immediately", async () => {
+test("a topic-level delay applies to all records, a record's own delivery time overrides it, and changes apply immediately", async () => {
   const fixture = await ShareFixture.open({ group: GROUP, topic: { 'share.delivery.delay.ms': '60000' } })
   const nowMs = fixture.time.wallMs()
   const a = fixture.consumer('a')
@@ -77,7 +77,7 @@ test("a topic can delay all its records, a record's own time takes precedence, a
   assert.deepEqual((await a.fetch()).acquired, ['1-1 x1'])
 })
 
-test('a queue whose first 100,000 records are due tomorrow delivers those due today, even after a leader change', async () => {
+test('records that are due today are delivered although 100,000 earlier records are due tomorrow, even after a leader change', async () => {
   const image = { ...LEADER, replicas: [1, 2], isr: [1], leaderEpoch: 1 }
   const fixture = await ShareFixture.open({ group: GROUP, image })
   const dueMs = fixture.time.wallMs() + DAY_MS
@@ -92,7 +92,7 @@ test('a queue whose first 100,000 records are due tomorrow delivers those due to
   }
   const { startOffset, batches } = fixture.states.of(ID)!
   assert.deepEqual([startOffset, batches.length <= 5000], [0, true])
-  // Another broker has led in between.
+  // Another broker has been the leader in the meantime.
   await fixture.publish({ ...image, leaderEpoch: 4 })
   await fixture.produce({ count: 1 })
   const b = fixture.consumer('b')

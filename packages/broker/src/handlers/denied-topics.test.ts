@@ -61,14 +61,14 @@ async function fetched(version: number, topic: { topic?: string; topicId?: strin
   return errorName(reply.responses[0]!.partitions[0]!.errorCode)
 }
 
-test('a client that may not write to a topic does not learn whether it exists, by name', async () => {
+test('Produce by topic name does not reveal to an unauthorized client whether the topic exists', async () => {
   for (const name of ['t', 'none']) {
     assert.equal(await produced(12, { name }, [['write', 'topic', name]]), 'TOPIC_AUTHORIZATION_FAILED')
     assert.equal(await produced(12, { name }, []), 'UNKNOWN_TOPIC_OR_PARTITION')
   }
 })
 
-test('an unknown topic id returns its error before authorization is checked', async () => {
+test('an unknown topic id is reported before authorization is checked', async () => {
   const denied: Denied = [
     ['write', 'topic', 't'],
     ['read', 'topic', 't'],
@@ -91,7 +91,7 @@ test('a transactional id requires authorization only if the records are transact
   assert.equal(await produced(12, {}, [], transactional), 'UNKNOWN_TOPIC_OR_PARTITION')
 })
 
-test('a client that may not read a topic does not learn whether it exists, by name', async () => {
+test('Fetch by topic name does not reveal to an unauthorized client whether the topic exists', async () => {
   for (const topic of ['t', 'none']) {
     assert.equal(await fetched(12, { topic }, [['read', 'topic', topic]]), 'TOPIC_AUTHORIZATION_FAILED')
     assert.equal(await fetched(12, { topic }, []), 'UNKNOWN_TOPIC_OR_PARTITION')
@@ -109,7 +109,7 @@ test('a follower needs only the ClusterAction permission', async () => {
   }
 })
 
-test('a client that may not delete from a topic does not learn whether it exists', async () => {
+test('DeleteRecords does not reveal to an unauthorized client whether the topic exists', async () => {
   for (const name of ['t', 'none']) {
     const request = { timeoutMs: 1000, topics: [{ name, partitions: [{ partitionIndex: 0, offset: 0 }] }] }
     const handler = deleteRecords({ image, partitions, timers: new FakeTime() })

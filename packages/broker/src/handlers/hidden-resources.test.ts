@@ -72,7 +72,7 @@ for (const [kind, name, allowed] of [
     for (const { api, versions } of await loadedApis()) {
       for (const version of new Set(versions)) {
         const request = renamed(minimalRequest(api.key, version, { topics: true }), 'none', 't')
-        // The group is a group of consumers, and share groups use other requests.
+        // The fixture's group is a consumer group, and share groups use different requests.
         const there = kind === 'group' ? request : renamed(request, 'g', 'another')
         const missing = renamed(there, name, 'missing')
         if (textOf(missing) === textOf(there)) continue

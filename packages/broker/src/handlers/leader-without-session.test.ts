@@ -1,7 +1,7 @@
 /**
- * Tests a leader that must assume that its session has expired, because the metadata store is unreachable. While all in-sync followers
- * still fetch from it, no other broker leads, and it continues. Once they stop, clients must not wait there for records that will never be
- * committed.
+ * Tests a leader that must assume that its session has expired, because the metadata store is unreachable. As long as all in-sync followers
+ * still fetch from this leader, no other broker has been elected, so it keeps serving. Once the followers stop fetching, clients must not
+ * wait at this leader for records that will never be committed.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -44,7 +44,7 @@ test('a leader without a session accepts and commits records as long as the in-s
   assert.equal(fixture.partition.highWatermark, 1)
 })
 
-test('a leader without a session accepts nothing if it is the only in-sync replica, because it could lose the records', async () => {
+test('a leader without a session rejects writes if it is the only in-sync replica, because the records could be lost', async () => {
   const fixture = await open({ ...REPLICATED, isr: [1] })
   const waiting = producing(fixture)
   assert.equal((await fixture.log.finished(waiting)).error, 'NONE')
@@ -73,7 +73,7 @@ test('producers receive NOT_LEADER_OR_FOLLOWER when the followers of a leader wi
   assert.equal(fixture.partition.logEndOffset, 1, 'nothing more is appended')
 })
 
-test('a broker with a new session leads as before', async () => {
+test('a leader serves requests normally again once its broker has a new session', async () => {
   const fixture = await open()
   await fixture.abandon()
   await fixture.log.finished(producing(fixture))
@@ -84,7 +84,7 @@ test('a broker with a new session leads as before', async () => {
   assert.equal((await fixture.log.finished(waiting)).error, 'NONE')
 })
 
-test('no producer is rejected while the session lasts', async () => {
+test('the leader rejects no produce request while its session is valid', async () => {
   const fixture = await open()
   const waiting = producing(fixture)
   await fixture.log.time.settle()
@@ -94,7 +94,7 @@ test('no producer is rejected while the session lasts', async () => {
   assert.equal((await fixture.log.finished(waiting)).error, 'NONE')
 })
 
-test('a consumer of a leader without a session reads committed records, and then looks for another leader', async () => {
+test('a leader without a session serves committed records to a consumer, and then redirects it to another leader', async () => {
   const fixture = await open()
   await fixture.append(10)
   await fixture.fetch({ version: 18, follower: 2, offset: 1 })
@@ -121,7 +121,7 @@ test('a reader ahead of a leader without a session gets NOT_LEADER_OR_FOLLOWER, 
   assert.equal(await fixture.errorOf({ offset: 1, lastFetchedEpoch: 7 }), 'NOT_LEADER_OR_FOLLOWER')
 })
 
-test('a partition without followers is served without a session too', async () => {
+test('a leader without a session still serves a partition that has no followers', async () => {
   const fixture = await open(LEADER)
   fixture.hasSession = false
   const waiting = producing(fixture)
@@ -131,7 +131,7 @@ test('a partition without followers is served without a session too', async () =
   assert.deepEqual(await leadersOf(fixture), [1])
 })
 
-test('metadata reports the next in-sync replica as the leader once the followers have left a leader without a session', async () => {
+test('a leader without a session reports the next in-sync replica as the leader once its followers stop fetching', async () => {
   const fixture = await open({ ...REPLICATED, replicas: [1, 3, 2] })
   fixture.hasSession = false
   await fixture.log.time.run(900)

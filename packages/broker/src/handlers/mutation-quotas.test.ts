@@ -12,7 +12,7 @@ import type { RawClient } from '../testing/raw-client.ts'
 
 const REJECTED = 'THROTTLING_QUOTA_EXCEEDED'
 
-/** One partition per second, with a burst of 11. */
+/** The quota allows one partition per second, with a burst of 11. */
 async function limited(fixture: BrokerFixture): Promise<RawClient> {
   const client = await fixture.connect({ clientId: 'c' })
   const ops = [{ key: 'controller_mutation_rate', value: 1, remove: false }]
@@ -77,7 +77,7 @@ test('with an older request version, the topics are created and the client is th
   about(throttleTimeMs, 3000)
 })
 
-test('a validate-only request is charged too', async () => {
+test('a validate-only request is also charged to the quota', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await limited(fixture)
   assert.deepEqual((await create(client, [['a', 20]], { validateOnly: true })).errors, ['NONE'])
@@ -113,7 +113,7 @@ test('deleted and added partitions are charged, and requests rejected for other 
   assert.equal(await grow(14), 'NONE')
 })
 
-test('a topic is not auto-created beyond the quota', async () => {
+test('a topic is not auto-created if the mutation quota is exhausted', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await limited(fixture)
   await create(client, [['a', 12]])

@@ -44,7 +44,7 @@ test('a credential without a key is rejected, because anyone could authenticate 
   assert.deepEqual(outcomes, ['ann UNACCEPTABLE_CREDENTIAL'])
 })
 
-test('each user of a request has its own outcome', async () => {
+test('returns a separate result for each user in a request', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   const good = [upsertion('ann'), upsertion('bob', { mechanism: SHA_512, iterations: 16_384 })]

@@ -40,7 +40,7 @@ async function ask(client: RawClient, { api, topicId }: { api: AnyApi; topicId: 
   return results[0]!.partitions.map(({ errorCode, ...rest }) => ({ ...rest, error: errorName(errorCode) }))
 }
 
-test('a state is initialized, written, read and deleted, also across a broker restart', async () => {
+test('share group state can be initialized, written, read and deleted, and survives a broker restart', async () => {
   const { fixture, client, topicId } = await started()
   const both = (fields: object) =>
     [0, 1].map((partition) => ({ partition, errorMessage: null, ...fields, error: 'NONE' }))
@@ -73,7 +73,7 @@ test('an empty group id returns no results', async () => {
   assert.deepEqual((await client.ask(DeleteShareGroupState, 0, { groupId: '', topics })).results, [])
 })
 
-test('only brokers may write the state', async () => {
+test('only brokers may write share group state', async () => {
   const partition = { partition: 4, stateEpoch: 0, leaderEpoch: 0, startOffset: 0, stateBatches: [] }
   const request = { groupId: 'g', topics: [{ topicId: 'A'.repeat(22), partitions: [partition] }] }
   const handler = writeShareGroupState({} as Parameters<typeof writeShareGroupState>[0])

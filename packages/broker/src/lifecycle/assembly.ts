@@ -1,9 +1,10 @@
 /**
- * Creates each long-lived part of a broker once, and wires them together. Nothing listens yet, no log is open, and the broker is not
- * registered: `lifecycle/startup.ts` performs those steps.
+ * Creates each long-lived component of a broker once, and wires the components together. At this point no listener is bound, no log is
+ * open, and the broker is not registered. `lifecycle/startup.ts` performs those steps.
  *
- * Some parts depend on each other. The part that is created first receives a function that returns the other: for example, partitions call
- * the controller, and the controller queries replicas. No part calls such a function before all parts exist.
+ * Some components depend on each other. For example, partitions call the controller, and the controller queries replicas. In such a cycle,
+ * the component that is created first receives a function that returns the other. No component calls such a function before all components
+ * exist.
  */
 import { ByteBudget, randomUuid } from '@ottla/base'
 import type { BrokerConfig } from '@ottla/config'
@@ -87,7 +88,7 @@ interface Handling {
 
 interface Logs {
   readonly partitions: Partitions
-  /** Null without tiered storage. */
+  /** The remote storage, or null if tiered storage is disabled. */
   readonly remoteStorage: ObjectRemoteStorage | null
   readonly cleaner: LogCleaner
   readonly tail: TailBudget
@@ -104,12 +105,13 @@ export interface Assembly extends Basis, Handling, Logs {
   /** Whether the broker authorizes clients. */
   readonly controlsAccess: boolean
   /**
-   * Disposed after everything that serves clients, and before the controller, so that the broker has a session while it serves requests.
+   * This stack is disposed after everything that serves clients and before the controller, so that the broker has a session while it serves
+   * requests.
    */
   readonly afterClients: AsyncDisposableStack
-  /** The parts that receive every image from the start. */
+  /** The components that receive every metadata image from the start. */
   readonly withoutLogs: readonly ImageReceiver[]
-  /** The parts that receive images once the log directories are known to belong to this broker. */
+  /** The components that start to receive metadata images once the log directories are known to belong to this broker. */
   readonly withLogs: readonly ImageReceiver[]
 }
 

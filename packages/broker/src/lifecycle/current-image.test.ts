@@ -40,7 +40,7 @@ function toldAfter(...images: readonly MetadataImage[]): unknown[] {
   return logger.lines.map(({ fields: { event: _, ...fields } }) => fields)
 }
 
-test('different security settings are logged once, even across a restart, and again when they change', () => {
+test('a mismatch of security settings between brokers is logged once, even across a restart, and again when it changes', () => {
   const [a, b] = [users('User:a'), users('User:b')]
   const settings = 'super.users: here User:a, there User:b'
   const unequal = imageOf([a, b])
@@ -52,7 +52,7 @@ test('different security settings are logged once, even across a restart, and ag
   ])
 })
 
-test('only the authorizer is compared with a broker of an earlier version', () => {
+test('compares only the authorizer setting with a broker of an earlier version', () => {
   const own = { ...users('User:a'), controlsAccess: true }
   assert.deepEqual(toldAfter(imageOf([own, { controlsAccess: true }])), [])
   assert.deepEqual(toldAfter(imageOf([own, {}])), [

@@ -1,6 +1,6 @@
 /**
- * Holds the broker's latest metadata image, and its settings including the dynamic ones of that image. `publish` is the only path by which
- * a new image reaches the other parts.
+ * Holds the broker's latest metadata image, and the broker's settings including the dynamic settings from that image. A new image reaches
+ * the other components only through `publish`.
  */
 import { assert } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -14,7 +14,7 @@ import {
   type SupportedFeature,
 } from '@ottla/metadata'
 
-/** The limit for one logged value: there may be hundreds of super users. */
+/** The maximum length of a logged setting value. A value can be long, for example a list of hundreds of super users. */
 const DIFFERENCES_SHOWN_MAX = 100
 const AUTHORIZER = 'authorizer.class.name'
 
@@ -57,29 +57,33 @@ export class CurrentImage {
     return this.#config
   }
 
-  /** Replaces the default of a setting. Parts receive the new settings with the next image. */
+  /** Replaces the default value of a setting. The components receive the new settings with the next image. */
   setDefault(name: string, value: string): void {
     this.#written = this.#written.withDefault(name, value)
     this.#config = this.#written.withDynamic(this.#overrides)
   }
 
-  /** Sets the parts that receive images, in order, lower layers first. They receive the current image immediately. */
+  /** Sets the components that receive images, in order from lower to higher layers. They receive the current image immediately. */
   giveTo(receivers: readonly ImageReceiver[]): void {
     this.#receivers = receivers
     this.#hand()
   }
 
-  /** Synchronous, so that no part works with an older image than another. Throws UnsupportedFeatureError. */
+  /**
+   * Passes the image to all components synchronously, so that no component works with an older image than another. Throws
+   * UnsupportedFeatureError.
+   */
   publish(image: MetadataImage): void {
     const { features, logger } = this.#options
     const { nodeId } = this.#written
     const before = this.#image
-    assert(image.revision >= before.revision, 'Image revisions never decrease')
+    assert(image.revision >= before.revision, 'The image revision must never decrease')
     if (image.features !== before.features) checkFinalized(image.features, features)
     logBrokerChanges({ before, image, ownId: nodeId }, logger)
     this.#unequalProtection.publish(image, nodeId)
     this.#image = image
-    // Most images leave this broker's settings unchanged, and every partition has to apply a new `#config`.
+    // Replace `#config` only if the overrides have changed. Most images leave them unchanged, and every partition has to apply a new
+    // `#config`.
     const overrides = dynamicOverrides(image, nodeId)
     if (overrides.broker !== this.#overrides.broker || overrides.cluster !== this.#overrides.cluster) {
       this.#overrides = overrides
@@ -119,9 +123,9 @@ export function logBrokerChanges(
 }
 
 /**
- * Logs when other brokers have different security settings than this one. Each broker authorizes its own clients, so one broker without an
- * authorizer, or with an extra listener, may expose what the others protect. Both sides log it once, and again when the settings of either
- * change.
+ * Logs a warning if other brokers have different security settings than this broker. Each broker authorizes its own clients, so a broker
+ * without an authorizer, or with an extra listener, may expose what the others protect. Both brokers log the difference once, and again
+ * when the settings of either broker change.
  */
 export class UnequalProtection {
   readonly #logger: Pick<Logger, 'warn'>

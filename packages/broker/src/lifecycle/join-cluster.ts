@@ -1,6 +1,6 @@
 /**
- * The steps by which a broker joins its cluster: it registers, claims its log directories, opens the logs, and publishes their data
- * generation. Each step depends on the previous one.
+ * The steps by which a broker joins its cluster. It registers, claims its log directories, opens the logs, and publishes their data
+ * generation. Each step depends on the previous step.
  */
 import type { Disk } from '@ottla/base/disk'
 import type { Logger } from '@ottla/base/logging'
@@ -16,10 +16,10 @@ import type { Assembly } from './assembly.ts'
 import { endUse } from './open-storage.ts'
 
 const PRINCIPAL_RULES = 'ssl.principal.mapping.rules'
-/** The settings that determine whether a token is valid, and which principal it maps to. */
+/** The settings that determine whether an OAuth token is valid, and which principal it maps to. */
 const OF_TOKENS = ['expected.audience', 'expected.issuer', 'sub.claim.name'].map((name) => `sasl.oauthbearer.${name}`)
 
-/** The session begins with `Registration.serve`. Until then the broker is registered and fenced. */
+/** Registers the broker. It stays fenced until `Registration.serve` starts its session. */
 export async function register(parts: Assembly): Promise<Registration> {
   const { ports, life, storage, brokerId, partitions, session, watcher, afterClients, config, image } = parts
   const { random, logger } = ports
@@ -38,7 +38,7 @@ export async function register(parts: Assembly): Promise<Registration> {
     sessionMs: config().int('broker.session.timeout.ms'),
     newClusterId: () => newUuid(random),
     session,
-    // Without a session, a leader that is alone in the ISR commits nothing. The update lets it commit the pending records.
+    // A leader that is alone in the ISR commits nothing while it has no session. This update lets it commit the pending records.
     onSession: () => {
       for (const partition of partitions.all()) partition.update(partition.image)
     },
@@ -55,10 +55,13 @@ export async function register(parts: Assembly): Promise<Registration> {
   const intactLogs = [...(registered?.intactLogs?.values() ?? [])].reduce((sum, { size }) => sum + size, 0)
   logReturnedData({ missing: [...missing.values()], outdated: paths, intactLogs }, logger)
   if (broker.stoppedEpoch === null && directories.some(({ nodeId }) => nodeId !== null) && image().brokers.size > 1) {
-    logger.info('The last shutdown was unclean: replicas lead again after catching up, or after a comparison of logs', {
-      event: 'broker.unclean-shutdown-detected',
-      mayHaveRebooted: stoppedEpochOf(directories, ports.bootId()) === null,
-    })
+    logger.info(
+      'The last shutdown was unclean. The replicas on this broker can lead again once they have caught up, or once the controller has compared the logs',
+      {
+        event: 'broker.unclean-shutdown-detected',
+        mayHaveRebooted: stoppedEpochOf(directories, ports.bootId()) === null,
+      },
+    )
   }
   return registration
 }
@@ -84,7 +87,7 @@ function registrationOf(parts: Assembly): RegisterBroker {
     features: ports.features,
     controlsAccess,
     protection: protectionOf(config),
-    // All containers on a machine share its boot id, whereas virtual machines have their own.
+    // The boot id identifies the machine. All containers on a machine share its boot id, whereas each virtual machine has its own.
     machine: ports.bootId(),
     cordoned: config.cordonedDirectories,
   }
@@ -118,7 +121,7 @@ export async function openLogs({
   const { clusterId } = current.image
   const { epoch: brokerEpoch } = session
   for (const directory of directories) directory.identify({ clusterId, nodeId: brokerId })
-  // A feature level that is raised later takes effect at the next start.
+  // If the feature level is raised later, this default changes at the next startup.
   current.setDefault('log.journal', `${knowsJournals(current.image.features)}`)
   const journal = { ...ports, ...ports.journalLimits, isOn: current.config.boolean('log.journal'), directories }
   ports.probes?.reach('broker.opening-logs')
@@ -139,7 +142,7 @@ export async function openLogs({
   cleaner.start()
 }
 
-/** From now on the cluster detects if the broker returns with older data than it has now. */
+/** Starts publishing the data generation. From now on, the cluster detects if the broker restarts with older data than it has now. */
 export async function beginGeneration(parts: Assembly): Promise<void> {
   const { ports, life, storage, brokerId, session, watcher, partitions } = parts
   const { store, directories } = storage
@@ -160,11 +163,11 @@ interface ReturnedData {
   readonly missing: readonly string[]
   /** The paths of the log directories with stale data. */
   readonly outdated: readonly string[]
-  /** The number of logs in the other directories that remain candidates for leadership. */
+  /** The number of logs in the remaining directories whose replicas are still candidates for leadership. */
   readonly intactLogs: number
 }
 
-/** Logs that the broker was started without some of its data, and the consequences. */
+/** Logs that the broker was started with missing or stale data, and what the consequences are. */
 function logReturnedData({ missing, outdated, intactLogs }: ReturnedData, logger: Logger): void {
   if (missing.length > 0)
     logger.warn(
@@ -178,14 +181,14 @@ function logReturnedData({ missing, outdated, intactLogs }: ReturnedData, logger
     )
   if (intactLogs === INTACT_LOGS_MAX)
     logger.warn(
-      'Too many intact logs for a registration: the others are treated as lost, and catch up from other replicas. If a partition stays without a leader, see "ottla cluster elect-leaders --unclean"',
+      'This broker has more intact logs than its registration can list. The remaining logs are treated as lost, and catch up from other replicas. If a partition stays without a leader, see "ottla cluster elect-leaders --unclean"',
       { event: 'registration.intact-logs-exceeded', intactLogs },
     )
 }
 
 /**
- * The security settings that a broker publishes to the others: a broker that differs may expose what the others protect. Contains no
- * secrets, because every broker can read it. List values are sorted.
+ * Returns the security settings that a broker publishes to the other brokers, because a broker with different settings may expose what the
+ * others protect. The result contains no secrets, because every broker can read it. List values are sorted.
  */
 export function protectionOf(config: BrokerConfig): ReadonlyMap<string, string> {
   const settings = new Map([['authorizer.class.name', config.text('authorizer.class.name') ?? '']])

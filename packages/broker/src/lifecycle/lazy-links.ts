@@ -27,7 +27,7 @@ export class BrokerLinks implements AsyncDisposable {
     return this.#links?.mirrors() ?? []
   }
 
-  /** Rejects with ProtocolError. */
+  /** Compares this cluster with the source of a link. Rejects with ProtocolError. */
   async verify(request: VerifyRequest): Promise<Verification> {
     await this.#loading
     if (this.#links === null || this.#isOver || !configuredNames(this.#image!, 'link').includes(request.link)) {

@@ -1,14 +1,14 @@
 /**
- * Tracks a broker from the beginning of startup to the end of shutdown: what it has to dispose, and why it cannot continue. Does not depend
- * on the broker's parts.
+ * Tracks a broker from the beginning of startup to the end of shutdown. It records the components to dispose, and the failure that stopped
+ * the broker, if any. This file does not depend on the components themselves.
  */
 import { type Deferred, deferred } from '@ottla/base'
 import type { Logger, TaskHealth } from '@ottla/base/logging'
 
 export class BrokerLifetime {
   /**
-   * The parts in creation order; they are disposed in reverse. A part that is created later than its position in this order gets a nested
-   * stack at that position.
+   * The components in creation order. They are disposed in reverse order. If a component must be disposed at an earlier position than where
+   * it is created, a nested stack reserves that position.
    */
   readonly parts = new AsyncDisposableStack()
   /** The background tasks that are failing while the broker continues. */
@@ -21,7 +21,7 @@ export class BrokerLifetime {
   constructor(logger: Logger, health: TaskHealth) {
     this.health = health
     this.#logger = logger
-    // An owner that does not await `failed` finds the error in the log.
+    // Avoid an unhandled rejection. If the owner does not await `failed`, the error is still in the log.
     this.#failed.promise.catch(() => {})
   }
 
@@ -38,7 +38,7 @@ export class BrokerLifetime {
     return this.#failed.promise
   }
 
-  /** Logs why the broker cannot continue. Its owner then disposes it. */
+  /** Logs why the broker cannot continue, and rejects `failed`. The broker's owner then disposes it. */
   fail(message: string, error: unknown): void {
     this.#logger.error(message, { event: 'broker.failed', error })
     this.#failed.reject(error)

@@ -1,6 +1,6 @@
 /**
- * The listeners of a broker, and what they share: connection limits, certificates, and request buffers. Connections to other brokers use
- * the certificates and credentials of the same listeners.
+ * The listeners of a broker, and the resources that they share: connection limits, certificates and request buffers. Outgoing connections
+ * to other brokers use the certificates and credentials of these listeners too.
  */
 import type { ByteBudget } from '@ottla/base'
 import type { Connection } from '@ottla/base/network'
@@ -24,7 +24,7 @@ import type { BrokerPorts, StartOptions } from '../start-options.ts'
 /** The HTTP endpoint takes its TLS settings as if it were a listener with this name. */
 const HTTP = 'HTTP'
 const FRAME_POOL_BYTES_MAX = 32 * 1_048_576
-/** Pooled buffers are not charged to the request budget, so a small budget gets a small pool. */
+/** The buffer pool is limited to a fraction of the request budget, because pooled buffers are not charged to that budget. */
 const POOL_DIVISOR = 4
 
 interface Options {
@@ -44,14 +44,14 @@ export class BrokerListeners implements AsyncDisposable {
   /** The certificates of the TLS listeners, by listener name. */
   readonly #certificates = new Map<string, ListenerTls>()
   #idleTimer: Timer | null = null
-  /** The settings whose host names the connection limits have resolved. */
+  /** The configuration for which the host names in the connection limits were last resolved. */
   #learned: BrokerConfig | null = null
 
   constructor(options: Options) {
     this.#options = options
   }
 
-  /** The bound ports, in the order of the settings. Empty before `open`. */
+  /** The bound ports, in the order in which the listeners are configured. Empty before `open`. */
   get ports(): number[] {
     return this.#listeners.map(({ port }) => port)
   }
@@ -118,25 +118,31 @@ export class BrokerListeners implements AsyncDisposable {
     if (this.#listeners.length > 0 && (areRatesChanged || config !== this.#learned)) void this.#learnHosts()
   }
 
-  /** During a rolling change of `inter.broker.listener.name`, the controller may use a different listener than this broker. */
+  /**
+   * Returns the TLS settings for connecting to the given listener of a peer. During a rolling change of `inter.broker.listener.name`, the
+   * controller may use a different listener than this broker.
+   */
   tlsTowards(listener: string): ClientTls | null {
     const own = this.#options.config().interBrokerListenerName
     return (this.#certificates.get(listener) ?? this.#certificates.get(own))?.peer ?? null
   }
 
-  /** As with `tlsTowards`, this broker may lack the listener that the controller uses. */
+  /**
+   * Returns the credentials for connecting to the given listener of a peer. As with `tlsTowards`, this broker may not have the listener
+   * that the controller uses.
+   */
   loginTowards(listener: string): ReturnType<typeof brokerLogin> {
     const config = this.#options.config()
     const isOwn = config.listeners.some(({ name }) => name === listener)
     return brokerLogin(config, isOwn ? listener : config.interBrokerListenerName)
   }
 
-  /** Rejects with ConfigError. The returned function is called for each connection. */
+  /** Returns a function that supplies the HTTP endpoint's certificates for each new connection. Rejects with ConfigError. */
   async httpCertificates(): Promise<() => ServerTls> {
     const { ports, config } = this.#options
     const { certificateFiles: files, clock, timers, logger } = ports
     const { ListenerTls } = await import('../network/listener-tls.ts')
-    // Browsers authenticate with a password, so a client certificate is requested only if this listener's own setting asks for one.
+    // Browsers authenticate with a password, so a client certificate is requested only if the HTTP listener's own setting requires it.
     const kind = { name: HTTP, hasSasl: true, isBetweenBrokers: false, hasPeers: false }
     const certificates = this.#stack.use(new ListenerTls({ ...kind, config, files, clock, timers, logger }))
     return () => certificates.settings
@@ -193,7 +199,10 @@ export class BrokerListeners implements AsyncDisposable {
     return security
   }
 
-  /** Whether another broker is serving. Uses the sessions, because a broker that failed together with this one may not be fenced yet. */
+  /**
+   * Whether another broker is serving. This checks the sessions, because a broker that failed at the same time as this broker may not be
+   * fenced yet.
+   */
   #othersServe(): boolean {
     const { brokers, sessions } = this.#options.image()
     const { nodeId } = this.#options.config()
@@ -207,15 +216,15 @@ export class BrokerListeners implements AsyncDisposable {
 }
 
 interface ListenerSecurity {
-  /** The caller disposes it. */
+  /** The listener's certificates. The caller must dispose them. */
   readonly tls?: ListenerTls
-  /** The mechanisms by name. The caller disposes them. */
+  /** The SASL mechanisms, keyed by name. The caller must dispose them. */
   readonly mechanisms?: ReadonlyMap<string, SaslMechanism>
 }
 
 /**
- * Creates what a listener's security protocol needs: certificates for TLS, mechanisms for SASL. Loads them lazily, because most brokers use
- * neither. Rejects with ConfigError.
+ * Creates the certificates (for TLS) and the mechanisms (for SASL) that a listener's security protocol needs. The code is loaded lazily,
+ * because most brokers use neither. Rejects with ConfigError.
  */
 async function listenerSecurity(
   protocol: SecurityProtocol,

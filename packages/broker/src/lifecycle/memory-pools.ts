@@ -1,7 +1,7 @@
 /**
- * The size of each memory pool that clients can fill (ARCHITECTURE.md, decision 11). The defaults assume a memory limit of a gigabyte or
- * more. With less, each pool gets an eighth; the other half is for the idle process, V8's heap and allocator overhead. Explicit settings
- * take precedence.
+ * Computes the size of each memory pool that clients can fill (ARCHITECTURE.md, decision 11). The defaults assume a memory limit of at
+ * least a gigabyte. With a lower limit, each of the four pools gets an eighth of it, and the remaining half is left for the idle process,
+ * V8's heap and allocator overhead. Explicit settings take precedence.
  */
 import type { BrokerConfig } from '@ottla/config'
 
@@ -10,7 +10,7 @@ const REQUEST_BYTES_DEFAULT = 128 * MEBIBYTE
 const REPLY_BYTES_DEFAULT = 96 * MEBIBYTE
 const NEWEST_RECORD_BYTES_DEFAULT = 128 * MEBIBYTE
 const SHARE_DIVISOR = 8
-/** Enough for a few requests at a time. */
+/** The minimum size of a pool, which is enough for a few requests at a time. */
 const SHARE_BYTES_MIN = 4 * MEBIBYTE
 const DEDUPE_BUFFER = 'log.cleaner.dedupe.buffer.size'
 
@@ -31,7 +31,8 @@ export function memoryPools(config: BrokerConfig, processBytesMax: number): Memo
   const { queuedRequestBytesMax, requestBytesMax } = config
   const shareBytes = Math.max(SHARE_BYTES_MIN, Math.floor(processBytesMax / SHARE_DIVISOR))
   return {
-    // At least the maximum request size, unless memory is short. Such a request is then admitted alone.
+    // The pool is at least as large as the maximum request size, unless memory is short. In that case, a request that exceeds the pool is
+    // admitted alone.
     requestBytes:
       queuedRequestBytesMax > 0
         ? Math.max(queuedRequestBytesMax, requestBytesMax)

@@ -1,6 +1,6 @@
 /**
- * Opens what a broker needs first: its log directories, which it locks, and the metadata store. They determine the broker id if the
- * settings do not.
+ * Opens and locks the broker's log directories, and opens the metadata store, which are the first things that a broker needs. They also
+ * determine the broker id if it is not configured.
  */
 
 import type { Random } from '@ottla/base'
@@ -20,7 +20,7 @@ import { LogDirectory } from '../partition/storage/log-directories.ts'
 import type { BrokerPorts } from '../start-options.ts'
 import type { BrokerLifetime } from './lifetime.ts'
 
-/** The maximum number of attempts. In each attempt, one of the brokers that claim an id concurrently succeeds. */
+/** The maximum number of attempts to claim a broker id. In each attempt, one of the competing brokers succeeds. */
 const CLAIMS_MAX = 100
 
 export interface BrokerStorage {
@@ -31,7 +31,7 @@ export interface BrokerStorage {
   readonly isAlone: boolean
   /** The static settings, including the broker id. */
   readonly config: BrokerConfig
-  /** Disposed after the logs are closed and before the store. */
+  /** This stack is disposed after the logs are closed, and before the metadata store is closed. */
   readonly afterLogs: AsyncDisposableStack
 }
 
@@ -56,7 +56,7 @@ export async function openStorage(
   }
 }
 
-/** Returns null if the broker is standalone and the id in the settings applies. */
+/** Returns the broker id, or null if the broker is standalone and the configured id applies. */
 async function nodeIdOf(
   directories: readonly LogDirectory[],
   { store, isAlone, random }: Pick<BrokerStorage, 'store' | 'isAlone'> & Pick<BrokerPorts, 'random'>,
@@ -71,7 +71,7 @@ export function endUse(directories: readonly LogDirectory[], brokerEpoch: number
     for (const directory of directories) directory.endUse(brokerEpoch)
   } catch (error) {
     if (!(error instanceof DiskError)) throw error
-    // The only cost is that the next start recovers the logs, so the shutdown does not fail.
+    // The shutdown does not fail, because the only consequence is that the next startup has to recover the logs.
     logger.warn('Cannot write the clean shutdown marker. The next start takes longer, but no data is lost', {
       event: 'log-directory.shutdown-marker-failed',
       error,
@@ -80,11 +80,12 @@ export function endUse(directories: readonly LogDirectory[], brokerEpoch: number
 }
 
 /**
- * Assigns an id to a new broker without `node.id`: the next id that no broker has or had. The broker claims the id with a fenced
- * registration that has no listeners, so two brokers that start concurrently never get the same id.
+ * Assigns an id to a new broker without `node.id`. The broker gets the next id that no current or former broker has used. It claims the id
+ * with a fenced registration that has no listeners, so two brokers that start concurrently never get the same id.
  *
- * Crash rule: the broker writes its id to its log directories once it is registered. A broker that crashes before that claims another id at
- * its next start. Its first registration remains until UnregisterBroker removes it.
+ * The broker writes its id to its log directories once it is registered. If it crashes before that, it claims another id at its next
+ * startup, and its first registration remains until UnregisterBroker removes it.
+ *
  * Rejects with StoreUnavailable.
  */
 export async function claimNodeId({ store, random }: { store: MetadataStore; random: Random }): Promise<number> {
@@ -93,7 +94,7 @@ export async function claimNodeId({ store, random }: { store: MetadataStore; ran
   for (let round = 0; round < CLAIMS_MAX; round++) {
     const image = imageOf(await store.read(''))
     const ours = [...image.brokers.values()].find((broker) => broker.incarnation === incarnation)
-    // A claim whose outcome was unknown has succeeded.
+    // An earlier claim with an unknown outcome has in fact succeeded.
     if (ours !== undefined) return ours.id
     const id = nextNodeId(image)
     const key = brokerKey(id)
@@ -106,7 +107,7 @@ export async function claimNodeId({ store, random }: { store: MetadataStore; ran
   )
 }
 
-/** Returns an id above that of every registered broker and every replica; at least 1. */
+/** Returns an id that is at least 1, and higher than the id of every registered broker and every replica. */
 export function nextNodeId(image: MetadataImage): number {
   let highest = 0
   for (const id of image.brokers.keys()) highest = Math.max(highest, id)

@@ -1,4 +1,4 @@
-/** The startup order of a broker (README.md). The parts are disposed in reverse order, even if a later step fails. */
+/** Starts the components of a broker in order (see README.md). They are disposed in reverse order, even if a later startup step fails. */
 
 import type { Logger } from '@ottla/base/logging'
 import type { Timers } from '@ottla/base/time'
@@ -51,10 +51,11 @@ export async function startServing(
   const registration = await life.step(register(parts))
   await openLogs(parts)
   await beginGeneration(parts)
-  // The broker joins the controller election only now. A controller that is still recovering its logs would block every other broker.
+  // The broker joins the controller election only now, because a controller that is still recovering its logs would block every other
+  // broker.
   parts.controller.stand()
   await life.step(registration.serve())
-  // Disposed first: other brokers take over the partitions while this one still serves them.
+  // This runs first at shutdown, so that other brokers take over the partitions while this broker still serves them.
   life.parts.defer(() => registration.leave(LEAVE_TIMEOUT_MS))
   parts.listeners.serve()
   life.serves()
@@ -70,7 +71,7 @@ async function usersToAdd({ addScram = [] }: StartOptions, { random }: BrokerPor
   return addScram.map((text) => addedUser(text, random))
 }
 
-/** Binds early, so that the start fails immediately if an address is in use. */
+/** Binds the listeners early, so that startup fails immediately if an address is in use. */
 async function listen(parts: Assembly, { services }: StartOptions): Promise<void> {
   const { ports, life, current, listeners, requests, frames, replyBytes } = parts
   current.giveTo(parts.withoutLogs)
@@ -83,7 +84,8 @@ async function listen(parts: Assembly, { services }: StartOptions): Promise<void
       ...memoryPools(current.config, bytesMax),
     })
   }
-  // Disposed before the listeners: a listener waits for its responses, and disposing the groups completes the pending joins.
+  // These components are disposed before the listeners, because a listener waits for its pending responses, and disposing the groups
+  // completes the pending joins.
   life.parts.use(parts.lines)
   life.parts.use(parts.groups)
   life.parts.use(parts.transactions.coordinator)
@@ -92,9 +94,9 @@ async function listen(parts: Assembly, { services }: StartOptions): Promise<void
   life.parts.use(parts.shareOffsets)
 }
 
-/** Returns the port. */
+/** Starts the HTTP endpoint, and returns its port. */
 async function serveHttp({ http, services }: StartOptions, parts: Assembly): Promise<number> {
-  // Loaded lazily, because most embedded brokers have no HTTP endpoint.
+  // The server is loaded lazily, because most embedded brokers have no HTTP endpoint.
   const { AdminServer } = await import('../metrics/server.ts')
   const { ports, life, storage, current, listeners, frames, replyBytes, limits } = parts
   const { host, port, tls, console: handler } = http!
@@ -137,11 +139,12 @@ interface FirstUsersOptions {
 }
 
 /**
- * Adds the initial SCRAM users at startup: without one, no client could authenticate to create others, and no broker could reach another.
- * The broker writes them itself, because there may be no controller yet. An existing user is left unchanged, so several brokers can add the
- * same users concurrently, at every start. A marker remains for each user, so that a user who was removed, perhaps because the password
- * leaked, is not recreated.
- * Resolves when this broker's image contains the users, except those that were removed.
+ * Adds the initial SCRAM users at startup. Without an initial user, no client could authenticate to create other users, and brokers could
+ * not authenticate to each other. The broker writes the users itself, because there may be no controller yet. An existing user is left
+ * unchanged, so several brokers can add the same users concurrently, at every startup. A marker is stored for each user, so that a user who
+ * was removed, perhaps because the password leaked, is not recreated.
+ *
+ * Resolves when this broker's image contains all users that were not removed.
  */
 export async function addFirstUsers(users: readonly ScramUser[], options: FirstUsersOptions): Promise<void> {
   for (const user of users) {
@@ -149,7 +152,7 @@ export async function addFirstUsers(users: readonly ScramUser[], options: FirstU
     const messages = {
       added: `Added user ${name}`,
       exists: `User ${name} already exists and was not changed`,
-      removed: `User ${name} was removed, and is not added again: "ottla user set" creates it`,
+      removed: `User ${name} was removed earlier and is not recreated at startup. To recreate it, run "ottla user set"`,
     }
     const outcome = await addUser(user, options)
     options.logger.info(messages[outcome], { event: outcome === 'added' ? 'user.added' : 'user.not-added', mechanism })

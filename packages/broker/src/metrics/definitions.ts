@@ -1,6 +1,6 @@
 /**
- * The definition of every metric of a broker. `/metrics` and docs/reference/metrics.md are both written from these tables, and
- * `metric` accepts no other name. Names follow Prometheus' conventions. The help names Kafka's metric where there is one.
+ * Defines every metric of a broker. Both `/metrics` and docs/reference/metrics.md are generated from these tables, and `metric` accepts no
+ * other name. The names follow the Prometheus conventions. The help text names the corresponding Kafka metric if there is one.
  */
 import { family, head, type MetricDefinition, type Values } from '@ottla/base/metrics'
 
@@ -77,7 +77,7 @@ const STORAGE = {
     DIRECTORY,
   ),
   ottla_truncated_records_bytes: gauge(
-    'Size of the saved records that replicas truncated although they may have been committed.',
+    'Size of the saved copies of records that replicas truncated although the records may have been committed.',
     { ...DIRECTORY, reason: 'committed, possibly-committed, unclean-election' },
   ),
   ottla_journal_bytes: gauge('Size of the journal.', DIRECTORY),
@@ -90,10 +90,13 @@ const STORAGE = {
     DIRECTORY,
   ),
   ottla_journal_full_seconds_total: counter('Time that producers waited for space in the journal.', DIRECTORY),
-  ottla_journal_fallbacks_total: counter('Fsyncs of the files of a log instead of the journal.', {
-    ...DIRECTORY,
-    reason: 'large, metadata, error',
-  }),
+  ottla_journal_fallbacks_total: counter(
+    'Number of times that the files of a log were fsynced directly instead of through the journal.',
+    {
+      ...DIRECTORY,
+      reason: 'large, metadata, error',
+    },
+  ),
   ottla_journal_errors_total: counter('Failed operations on journal files.', DIRECTORY),
   ottla_journal_offline_partitions: gauge('Offline partitions that still need the journal.', DIRECTORY),
 }
@@ -151,17 +154,25 @@ const SHARE_GROUPS = {
     },
   ),
   ottla_share_batches: gauge(
-    'Runs of consecutive offsets among the locked and waiting records (InFlightBatchCount).',
+    'Number of ranges of consecutive offsets among the locked and waiting records (InFlightBatchCount).',
     SHARE_PARTITION,
   ),
   ottla_share_acknowledgements_total: counter('Acknowledged records (RecordAcknowledgementsPerSec).', {
     type: 'accept, release, reject, renew, unprocessed',
   }),
   ottla_share_lock_timeouts_total: counter('Records whose acquisition lock expired (AcquisitionLockTimeoutPerSec).'),
-  ottla_share_deleted_records_total: counter('Unfinished records that retention or DeleteRecords removed.'),
-  ottla_share_stalls_total: counter('Times that a share-partition reached the limit on scattered unfinished records.'),
-  ottla_share_lock_limits_total: counter('Times that a share-partition reached share.partition.max.record.locks.'),
-  ottla_share_index_coarsenings_total: counter('Times that a full index of delayed records merged its ranges.'),
+  ottla_share_deleted_records_total: counter(
+    'Records that retention or DeleteRecords removed before their delivery was complete.',
+  ),
+  ottla_share_stalls_total: counter(
+    'Number of times that a share-partition reached its limit on unfinished records at non-consecutive offsets.',
+  ),
+  ottla_share_lock_limits_total: counter(
+    'Number of times that a share-partition reached share.partition.max.record.locks.',
+  ),
+  ottla_share_index_coarsenings_total: counter(
+    'Number of times that the index of delayed records was full and had to merge its offset ranges.',
+  ),
   ottla_share_dead_letters_total: counter(
     'Records written to a dead-letter topic (DeadLetterQueueRecordCount), and records in failed writes, which are retried.',
     { outcome: 'written, failed' },
@@ -202,14 +213,21 @@ const OBJECT_STORE = {
   ),
   ottla_remote_quarantined_objects: gauge('Quarantined objects, which no manifest lists.', TOPIC),
   ottla_remote_quarantined_bytes: gauge('Size of the quarantined objects.', TOPIC),
-  ottla_remote_missing_offsets: gauge('Offsets that neither tier has, in partitions that this broker leads.', TOPIC),
-  ottla_diskless_objects_total: counter('Uploads of objects with records of diskless topics.', {
+  ottla_remote_missing_offsets: gauge(
+    'Offsets that are missing from both the local log and the object store, in partitions that this broker leads.',
+    TOPIC,
+  ),
+  ottla_diskless_objects_total: counter('Uploads of objects that contain records of diskless topics.', {
     outcome: 'stored, failed',
   }),
   ottla_diskless_bytes_total: counter('Bytes uploaded for diskless topics.'),
   ottla_diskless_waiting_bytes: gauge('Size of the records of diskless topics that await upload.'),
-  ottla_diskless_quarantined_objects: gauge('Objects of other broker processes that await deletion.'),
-  ottla_diskless_quarantined_bytes: gauge('Size of the objects of other broker processes that await deletion.'),
+  ottla_diskless_quarantined_objects: gauge(
+    'Objects that other broker processes uploaded and that are waiting to be deleted.',
+  ),
+  ottla_diskless_quarantined_bytes: gauge(
+    'Size of the objects that other broker processes uploaded and that are waiting to be deleted.',
+  ),
   ottla_diskless_sweep_blocking_partitions: gauge(
     'Partitions whose overdue merge blocks the deletion of shared objects.',
   ),
@@ -248,7 +266,7 @@ const PROCESS = {
   process_max_fds: gauge('Maximum number of open file descriptors.'),
 }
 
-/** The sections of the reference page, with what applies to all their metrics. */
+/** The sections of the reference page. `about` is a note that applies to all metrics of a section. */
 export const METRIC_SECTIONS = [
   { title: 'Requests and connections', metrics: REQUESTS },
   { title: 'Partitions, replication and the controller', metrics: REPLICATION },
@@ -257,7 +275,7 @@ export const METRIC_SECTIONS = [
   {
     title: 'Topics and consumer groups',
     about:
-      'The `kafka_…` names are those of kafka_exporter. The coordinator of a group reports its lag for the partitions of which it has a replica.',
+      'The `kafka_…` metrics use the same names as kafka_exporter. The coordinator of a group reports the lag only for partitions that have a replica on the same broker.',
     metrics: TOPICS_AND_GROUPS,
   },
   {
@@ -267,7 +285,8 @@ export const METRIC_SECTIONS = [
   },
   {
     title: 'Tiered storage and diskless topics',
-    about: 'Reported by brokers that have an object store and, for most, a topic that uses it.',
+    about:
+      'Reported by brokers that have an object store. Most of these metrics also require a topic that uses the object store.',
     metrics: OBJECT_STORE,
   },
   { title: 'Cluster links', metrics: LINKS },
@@ -288,12 +307,12 @@ const DEFINITIONS: ReadonlyMap<string, MetricDefinition> = new Map(
   METRIC_SECTIONS.flatMap(({ metrics }) => Object.entries<MetricDefinition>(metrics)),
 )
 
-/** A metric with its samples, in Prometheus' text format. */
+/** Formats a metric and its samples in the Prometheus text format. */
 export function metric(name: MetricName, values: Values): string {
   return family(name, DEFINITIONS.get(name)!, values)
 }
 
-/** The HELP and TYPE lines, for a metric whose caller writes the samples. */
+/** Returns the HELP and TYPE lines of a metric whose samples the caller writes. */
 export function metricHead(name: MetricName): string {
   return head(name, DEFINITIONS.get(name)!)
 }

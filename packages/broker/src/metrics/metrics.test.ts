@@ -137,7 +137,7 @@ test('counts TLS clients with and without a certificate as authentications', asy
   assert.equal(samples.get('ottla_authentications_total{outcome="refused"}'), 1)
 })
 
-test('topics and groups have the series that Kafka dashboards expect, with their names unchanged', async () => {
+test('topic and group metrics use the series names that Kafka dashboards expect', async () => {
   await using opened = await open()
   await using client = await RawClient.connect(opened.broker.port)
   const created = { name: 't', numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] }
@@ -171,7 +171,7 @@ test('topics and groups have the series that Kafka dashboards expect, with their
   assert.ok(samples.get('process_cpu_seconds_total')! > 0)
 })
 
-test('the delay of the event loop is a histogram whose buckets add up', async () => {
+test('the event loop delay is exposed as a histogram with cumulative buckets', async () => {
   await using opened = await open()
   const samples = parse((await opened.get('/metrics')).body)
   const name = 'ottla_event_loop_delay_milliseconds'

@@ -1,6 +1,6 @@
 /**
- * Writes the counters of the broker's parts in Prometheus' text format (version 0.0.4), when `/metrics` is requested.
- * definitions.ts has their names, types and help.
+ * Writes the counters of the broker's components in the Prometheus text format (version 0.0.4) when `/metrics` is requested. definitions.ts
+ * defines their names, types and help texts.
  */
 import type { ByteBudget, Counter, Histogram } from '@ottla/base'
 import type { SyncQueue } from '@ottla/base/disk'
@@ -52,9 +52,9 @@ export interface MetricSources {
 }
 
 const QUANTILES = [0.5, 0.99, 0.999]
-/** Buckets of the event loop delay, as powers of two: from 0.25 ms to 4 s, at the histogram's own resolution. */
+/** The bucket bounds for the event loop delay, as exponents of two. They range from 0.25 ms to 4 s, at the histogram's own resolution. */
 const DELAY_EXPONENTS = { first: -2, last: 12, step: 0.25 }
-/** Buckets of the request latency: from 0.25 ms to 16 s. */
+/** The bucket bounds for the request latency, as exponents of two. They range from 0.25 ms to 16 s. */
 const LATENCY_EXPONENTS = { first: -2, last: 14, step: 1 }
 const MS_IN_SECONDS = 1 / 1000
 
@@ -252,7 +252,7 @@ function latencies(counters: readonly RequestCounters[]): string {
   return metric(name, quantiles) + sums.join('') + counts.join('') + durations(used)
 }
 
-/** Request latency as a histogram, for rates and alerts, which cannot use quantiles accumulated since startup. */
+/** Exposes the request latency as a histogram, because rates and alerts cannot be computed from quantiles that accumulate since startup. */
 function durations(used: readonly RequestCounters[]): string {
   const name = 'ottla_request_duration_seconds'
   const shape = { bounds: boundsMs(LATENCY_EXPONENTS), scale: MS_IN_SECONDS }
@@ -262,7 +262,7 @@ function durations(used: readonly RequestCounters[]): string {
   return metricHead(name) + lines.join('')
 }
 
-/** The event loop delay: a histogram for rates between scrapes, and quantiles since startup. */
+/** Exposes the event loop delay as a histogram, for rates between scrapes, and as quantiles since startup. */
 function loopDelays(delay: Histogram): string {
   const name = 'ottla_event_loop_delay_milliseconds'
   const quantiles = QUANTILES.map((quantile): Sample => [{ quantile: String(quantile) }, delay.quantile(quantile)])

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { Counter } from '@ottla/base'
 import { disklessMetrics } from './remote-metrics.ts'
 
-test('the objects of diskless topics are counted by their outcome, on brokers that have any', () => {
+test('objects of diskless topics are counted by outcome, only on brokers that have such topics', () => {
   const traffic = { objects: new Counter(), failedObjects: new Counter(), bytes: new Counter() }
   traffic.objects.add(3)
   traffic.failedObjects.add()

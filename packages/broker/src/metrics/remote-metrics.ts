@@ -10,13 +10,13 @@ type Figure = keyof RemoteMetrics
 
 type SharedObjects = ObjectRemoteStorage['sharedObjects']
 
-/** Empty on a broker without an object store. */
+/** Returns an empty string on a broker without an object store. */
 export function leaseMetrics(storage: Pick<ObjectRemoteStorage, 'holdsLease'> | null): string {
   if (storage === null) return ''
   return metric('ottla_remote_lease_held', storage.holdsLease ? 1 : 0)
 }
 
-/** Empty on a broker without an object store. */
+/** Returns an empty string on a broker without an object store. */
 export function disklessMetrics(objects: SharedObjects | null): string {
   if (objects === null) return ''
   const { quarantinedObjects, quarantinedBytes, blockingPartitions } = objects.sweep
@@ -28,7 +28,7 @@ export function disklessMetrics(objects: SharedObjects | null): string {
   ].join('')
 }
 
-/** Empty on a broker without diskless partitions. */
+/** Returns an empty string on a broker without diskless partitions. */
 function writerMetrics(writer: SharedObjects['writer']): string {
   if (writer === null) return ''
   const { traffic, heldBytes } = writer
@@ -42,7 +42,7 @@ function writerMetrics(writer: SharedObjects['writer']): string {
   ].join('')
 }
 
-/** Empty on a broker without tiered topics. */
+/** Returns an empty string on a broker without tiered topics. */
 export function remoteMetrics(partitions: Iterable<Partition>): string {
   const topics = new Map<string, RemoteMetrics[]>()
   for (const { topicName, remote } of partitions) {

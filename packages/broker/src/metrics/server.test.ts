@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { SlicedTexts } from './server.ts'
 
-test('concurrent scrapes share one slice per event loop turn, and all complete', async () => {
+test('concurrent scrapes share one time slice per event loop turn, and all of them complete', async () => {
   const time = new FakeTime()
   let nowMs = 0
   let made = 0
@@ -19,7 +19,7 @@ test('concurrent scrapes share one slice per event loop turn, and all complete',
   let before = 0
   const endOfTurn = (callback: () => void): void =>
     time.endOfTurn(() => {
-      assert.ok(made - before <= 3, `${made - before} parts in a turn`)
+      assert.ok(made - before <= 3, `${made - before} parts were rendered in one event loop turn`)
       before = made
       callback()
     })

@@ -1,6 +1,6 @@
 /**
- * The operator's HTTP endpoint: `/live` (the process responds), `/ready` (200 if the broker serves clients, otherwise 503) and `/metrics`.
- * Its owner may serve other paths. Measures the event loop while it is open.
+ * The HTTP endpoint for operators. It serves `/live` (the process responds), `/ready` (200 if the broker serves clients, otherwise 503) and
+ * `/metrics`, and its owner may add other paths. While the endpoint is open, it also measures the event loop delay.
  */
 
 import { deferred } from '@ottla/base'
@@ -32,7 +32,7 @@ export interface AdminOptions {
 
 interface AdminRoute {
   readonly path: string
-  /** For docs/reference/http-api.md. */
+  /** The description of the path in docs/reference/http-api.md. */
   readonly summary: string
   readonly answer: (broker: { isReady: () => boolean; metrics: () => AsyncIterable<string> }) => HttpAnswer
 }
@@ -118,8 +118,8 @@ function* allMetrics(
 }
 
 /**
- * Generates long responses for several clients in short slices. All responses together get one slice per event loop turn, because any
- * client that can reach the endpoint can request many at once.
+ * Generates long responses for several clients in short time slices. All responses share one slice per event loop turn, because any client
+ * that can reach the endpoint can send many requests at once.
  */
 export class SlicedTexts {
   readonly #clock: Clock

@@ -6,9 +6,9 @@ import type { SharePartition } from '../share-partition/share-partition.ts'
 import { type MetricName, metric, metricHead } from './definitions.ts'
 
 const MS_PER_S = 1000
-/** Powers of two, from a millisecond to half a minute. */
+/** The histogram bucket bounds for durations: powers of two from a millisecond to half a minute. */
 const BOUNDS_MS = Array.from({ length: 16 }, (_, exponent) => 2 ** exponent)
-/** Powers of two, up to more records than a partition can have in flight. */
+/** The histogram bucket bounds for record counts: powers of two, up to more records than a partition can have in flight. */
 const BOUNDS_RECORDS = Array.from({ length: 13 }, (_, exponent) => 2 ** exponent)
 const BOUNDS_SHARE = [1 / 8, 1 / 4, 1 / 2, 1]
 

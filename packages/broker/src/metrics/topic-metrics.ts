@@ -1,9 +1,10 @@
 /**
- * The metrics of topics and groups. Offsets and lag use kafka_exporter's names, so its dashboards and alerts work.
+ * The metrics of topics and groups. The offset and lag metrics use kafka_exporter's names, so that its dashboards and alerts work.
  *
- * A group's lag is reported if its coordinator has a replica of the partition. Otherwise Prometheus can compute it from the two offsets.
+ * A group's lag on a partition is reported only if the group's coordinator has a replica of that partition. Otherwise Prometheus can
+ * compute the lag from the committed offset and the end offset.
  *
- * There may be tens of thousands of series, so the text is generated in short chunks, and client requests are served in between.
+ * There may be tens of thousands of series, so the text is generated in short chunks, and client requests are served between the chunks.
  */
 import { escaped } from '@ottla/base/metrics'
 import type { Clock } from '@ottla/base/time'
@@ -12,7 +13,7 @@ import type { Partition } from '../partition/partition.ts'
 import type { Partitions } from '../partition/partitions.ts'
 import { type MetricName, metricHead } from './definitions.ts'
 
-/** End offset samples retained per partition. Older samples are spaced further apart. */
+/** The maximum number of end offset samples per partition. Older samples are spaced further apart. */
 const ENDS_MAX = 64
 
 export interface TopicMetricsOptions {
@@ -23,21 +24,21 @@ export interface TopicMetricsOptions {
   readonly byPartition: () => boolean
 }
 
-/** The partitions of a topic that this broker has, by index. */
+/** The partitions that this broker has, grouped by topic name. */
 type Held = ReadonlyMap<string, readonly Partition[]>
 
-/** What a group has committed for a topic. */
+/** The committed offsets and the lag of a group on one topic. */
 interface TopicLag {
-  /** `consumergroup="…",topic="…"` */
+  /** The formatted labels: `consumergroup="…",topic="…"`. */
   readonly labels: string
   readonly offsets: readonly (readonly [index: number, committed: number, lag: number | null])[]
-  /** Null if this broker has no replica of the topic. */
+  /** The total lag, or null if this broker has no replica of the topic. */
   readonly sum: number | null
   readonly waitingSeconds: number
 }
 
 interface GroupLag {
-  /** `consumergroup="…"` */
+  /** The formatted label: `consumergroup="…"`. */
   readonly labels: string
   readonly members: number
   readonly topics: readonly TopicLag[]
@@ -51,7 +52,7 @@ export class TopicMetrics {
     this.#options = options
   }
 
-  /** Each chunk is quick to generate. */
+  /** Yields the metrics text in chunks that are each quick to generate. */
   *parts(): Generator<string, void, void> {
     const held = Map.groupBy(this.#options.partitions.all(), ({ topicName }) => topicName)
     yield ''
@@ -129,7 +130,7 @@ export class TopicMetrics {
   }
 }
 
-/** All samples of a metric must be contiguous. */
+/** Yields all samples of one metric together, because the Prometheus text format requires them to be contiguous. */
 function* series<T>(
   name: MetricName,
   rows: readonly T[],
@@ -153,9 +154,9 @@ interface End {
 }
 
 /**
- * Estimates the age of the oldest record that a group has not committed, without reading it, from the partition's end offsets at earlier
- * scrapes. The precision is the scrape interval, and the estimate starts at zero after a restart. `Place` is a partition; its samples are
- * garbage-collected with it.
+ * Estimates the age of the oldest record that a group has not committed. The estimate uses the partition's end offsets at earlier scrapes,
+ * so the record does not have to be read. Its precision is the scrape interval, and it starts at zero after a restart. `Place` is the
+ * partition object, and its samples are garbage-collected with it.
  */
 export class LagAges<Place extends object> {
   readonly #ends = new WeakMap<Place, End[]>()
@@ -169,7 +170,10 @@ export class LagAges<Place extends object> {
     this.#ends.set(place, ends)
   }
 
-  /** The record at the committed offset arrived after the last scrape whose end offset was not beyond it. */
+  /**
+   * Returns the estimated age. The record at the committed offset must have arrived after the last scrape at which the end offset was at or
+   * below that offset.
+   */
   waitingSeconds(place: Place, committed: number, nowMs: number): number {
     const ends = this.#ends.get(place) ?? []
     const before = ends.findLast(({ offset }) => offset <= committed) ?? ends[0]
@@ -177,7 +181,7 @@ export class LagAges<Place extends object> {
   }
 }
 
-/** Selects the sample to drop: the one whose adjacent samples are closest together, relative to its age. */
+/** Selects the sample to drop, which is the sample whose adjacent samples are closest together relative to its age. */
 function leastMissed(ends: readonly End[], nowMs: number): number {
   const gaps = ends.slice(1, -1).map(({ atMs }, i) => (ends[i + 2]!.atMs - ends[i]!.atMs) / (nowMs - atMs))
   return gaps.indexOf(Math.min(...gaps)) + 1

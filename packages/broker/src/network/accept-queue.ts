@@ -10,11 +10,11 @@ const CLOSED_LATER_MAX = 1000
 
 export interface AcceptQueueOptions {
   readonly timers: Timers
-  /** Maximum number of connections queued after the head of the queue. */
+  /** Returns the maximum number of connections that may wait behind the head of the queue. */
   readonly waitingMax: () => number
   /** Records a new connection and returns its throttle time. */
   readonly waitMs: () => number
-  /** Must set the handlers of the connection. */
+  /** Called when a connection is admitted. It must install the connection's handlers. */
   readonly enter: (socket: Socket) => void
   /** Called when the queue is full. */
   readonly refuse: (socket: Socket) => void
@@ -23,7 +23,7 @@ export interface AcceptQueueOptions {
 export class AcceptQueue implements Disposable {
   readonly #options: AcceptQueueOptions
   readonly #waiting: WaitingSocket[] = []
-  /** Runs while the head of `#waiting` is throttled. */
+  /** The timer that runs while the connection at the head of `#waiting` is throttled. */
   #turn: Timer | null = null
   readonly #closedLater = new Map<Socket, Timer>()
 
@@ -89,7 +89,7 @@ export class AcceptQueue implements Disposable {
   }
 }
 
-/** A queued connection that is not read yet. With TLS, the handshake is delayed too. */
+/** A queued connection that is not being read yet. On a TLS listener, its handshake is delayed too. */
 class WaitingSocket {
   readonly socket: Socket
   isClosed = false

@@ -1,13 +1,14 @@
 /**
- * HTTP connections on a Kafka listener. A connection that starts with an HTTP request is handled by a service of `ottla start`. Without
- * services, a short response explains what the port is for. Node's HTTP server is loaded on the first HTTP connection.
+ * Serves HTTP connections on a Kafka listener. A connection that starts with an HTTP request is handled by a service of `ottla start`, such
+ * as the web console. If there is no service, a short response explains what the port is for. Node's HTTP server is loaded on the first
+ * HTTP connection.
  */
 import type { HttpConnections, HttpHandler } from '@ottla/base/http'
 import type { Connection as Socket } from '@ottla/base/network'
 
 /**
- * Limit per listener. A browser opens up to six connections, and a page with live updates or an EventSource holds one. Above the limit, the connection that
- * has been idle longest is closed.
+ * The maximum number of HTTP connections per listener. A browser opens up to six connections, and a page with live updates or an
+ * EventSource keeps one open. Above the limit, the connection that has been idle longest is closed.
  */
 export const BROWSER_CONNECTIONS_MAX = 2000
 

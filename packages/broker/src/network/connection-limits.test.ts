@@ -9,7 +9,7 @@ const TWO_LISTENERS = {
   'inter.broker.listener.name': 'BROKERS',
 }
 
-test('clients that exhaust the connections do not lock out a dedicated inter-broker listener', () => {
+test('a dedicated inter-broker listener still accepts connections when clients have reached the connection limit', () => {
   const limits = new ConnectionLimits()
   const config = brokerConfig({ ...TWO_LISTENERS, 'max.connections': '1' })
   assert.equal(limits.admit('client', config, 'PLAINTEXT'), null)
@@ -79,7 +79,7 @@ test('ignores dynamic limits that would lock out all clients, per broker or clus
   }
 })
 
-test('a dynamic limit of 0 applies if the static configuration has overrides', () => {
+test('a dynamic connection limit of 0 is applied if the static configuration has per-IP overrides', () => {
   const written = brokerConfig({ 'max.connections.per.ip.overrides': '10.0.0.1:1,localhost:1' })
   const config = written.withDynamic({ cluster: new Map([['max.connections.per.ip', '0']]) })
   const limits = new ConnectionLimits()

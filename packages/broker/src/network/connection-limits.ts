@@ -1,6 +1,6 @@
 /**
- * Counts the connections of one broker in total, per listener and per address, and refuses new connections above the limits. Also owns the
- * resolved addresses of hosts that are limited by name, and the connection and authentication counters.
+ * Counts the connections of one broker in total, per listener and per address, and refuses new connections above the limits. It also holds
+ * the resolved addresses of hosts that have a limit by host name, and the counters of connections and authentications.
  */
 import { Counter } from '@ottla/base'
 import { type BrokerConfig, configForConnections } from '@ottla/config'
@@ -27,8 +27,8 @@ export class ConnectionLimits {
 
   /**
    * Counts a new connection and returns null, or returns the reason for refusing it. As in Kafka, `max.connections` limits each listener
-   * and all listeners together. A dedicated inter-broker listener is limited separately: otherwise clients could exhaust the connections,
-   * and replicas would drop out of the ISR.
+   * and all listeners together. A dedicated inter-broker listener has a separate limit, because clients could otherwise exhaust the
+   * connections and cause replicas to drop out of the ISR.
    */
   admit(address: string, given: BrokerConfig, listener: string): string | null {
     const full = this.fullBecause(given, listener)
@@ -56,14 +56,17 @@ export class ConnectionLimits {
     return (isApart ? ofListener : this.#count) >= connectionsMax ? `max.connections=${connectionsMax} reached` : null
   }
 
-  /** Number of open connections above `max.connections`. The limit may have been lowered, and inter-broker connections may exceed it. */
+  /**
+   * Returns the number of open connections in excess of `max.connections`. There can be an excess if the limit was lowered, or because
+   * inter-broker connections may exceed it.
+   */
   excess(config: BrokerConfig): number {
     return Math.max(0, this.#count - configForConnections(config).connectionsMax)
   }
 
   /**
-   * Resolves each host that is limited by name. As in Kafka, a configuration change resolves the hosts again. Returns the hosts without an
-   * address, whose limits have no effect. If `addressOf` rejects, the host keeps its previous address.
+   * Resolves each host name that has a connection limit. As in Kafka, the names are resolved again after a configuration change. Returns
+   * the hosts that have no address, whose limits therefore have no effect. If `addressOf` rejects, the host keeps its previous address.
    */
   async learnHosts(config: BrokerConfig, addressOf: (host: string) => Promise<string>): Promise<string[]> {
     const unknown: string[] = []
@@ -78,7 +81,7 @@ export class ConnectionLimits {
   #exceptionFor(address: string, { connectionsPerIpMaxOverrides: limits }: BrokerConfig): number | undefined {
     const known = limits.get(address)
     if (known !== undefined || limits.size === 0) return known
-    // An IPv6 address can be written in several forms.
+    // Normalize the address, because an IPv6 address can be written in several forms.
     const key = addressKey(address)
     return limits.entries().find(([host]) => addressKey(this.#addresses.get(host) ?? host) === key)?.[1]
   }

@@ -79,7 +79,7 @@ test('connections above the rate are delayed in order, and refused when the queu
   assert.equal(states()[1], 'served')
 })
 
-test('an address above its quota gets a delayed close, and other addresses are unaffected', async () => {
+test('connections from an address above its quota are closed after a delay, and other addresses are unaffected', async () => {
   await using fixture = await BrokerFixture.start()
   const admin = await fixture.connect({ host: '10.0.0.9' })
   await limitAddress(admin, '10.0.0.1', 1)
@@ -95,7 +95,7 @@ test('an address above its quota gets a delayed close, and other addresses are u
   assert.equal(await served(fixture, '10.0.0.1', 1), 1, 'refused connections do not count')
 })
 
-test('the default quota applies per address, regardless of notation', async () => {
+test('the default connection quota applies per IP address, regardless of the address notation', async () => {
   await using fixture = await BrokerFixture.start()
   const admin = await fixture.connect({ host: '10.0.0.9' })
   await limitAddress(admin, null, 1)
@@ -104,7 +104,7 @@ test('the default quota applies per address, regardless of notation', async () =
   assert.equal(await served(fixture, '::1', 22), 20)
 })
 
-test('a connection quota can name a host', async () => {
+test('a connection quota can be set for a host name', async () => {
   const limits = new ConnectionLimits()
   const values = new Map([['connection_creation_rate', 1]])
   limits.rates.publish(new Map([['', { entity: { ip: 'app.example' }, values }]]))

@@ -1,6 +1,7 @@
 /**
- * Connection rate limits: broker-wide and per listener (`max.connection.creation.rate`), and per address (the `connection_creation_rate`
- * quota). Rates are measured as for other quotas. Pure: the caller passes in the monotonic time.
+ * Enforces the connection rate limits: broker-wide and per listener (`max.connection.creation.rate`), and per address (the
+ * `connection_creation_rate` quota). Rates are measured in the same way as for other quotas. This module reads no clock, so the caller
+ * passes in the monotonic time.
  */
 import { LayeredMap } from '@ottla/base'
 import type { BrokerConfig } from '@ottla/config'
@@ -21,11 +22,11 @@ export interface Arrival {
 export class ConnectionRates {
   readonly #all = new SampledRate()
   readonly #byListener = new Map<string, SampledRate>()
-  /** Ordered by the time of the last connection. */
+  /** The connection rate of each address, ordered by the time of its last connection. */
   readonly #byAddress = new Map<string, SampledRate>()
   readonly #addressOf: (host: string) => string | undefined
   #quotas: ReadonlyMap<string, EntityQuotas> = new Map()
-  /** Limits by address key, and by host name. */
+  /** The rate limits, keyed by address key or by host name. */
   readonly #addressLimits = new Map<string, number>()
   readonly #hostLimits = new Map<string, number>()
   /** The default for addresses without their own limit. */
@@ -55,7 +56,7 @@ export class ConnectionRates {
     return true
   }
 
-  /** Hosts that are limited by name. */
+  /** The host names that have a connection rate quota. */
   get hosts(): string[] {
     return [...this.#hostLimits.keys()]
   }
@@ -91,7 +92,10 @@ export class ConnectionRates {
     return tooFastMs
   }
 
-  /** An address has several notations and may have several names. The lowest limit applies, on all brokers. */
+  /**
+   * Sets the limit for an address. An address has several notations and may have several host names, so several quotas may match it. All
+   * brokers apply the lowest of them.
+   */
   #limitAddress(key: string, perSecond: number): void {
     this.#addressLimits.set(key, lower(this.#addressLimits.get(key), perSecond))
   }

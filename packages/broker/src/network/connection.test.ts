@@ -23,7 +23,7 @@ import { TURN_MS_MAX, TurnBudget } from './turn-budget.ts'
 type Reply = ResponseInputOf<typeof Fetch>
 
 const VERSION = 17
-/** A follower's fetch that extends its last one: any number of these may be in flight. */
+/** A follower fetch that extends the follower's previous fetch. Any number of these fetches may be in flight. */
 const PIPELINED = {
   ...fetchRequest(),
   replicaState: { replicaId: 2, replicaEpoch: 1 },
@@ -143,7 +143,7 @@ function replyOf(bytes: number): Reply {
 
 const ids = (count: number) => Array.from({ length: count }, (_, i) => i + 1)
 
-test('detects a client that has stopped reading, but not one that reads slowly or has read everything', async () => {
+test('detects a client that has stopped reading, but does not flag a client that reads slowly or has read everything', async () => {
   const fixture = await Fixture.open()
   const { client, connection, time } = fixture
   const checks: boolean[] = []
@@ -186,7 +186,7 @@ test('sends responses in request order, regardless of completion order', async (
   )
 })
 
-test('a request starts only after the previous one has its response, except for pipelined pairs', async () => {
+test('a request starts only after the previous request has completed, unless the two may be pipelined', async () => {
   const outcomes: string[] = []
   for (const [firstName, first] of Object.entries(REQUESTS)) {
     for (const [secondName, second] of Object.entries(REQUESTS)) {
@@ -209,7 +209,7 @@ test('a request starts only after the previous one has its response, except for 
   ])
 })
 
-test('a request waits for all earlier pipelined requests, and blocks later ones', async () => {
+test('a non-pipelined request waits for all earlier pipelined requests, and blocks later requests', async () => {
   const fixture = await Fixture.open()
   const { produce, listOffsets } = REQUESTS
   await fixture.write(produce, produce, listOffsets, produce, produce)
@@ -238,7 +238,7 @@ test('serves a request queued after a long poll even if the client has disconnec
   assert.deepEqual([fixture.calls.length, fixture.closed, fixture.share.usedBytes], [2, 1, 0])
 })
 
-test('a handler can hold the next pipelined request, even if its own request has no response', async () => {
+test('a handler can delay the next pipelined request, even if its own request has no response', async () => {
   const fixture = await Fixture.open()
   const holds = [deferred<void>(), deferred<void>(), deferred<void>()]
   fixture.handle = ({ reply, context }) => {
@@ -267,7 +267,7 @@ test('a request without a response leaves no gap in the response order', async (
   assert.equal(fixture.connection.busy, false)
 })
 
-test('at the limit of requests in flight, the next request waits in the socket', async () => {
+test('stops reading from the socket when the limit of in-flight requests is reached', async () => {
   const fixture = await Fixture.open()
   await fixture.send(...ids(REQUESTS_IN_FLIGHT_MAX + 1))
   await fixture.send(REQUESTS_IN_FLIGHT_MAX + 2)
@@ -290,7 +290,7 @@ test('pauses a client at the limit of unread responses, and resumes when it read
   fixture.handle = () => replyOf(replyBytes)
   fixture.client.pause()
   await fixture.send(...ids(100))
-  // Eight responses in one turn reach the limit. The bytes that the kernel accepts free space for a few more.
+  // Eight responses in one event loop turn reach the limit. The kernel accepts some of their bytes, which makes space for a few more.
   const kernelBytes = 256 * 1024
   assert.ok(
     fixture.calls.length * replyBytes <= UNREAD_REPLY_BYTES_MAX + kernelBytes + replyBytes,
@@ -308,7 +308,7 @@ test('pauses a client at the limit of unread responses, and resumes when it read
   assert.equal(fixture.share.usedBytes, 0)
 })
 
-test('the limit applies to the total of the responses completed in one turn', async () => {
+test('the limit of unread responses applies to the total size of the responses completed in one event loop turn', async () => {
   const fixture = await Fixture.open()
   fixture.handle = () => replyOf(UNREAD_REPLY_BYTES_MAX / 2)
   const bytes = ids(50).map((correlationId) =>
@@ -317,7 +317,7 @@ test('the limit applies to the total of the responses completed in one turn', as
   fixture.client.pause()
   fixture.client.write(Buffer.concat(bytes))
   fixture.time.turn()
-  assert.equal(fixture.calls.length, 2, 'the second reaches the bound before anything was written')
+  assert.equal(fixture.calls.length, 2, 'the second response reaches the limit before anything is written')
   fixture.client.resume()
   await fixture.time.settle()
   assert.equal(fixture.calls.length, 50)
@@ -382,7 +382,7 @@ test('a closing connection sends earlier responses, and serves no further reques
   assert.equal(fixture.share.usedBytes, 0)
 })
 
-test('sends no response after a request that closes the connection, and releases completed ones', async () => {
+test('sends no response after a request that closes the connection, and releases the responses that are already complete', async () => {
   const fixture = await Fixture.open()
   await fixture.send(1, 2, 3, 4)
   fixture.calls[2]!.reply.resolve(EMPTY_REPLY)
@@ -451,7 +451,7 @@ test('serves requests that arrive in chunks of any length', async () => {
   assert.deepEqual(fixture.arrived(), ids(20))
 })
 
-test('a connection that runs out of time in a turn is served in the next one, in order', async () => {
+test('a connection that exceeds the time budget of an event loop turn is served in the next turn, in order', async () => {
   const fixture = await Fixture.open()
   assert.equal(fixture.turn.isSpent(), false)
   fixture.time.stall(TURN_MS_MAX)
@@ -467,7 +467,7 @@ test('a connection that runs out of time in a turn is served in the next one, in
   assert.equal(fixture.turn.isSpent(), false, 'No connection is waiting')
 })
 
-test('throttling holds the requests of one read until the last of several pauses ends', async () => {
+test('requests that were already read are held until the last of several throttle periods ends', async () => {
   const fixture = await Fixture.open()
   fixture.handle = () => {
     if (fixture.calls.length === 2) for (const ms of [100, 1000, 500]) fixture.identity.pause?.(ms)
@@ -481,7 +481,7 @@ test('throttling holds the requests of one read until the last of several pauses
   assert.deepEqual(fixture.arrived(), [3, 4])
 })
 
-test('a connection that closes while throttled is released before the pause ends', async () => {
+test('a connection that closes while throttled is released before the throttle period ends', async () => {
   const fixture = await Fixture.open()
   await fixture.send(1)
   fixture.identity.pause?.(1_000_000_000)
@@ -491,7 +491,7 @@ test('a connection that closes while throttled is released before the pause ends
   assert.deepEqual([fixture.closed, fixture.time.pendingTimers], [1, before - 1])
 })
 
-test('a request partly received before throttling is still served, so that it does not hold memory during the pause', async () => {
+test('a request that was partly received before throttling is still served, so that it holds no memory while throttled', async () => {
   const fixture = await Fixture.open()
   fixture.handle = () => EMPTY_REPLY
   const [first, second, third] = ids(3).map((correlationId) =>

@@ -1,12 +1,13 @@
 /**
- * One client connection: reads requests and sends responses in request order.
+ * One client connection. It reads requests, and sends the responses in request order.
  *
- * A request starts when all earlier requests have their responses, so a later response never shows an older state. The exceptions are in
- * handlers/dispatch/pipelined-requests.ts. The socket is read until a request arrives that cannot start, so a disconnect during a long poll
- * is detected immediately.
+ * A request starts when all earlier requests have their responses, so a later response never shows an older state. The exceptions are
+ * listed in handlers/dispatch/pipelined-requests.ts. The connection keeps reading its socket until a request arrives that cannot start, so
+ * a disconnect during a long poll is detected immediately.
  *
- * Three limits bound a client's memory: requests in flight, unread response bytes, and the byte budget for frames. The socket is paused at
- * any of these limits, and while the event loop turn has used up its time for requests (turn-budget.ts).
+ * Three limits bound the memory that a client can use: the number of requests in flight, the number of unread response bytes, and the
+ * memory budget for request frames. The socket is paused when any of these limits is reached, and while the current event loop turn has
+ * used up its time for requests (turn-budget.ts).
  */
 import { assert } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -22,7 +23,10 @@ import type { FrameShare } from './request-memory.ts'
 import type { SaslAuthenticator } from './sasl-authenticator.ts'
 import type { TurnBudget } from './turn-budget.ts'
 
-/** Maximum number of requests whose response has not been written to the socket. librdkafka pipelines thousands of produce requests. */
+/**
+ * The maximum number of requests whose response has not been written to the socket. The limit is high because librdkafka pipelines
+ * thousands of produce requests.
+ */
 export const REQUESTS_IN_FLIGHT_MAX = 2_048
 /** No new request starts while the client's unread response bytes, in the socket or queued for it, exceed this limit. */
 export const UNREAD_REPLY_BYTES_MAX = 1_048_576
@@ -31,10 +35,13 @@ export interface ClientConnectionOptions {
   readonly socket: Socket
   readonly client: ClientIdentity
   readonly requests: Pick<RequestDispatcher, 'handle'>
-  /** On a SASL listener: handles requests until the client has authenticated, and forwards later requests. */
+  /**
+   * Set on a SASL listener. Creates the authenticator, which handles requests until the client has authenticated, and then forwards them to
+   * the dispatcher.
+   */
   readonly login?: (connection: ClientConnection) => SaslAuthenticator
   readonly frameBytesMax: number
-  /** On a TLS listener: returns the principal, or null if the client is rejected. */
+  /** Set on a TLS listener. Returns the principal for a client certificate, or null if the client is rejected. */
   readonly principalOf?: (certificate: Buffer) => string | null
   /** Called when the client has presented a certificate, failed the TLS handshake, or been rejected before authentication. */
   readonly identified?: (isAccepted: boolean) => void
@@ -47,13 +54,13 @@ export interface ClientConnectionOptions {
   readonly timers: Timers
   readonly logger: Pick<Logger, 'debug' | 'warn' | 'error'>
   readonly onClose: (connection: ClientConnection) => void
-  /** Called if the client speaks HTTP. Takes over the socket; the connection then stops and does not call `onClose`. */
+  /** Called if the client speaks HTTP. The callback takes over the socket, and this connection then stops without calling `onClose`. */
   readonly http?: (connection: ClientConnection, begin: Buffer) => void
 }
 
 /**
- * Estimated CPU cost of a socket read or write, measured with one request at a time. Timing each call would also include the time that the
- * system spends on other processes.
+ * The estimated CPU cost of one socket read or write, measured with one request at a time. An estimate is used because timing each call
+ * would also include the time that the system spends on other processes.
  */
 const TRANSFER_MS = 0.03
 const TRANSFER_BYTE_MS = 0.3 / 1_000_000
@@ -75,7 +82,10 @@ export class ClientConnection {
   readonly #socket: Socket
   readonly #assembler: FrameAssembler
   readonly #login: SaslAuthenticator | null
-  /** The authenticator on a SASL listener, which forwards the requests of an authenticated client. Otherwise the dispatcher. */
+  /**
+   * The handler of requests. On a SASL listener, this is the authenticator, which forwards the requests of an authenticated client.
+   * Otherwise it is the dispatcher.
+   */
   readonly #requests: Pick<RequestDispatcher, 'handle'>
   /** The requests whose response has not been written to the socket, oldest first. */
   #firstSlot: Slot | null = null
@@ -86,7 +96,7 @@ export class ClientConnection {
   #flushAsked = false
   /** Number of started requests whose response is pending. */
   #unanswered = 0
-  /** The API whose requests may be pipelined after the pending ones. Null if no request may start. */
+  /** The key of the API whose requests may be pipelined after the pending requests, or null if no request may start. */
   #pipelinedKey: number | null = null
   /** Whether a handler has called `holdNext`, and its promise has not settled. */
   #isHeld = false
@@ -96,17 +106,20 @@ export class ClientConnection {
   #pause: { readonly endMs: number; readonly timer: Timer } | null = null
   #socketPaused = false
   #closed = false
-  /** Set when client input requires closing the connection. Earlier responses are still sent. */
+  /** Whether the connection is closing because of the client's input. The responses to earlier requests are still sent. */
   #ending = false
   /** Whether `destroy` was called. The connection counts toward the limits until the socket has closed. */
   isLeaving = false
   /** Whether a response was dropped, in which case no later response may be sent. */
   #isCutShort = false
   #lastActiveMs: number
-  /** Response bytes that the client had read at the last check; −1 if there were no unread responses. */
+  /** The number of response bytes that the client had read at the last check, or −1 if there were no unread responses. */
   #takenAtLastCheck = -1
   #receivedBytes = 0
-  /** Bytes transferred in both directions as of the last call of `idleSinceMs`, and when that number last changed. */
+  /**
+   * The number of bytes transferred in both directions as of the last call of `idleSinceMs`, and the time at which that number last
+   * changed.
+   */
   #movedBytes = 0
   #lastMovedMs = Number.NEGATIVE_INFINITY
 
@@ -124,8 +137,8 @@ export class ClientConnection {
       frame: (buffer, start, end) => this.#handle(buffer, start, end),
       stalled: (stalled) => this.#setPaused(stalled),
       ...(options.waits && { waits: options.waits }),
-      // Produce requests must not delay the requests of followers and group members, because producers themselves wait for the followers.
-      // Unauthenticated clients get no priority either.
+      // All requests except Produce are urgent. Produce requests must not delay the requests of followers and group members, because the
+      // producers themselves wait for the followers. Requests of unauthenticated clients are not urgent either.
       isUrgent: (apiKey) => apiKey !== Produce.key && this.#login?.isOpen !== true,
       http: (begin) => this.#leaveToHttp(begin),
       refused: (reason) => this.#refuse(reason),
@@ -144,8 +157,8 @@ export class ClientConnection {
   }
 
   /**
-   * Monotonic time of the last request or response, in ms. During a transfer, the time of the last call that saw progress, because a large
-   * message may take longer than the idle timeout.
+   * Returns the monotonic time of the last request or response, in ms. During a transfer, it returns the time of the last call that
+   * observed progress, because transferring a large message may take longer than the idle timeout.
    */
   idleSinceMs(): number {
     const { bufferedBytes, takenBytes } = this.#socket
@@ -251,9 +264,9 @@ export class ClientConnection {
   }
 
   /**
-   * Throttles the client: responses are still sent, received requests are held, and the socket is not read. If pauses overlap, the latest
-   * end applies. A partly received request is still read and served, because its memory would otherwise be unavailable to other clients
-   * until the pause ends.
+   * Throttles the client. Responses are still sent, but received requests are held and the socket is not read. If throttle periods overlap,
+   * the latest end applies. A partly received request is still read and served, because its memory would otherwise be unavailable to other
+   * clients until the throttle period ends.
    */
   #pauseFor(ms: number): void {
     const endMs = this.#options.clock.monotonicMs() + ms
@@ -302,7 +315,7 @@ export class ClientConnection {
   #takeSlot(): EncodedReply | null {
     const slot = this.#firstSlot!
     const { reply, next } = slot
-    // Otherwise a slot in V8's old generation would keep all later slots alive until the next full collection.
+    // Unlink the slot. Otherwise a slot in V8's old generation would keep all later slots alive until the next full garbage collection.
     slot.next = null
     this.#firstSlot = next
     if (next === null) this.#lastSlot = null
@@ -385,7 +398,7 @@ export class ClientConnection {
     return { parts, release: releases.length === 0 ? null : release }
   }
 
-  /** Clients match responses to requests by order, so no response may follow a missing one. */
+  /** Stops sending responses. Clients match responses to requests by their order, so no response may follow a missing response. */
   #cutShort(): void {
     this.#isCutShort = true
     this.#dropSlots()
@@ -402,7 +415,7 @@ export class ClientConnection {
     this.#unsentBytes -= bytes
     this.#options.client.uncountedMs += TRANSFER_MS + bytes * TRANSFER_BYTE_MS
     this.#lastActiveMs = this.#options.clock.monotonicMs()
-    // A callback costs Node a further tick, so a write has one only if memory or the next request waits for it.
+    // A write callback costs Node an extra tick, so pass one only if memory must be released or the next request waits for the write.
     if (release === null && !mayBlock) return this.#socket.write(parts)
     this.#socket.write(parts, () => {
       release?.()
@@ -471,7 +484,7 @@ export class ClientConnection {
   }
 
   #closedByPeer(error: Error | null): void {
-    assert(!this.#closed, 'A socket closes once')
+    assert(!this.#closed, 'A socket must close only once')
     this.#closed = true
     this.#pause?.timer.cancel()
     this.#assembler.close()

@@ -12,13 +12,13 @@ class Fixture {
   readonly pool = new FramePool({ bytesMax: 1_000_000 })
   readonly frames: string[] = []
   readonly refusals: string[] = []
-  /** The memory that the last frame was in. */
+  /** The buffer that contained the last frame. */
   memory: Buffer = Buffer.alloc(0)
   readonly assembler: FrameAssembler
   isPaused = false
   /** The number of frames that the owner accepts before it is busy. */
   taken = Infinity
-  /** Frames with this API key cannot start. */
+  /** The owner does not allow frames with this API key to start. */
   blockedKey: number | null = null
 
   constructor(
@@ -49,7 +49,7 @@ class Fixture {
     if (options.ready ?? true) this.assembler.ready()
   }
 
-  /** Like a socket, reuses the bytes after the call. */
+  /** Overwrites the bytes after the call, as a socket that reuses its buffer does. */
   push(bytes: Buffer): void {
     const read = Buffer.from(bytes)
     this.assembler.push(read)
@@ -70,7 +70,7 @@ function sizeOnly(size: number): Buffer {
   return prefix
 }
 
-test('a frame that cannot start waits without reserving memory for its body, however the reads are split', () => {
+test('a frame that may not start yet reserves no memory for its body, however the reads are split', () => {
   const texts = ['first', `no${'x'.repeat(300)}`, 'last']
   const bytes = Buffer.concat(texts.map(frameOf))
   const keyEnd = frameOf('first').length + 6
@@ -79,7 +79,7 @@ test('a frame that cannot start waits without reserving memory for its body, how
     fixture.blockedKey = Buffer.from('no').readInt16BE()
     const end = Math.max(cut, keyEnd)
     fixture.push(bytes.subarray(0, cut))
-    assert.equal(fixture.isPaused, cut >= keyEnd, `the key decides, cut at ${cut}`)
+    assert.equal(fixture.isPaused, cut >= keyEnd, `reading pauses once the API key is complete (split at ${cut})`)
     fixture.push(bytes.subarray(cut, end))
     fixture.assembler.ready()
     assert.deepEqual([fixture.frames, fixture.isPaused, fixture.assembler.isAssembling], [['first'], true, false])
@@ -119,7 +119,7 @@ test('reassembles frames from single bytes and from chunks of any length', () =>
   }
 })
 
-test('delivers the complete frames of one read in place, without using the budget', () => {
+test('delivers the complete frames of one read without copying them or charging the memory budget', () => {
   const fixture = new Fixture()
   fixture.push(Buffer.concat(Array.from({ length: 500 }, (_, i) => frameOf(`frame ${i}`))))
   assert.equal(fixture.frames.length, 500)
@@ -200,7 +200,7 @@ test('a busy connection gets the next frame only when it is ready again', () => 
   assert.deepEqual([fixture.frames, fixture.isPaused, fixture.share.usedBytes], [['a', 'b', 'c', 'd'], false, 0])
 })
 
-test('a frame beyond the budget waits before its body is read, and continues when bytes are returned', () => {
+test('a frame that exceeds the memory budget waits before its body is read, and continues when memory is released', () => {
   const share = new ByteBudget('frames', 8192)
   share.tryTake(8192)
   const fixture = new Fixture({ share })
@@ -213,7 +213,7 @@ test('a frame beyond the budget waits before its body is read, and continues whe
   assert.deepEqual([fixture.frames[0]?.length, share.usedBytes], [3000, 0])
 })
 
-test('a frame that waits for the budget does not start when its connection becomes ready', () => {
+test('a frame that waits for memory keeps waiting when its connection becomes ready', () => {
   const share = new ByteBudget('frames', 8192)
   const fixture = new Fixture({ share, ready: false })
   fixture.push(frameOf('w'.repeat(3000)).subarray(0, 1000))
@@ -225,7 +225,7 @@ test('a frame that waits for the budget does not start when its connection becom
   assert.deepEqual([fixture.isPaused, fixture.frames[0]?.length, share.usedBytes], [false, 3000, 0])
 })
 
-test('a full budget admits the next frame only when another is released', () => {
+test('when the memory budget is exhausted, the next frame is admitted only after another frame is released', () => {
   const share = new ByteBudget('frames', 3 * 4096 + 2000)
   const fixtures = Array.from({ length: 4 }, () => new Fixture({ share }))
   const bytes = frameOf('y'.repeat(4000))
@@ -252,7 +252,7 @@ test('waiting frames make progress even if their buffered bytes fill the budget'
   assert.ok(share.usedBytes > 2 * share.bytesMax)
   for (let left = fixtures.length; left > 0; left--) {
     const admitted = fixtures.find(({ isPaused, frames }) => !isPaused && frames.length === 0)
-    assert.ok(admitted, `${left} wait for each other`)
+    assert.ok(admitted, `${left} frames are deadlocked`)
     admitted.push(bytes.subarray(2000))
   }
   assert.deepEqual([share.usedBytes, share.waiting], [0, 0])
@@ -273,12 +273,12 @@ test('urgent frames may exceed an exhausted budget by a quarter', () => {
   const split = new Fixture({ share, isUrgent })
   split.push(bytes.subarray(0, 4))
   split.push(bytes.subarray(4))
-  assert.equal(split.frames.length, 1, 'even if its size arrives separately')
+  assert.equal(split.frames.length, 1, 'the frame is admitted even if its size prefix arrives separately')
   for (const { assembler } of [waiting, second]) assembler.close()
   assert.equal(share.usedBytes, 4 * 4096)
 })
 
-test('detects a frame that arrives too slowly, but not one that is paused', () => {
+test('detects a frame that arrives too slowly, but does not flag a frame whose connection is paused', () => {
   const share = new ByteBudget('frames', 8192)
   const [holder, waiter] = [new Fixture({ share }), new Fixture({ share })]
   const look = () => [holder, waiter].map(({ assembler }) => assembler.isTooSlow())
@@ -309,7 +309,7 @@ test('detects a frame that arrives too slowly, but not one that is paused', () =
   )
 })
 
-test('closing returns all memory, at any moment', () => {
+test('closing the assembler releases all memory in every state', () => {
   const bytes = frameOf('z'.repeat(3000))
   const moments: [string, (fixture: Fixture) => void][] = [
     ['idle', () => {}],
@@ -349,7 +349,7 @@ test('closing returns all memory, at any moment', () => {
   }
 })
 
-test('a connection that closes during a frame returns all memory once', () => {
+test('a connection that closes during a frame releases all memory exactly once', () => {
   for (const split of [0, 50]) {
     const share = new ByteBudget('frames', 100_000)
     const assembler: FrameAssembler = new FrameAssembler({

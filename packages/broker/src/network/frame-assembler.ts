@@ -1,10 +1,11 @@
 /**
- * Splits the bytes of one connection into frames: an int32 size, followed by that many bytes.
+ * Splits the bytes of one connection into frames. A frame consists of an int32 size, followed by that many bytes.
  *
- * A frame that is complete in one read is delivered in place, without a copy. Any other frame must reserve bytes from the budget before its
- * body is read, and is assembled in a pooled buffer. While the frame waits for the budget, or the connection cannot accept the next frame,
- * the assembler stalls: it buffers at most one read, and the connection pauses its socket. Small urgent frames, which other requests may
- * depend on, do not wait when the budget is exhausted. Frames are views of the buffer, valid only during the callback.
+ * A frame that is complete in one read is delivered in place, without a copy. Any other frame must reserve memory from the budget before
+ * its body is read, and is assembled in a pooled buffer. While the frame waits for memory, or the connection cannot accept the next frame,
+ * the assembler stalls. It then buffers at most one read, and the connection pauses its socket. Small urgent frames, which other requests
+ * may depend on, do not wait when the budget is exhausted. Delivered frames are views of the buffer, and are valid only during the
+ * callback.
  */
 import { assert, freeBuffer } from '@ottla/base'
 import type { FramePool } from './frame-pool.ts'
@@ -15,7 +16,7 @@ const SIZE_BYTES = 4
 const KEY_BYTES = 2
 /** Placeholder for the API key of a frame that is too short to contain one. */
 const NO_KEY = -1
-/** The largest frame that may exceed the budget. A follower fetch for 3,000 partitions fits. */
+/** The size of the largest urgent frame that may exceed the budget. It is enough for a follower fetch of 3,000 partitions. */
 const URGENT_BYTES_MAX = 128 * 1024
 /** Urgent frames may use up to this multiple of the budget. */
 const URGENT_SHARE = 5 / 4
@@ -38,11 +39,11 @@ export interface FrameAssemblerOptions {
   /** Whether a request of this API gets memory even if the budget is exhausted. */
   readonly isUrgent?: (apiKey: number) => boolean
   /**
-   * Called if the client has sent the start of an HTTP request instead of a size. Receives a copy of the bytes read from there on, and
-   * returns whether an HTTP handler takes over. If so, the assembler stops reading.
+   * Called if the client has sent the start of an HTTP request instead of a frame size. The callback receives a copy of the bytes read so
+   * far, and returns whether an HTTP handler takes over. If so, the assembler stops reading.
    */
   readonly http?: (begin: Buffer) => boolean
-  /** The client sent an invalid size. Nothing more is read. */
+  /** Called if the client has sent an invalid frame size. The assembler then stops reading. */
   readonly refused: (reason: string) => void
 }
 
@@ -51,7 +52,10 @@ const GROWTH_MIN = 0.01
 
 /** The first three bytes from a TLS client: a handshake record of version 1.0 or 1.2. */
 const TLS_BEGINNINGS = [0x160301, 0x160303]
-/** The sixth byte from a TLS client. Among Kafka requests only Fetch has this value there, and no Fetch request is that large. */
+/**
+ * The sixth byte that a TLS client sends (ClientHello). Among Kafka requests, only Fetch has this value at that position, and no Fetch
+ * request is as large as the TLS prefix would imply.
+ */
 const CLIENT_HELLO = 1
 
 /** The first four bytes of an HTTP request. Read as a frame size, each exceeds a gigabyte. */
@@ -59,16 +63,19 @@ const HTTP_BEGINNINGS = ['GET ', 'HEAD', 'POST', 'PUT ', 'DELE', 'OPTI', 'PATC']
   Buffer.from(text).readInt32BE(),
 )
 
-/** Read as frame sizes, all of these prefixes exceed this value. */
+/** All TLS and HTTP prefixes exceed this value when they are read as a frame size. */
 const OTHERS_LEAST = 0x1603_0000
 
-/** Whether the client speaks TLS or HTTP. Checked even if the size limit allows such a frame, because the client would otherwise hang. */
+/**
+ * Whether the client speaks TLS or HTTP. This is checked even if the size limit would allow such a frame, because the client would
+ * otherwise hang.
+ */
 function isOther(size: number, bytes: Buffer, bodyAt: number): boolean {
   if (size < OTHERS_LEAST) return false
   return HTTP_BEGINNINGS.includes(size) || (TLS_BEGINNINGS.includes(size >>> 8) && bytes[bodyAt + 1] === CLIENT_HELLO)
 }
 
-/** Reads the API key of the request at `at`. Buffer's methods would allocate to validate their arguments. */
+/** Reads the API key of the request at `at`. This avoids Buffer's read methods, which allocate when they validate their arguments. */
 export function apiKeyAt(bytes: Buffer, at: number): number {
   return (bytes[at]! << 8) | bytes[at + 1]!
 }
@@ -80,21 +87,21 @@ export class FrameAssembler {
   /** Bytes buffered during a stall and not yet split into frames, starting at `#keptFrom`. They are charged to the budget. */
   #kept: Buffer | null = null
   #keptFrom = 0
-  /** The received part of the next frame's size and of the first byte of its API key. */
+  /** The bytes received so far of the next frame's size field and of the first byte of its API key. */
   readonly #prefix = Buffer.alloc(SIZE_BYTES + 1)
   #prefixFilled = 0
   /** The frame being assembled, its size, and the bytes received so far. The frame is charged to the budget. */
   #body: Buffer | null = null
   #bodySize = 0
   #bodyCharge = 0
-  /** The pool that was charged for the frame. `#share` may have changed since. */
+  /** The budget that the current frame was charged to. `#share` may have changed since then. */
   #bodyShare: FrameShare
   #bodyFilled = 0
-  /** Bytes of the frame received at the last check; −1 if there was no check. */
+  /** The number of bytes of the frame that had been received at the last check, or −1 if there has been no check. */
   #filledAtLastCheck = -1
-  /** Set while a frame waits for the budget. */
+  /** Cancels the wait for memory. Null unless a frame is waiting for the budget. */
   #withdraw: (() => void) | null = null
-  /** True at first, until the connection is ready for the first frame. */
+  /** Whether the connection cannot accept a frame now. This is initially true, until the connection is ready for the first frame. */
   #ownerBusy = true
   #closed = false
 
@@ -132,7 +139,10 @@ export class FrameAssembler {
 
   /** Changes the size limit and the budget for subsequent frames. Called while a frame is being delivered. */
   allow({ frameBytesMax, share }: Pick<FrameAssemblerOptions, 'frameBytesMax' | 'share'>): void {
-    assert(this.#kept === null && this.#withdraw === null, 'Only the current frame is charged to the old budget')
+    assert(
+      this.#kept === null && this.#withdraw === null,
+      'When the budget changes, only the current frame may be charged to the old budget',
+    )
     this.#frameBytesMax = frameBytesMax
     this.#share = share
   }
@@ -191,7 +201,7 @@ export class FrameAssembler {
     return at
   }
 
-  /** Fast path for a frame that is complete in this read. Otherwise starts assembling the frame. */
+  /** Delivers a frame directly if it is complete in this read, which is the fast path. Otherwise starts assembling the frame. */
   #takeWhole(bytes: Buffer, at: number): number {
     const bodyAt = at + SIZE_BYTES
     if (bodyAt > bytes.length) return this.#assemble(bytes, at)
@@ -213,7 +223,7 @@ export class FrameAssembler {
       if (!this.#accepts(size, bytes, at)) return bytes.length
       if (size >= KEY_BYTES && at < bytes.length) this.#prefix[this.#prefixFilled++] = bytes[at++]!
     }
-    // The API key arrives with the next read. TLS clients may send the size separately.
+    // The API key will arrive with the next read. This happens because TLS clients may send the size field separately.
     if (at === bytes.length) return at
     const apiKey = size < KEY_BYTES ? NO_KEY : (this.#prefix[SIZE_BYTES]! << 8) | bytes[at]!
     if (!this.#mayStart(apiKey) || !this.#admit(size, this.#options.isUrgent?.(apiKey) === true)) return at
@@ -277,7 +287,7 @@ export class FrameAssembler {
 
   #fillBody(bytes: Buffer, at: number): number {
     const body = this.#body
-    assert(body !== null, 'A frame body is filled after it was admitted')
+    assert(body !== null, 'A frame must be admitted before its body is filled')
     const copied = bytes.copy(body, this.#bodyFilled, at, at + this.#bodySize - this.#bodyFilled)
     this.#bodyFilled += copied
     if (this.#bodyFilled === this.#bodySize) {

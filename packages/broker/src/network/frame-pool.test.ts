@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FramePool } from './frame-pool.ts'
 
-test('a buffer is large enough, and has the length that capacityOf reports', () => {
+test('a buffer from the pool is at least the requested size, and has the length that capacityOf reports', () => {
   const pool = new FramePool({ bytesMax: 1 << 24 })
   for (const size of [0, 1, 4095, 4096, 4097, 100_000, 1 << 22, (1 << 22) + 1]) {
     const buffer = pool.take(size)
@@ -11,7 +11,7 @@ test('a buffer is large enough, and has the length that capacityOf reports', () 
   }
 })
 
-test('a returned buffer is used again, unless it is too large for the pool', () => {
+test('a returned buffer is reused, unless it is too large for the pool', () => {
   const pool = new FramePool({ bytesMax: 1 << 24 })
   const buffer = pool.take(5000)
   pool.give(buffer)
@@ -37,12 +37,12 @@ test('frees buffers above the limit immediately', () => {
   assert.deepEqual([kept.length, freed.length], [1 << 20, 0])
 })
 
-test('frees the memory of a burst once it has been idle for a while', () => {
+test('frees the buffers of a burst after they have been idle for a while', () => {
   const pool = new FramePool({ bytesMax: 1 << 24 })
   const burst = Array.from({ length: 10 }, () => pool.take(1 << 20))
   for (const buffer of burst) pool.give(buffer)
   pool.freeIdle()
-  assert.equal(pool.pooledBytes, 10 << 20, 'all were needed until now')
+  assert.equal(pool.pooledBytes, 10 << 20, 'all buffers were in use until now')
   pool.give(pool.take(1 << 20))
   pool.freeIdle()
   assert.equal(pool.pooledBytes, 1 << 20)

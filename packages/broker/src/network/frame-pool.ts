@@ -1,6 +1,6 @@
 /**
- * Reuses buffers for frames that did not arrive in one read. A new buffer of a megabyte costs more in page faults than the
- * copy into it. Sizes are powers of two. Buffers beyond the limit of the pool are freed.
+ * Reuses buffers for frames that did not arrive in one read, because the page faults of a new one-megabyte buffer cost more than copying
+ * the data into it. Buffer sizes are powers of two. Buffers that exceed the pool's limit are freed.
  */
 import { FreeList, freeBuffer } from '@ottla/base'
 
@@ -9,7 +9,7 @@ const POOLED_LOG2_MAX = 22
 
 export class FramePool {
   readonly #bytesMax: number
-  /** Indexed by log2 of the buffer size. */
+  /** The free lists, indexed by log2 of the buffer size. */
   readonly #free: (FreeList<Buffer> | undefined)[] = []
   #pooledBytes = 0
 

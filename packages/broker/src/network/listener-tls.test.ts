@@ -44,7 +44,7 @@ test('reloads a changed certificate without a restart, and ignores an invalid on
   assert.equal(tls.settings.identity!.chain, second.chain)
 })
 
-test('a certificate that OpenSSL rejects neither replaces the current one nor opens a listener', async () => {
+test('a certificate that OpenSSL rejects does not replace the current certificate, and prevents a listener from opening', async () => {
   const weak = weakIdentity()
   const { time, logger, disk, open } = fixture({ 'ssl.keystore.location': PATH })
   using tls = open()
@@ -85,7 +85,7 @@ test('does not load files that are still being written', async () => {
   assert.equal(tls.settings.trusted, second.chain + chain)
 })
 
-test('temporarily inaccessible files leave the certificates unchanged', async () => {
+test('keeps the current certificates while their files are temporarily inaccessible', async () => {
   const { time, logger, disk, files, open } = fixture({ 'ssl.keystore.location': PATH })
   using tls = open()
   files.stat = files.readFile = () => {
@@ -119,7 +119,7 @@ test('an expired certificate is logged once, and does not replace a valid one', 
   assert.match(logger.lines.at(-1)!.message, /keeps the old ones: the new certificate has expired/)
 })
 
-test('rejects certificates with which brokers would not trust each other', async () => {
+test('rejects certificates that would prevent brokers from trusting each other', async () => {
   const trust = { 'ssl.truststore.type': 'PEM', 'ssl.truststore.certificates': chain }
   const { time, logger, disk, open } = fixture({ 'ssl.keystore.location': PATH, ...trust }, true)
   using tls = open()
@@ -180,6 +180,6 @@ test('listener-specific settings take precedence over broker-wide ones', () => {
   assert.equal(tls.settings.clientCertificate, 'required')
 })
 
-test('a listener without a certificate does not open', () => {
+test('a TLS listener without a certificate fails to open', () => {
   assert.throws(fixture({}).open, (error) => error instanceof ConfigError && /"FRONT" with TLS/.test(error.message))
 })

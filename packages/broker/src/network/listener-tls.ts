@@ -1,6 +1,7 @@
 /**
- * The certificates of one TLS listener, from Kafka's `ssl.*` settings. A changed file is reloaded once it has stopped changing, and new
- * connections use the new certificate. Invalid files leave the current certificates in place. Also maps client certificates to principals.
+ * Holds the certificates of one TLS listener, as configured by Kafka's `ssl.*` settings, and maps client certificates to principals. A
+ * changed file is reloaded once it has stopped changing, and new connections then use the new certificate. If the files are invalid, the
+ * current certificates stay in use.
  */
 
 import { X509Certificate } from 'node:crypto'
@@ -26,7 +27,7 @@ export const CERTIFICATE_CHECK_MS = 10_000
 /** A file that is unchanged for this long, in ms, is considered completely written. */
 export const CERTIFICATE_SETTLED_MS = 1_000
 
-/** Modification times by file path. Null if the file is missing or inaccessible. */
+/** The modification time of each file, keyed by path. The time is null if the file is missing or inaccessible. */
 type FileTimes = ReadonlyMap<string, bigint | null>
 
 export interface ListenerTlsOptions {
@@ -50,16 +51,16 @@ export class ListenerTls implements Disposable {
   readonly #principals: PrincipalRules
   #settings: ServerTls
   #peer: ClientTls
-  /** Created on first use. */
+  /** The cached value of `visitor`, which is created on first use. */
   #visitor: ClientTls | null = null
   /** The files that were read. */
   #files: FileTimes = new Map()
-  /** The modification times at the last check, if the files had changed. */
+  /** The modification times seen at the last check, or null if the files had not changed. */
   #changing: FileTimes | null = null
   #isExpiryLogged = false
   #timer: Timer | null = null
 
-  /** Throws ConfigError. */
+  /** Throws ConfigError if the TLS settings are invalid. */
   constructor(options: ListenerTlsOptions) {
     this.#options = options
     try {
@@ -77,19 +78,20 @@ export class ListenerTls implements Disposable {
     this.#checkLater(CERTIFICATE_CHECK_MS)
   }
 
-  /** Replaced by a new object on each reload. */
+  /** The current server settings. Each reload replaces them with a new object. */
   get settings(): ServerTls {
     return this.#settings
   }
 
-  /** For connections to the same listener of other brokers. */
+  /** The client settings for connecting to the same listener on other brokers. */
   get peer(): ClientTls {
     return this.#peer
   }
 
   /**
-   * Settings for an in-process client that connects on behalf of a user. The client has no certificate, which would give it a broker's
-   * permissions, and it also trusts this listener's certificate. Replaced by a new object on each reload.
+   * The settings for an in-process client that connects on behalf of a user. The client presents no certificate, because the broker's
+   * certificate would give it a broker's permissions. It additionally trusts this listener's certificate. Each reload replaces the settings
+   * with a new object.
    */
   get visitor(): ClientTls {
     this.#visitor ??= { ...this.#peer, identity: null, trusted: trustedWithOwn(this.#settings) }
@@ -205,7 +207,7 @@ function isSame(one: FileTimes, other: FileTimes | null): boolean {
   return other !== null && one.entries().every(([path, changedAt]) => other.get(path) === changedAt)
 }
 
-/** Returns null if the public CAs are sufficient. */
+/** Returns the trusted CAs together with the listener's own certificate, or null if the public CAs are sufficient. */
 function trustedWithOwn(settings: ServerTls): string | null {
   const { identity, trusted } = settings
   if (trusted === null && refusalOfItself({ ...settings, clientCertificate: 'none' }) === null) return null

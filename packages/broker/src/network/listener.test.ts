@@ -65,7 +65,7 @@ test('lowering the limit closes the least recently used connections', async () =
   )
 })
 
-test('at the limit, an inter-broker connection evicts a client connection', async () => {
+test('at the connection limit, an inter-broker connection evicts a client connection', async () => {
   const settings = {
     listeners: 'PLAINTEXT://broker:9092,BROKERS://broker:9093',
     'listener.security.protocol.map': 'PLAINTEXT:PLAINTEXT,BROKERS:PLAINTEXT',
@@ -85,7 +85,7 @@ test('at the limit, an inter-broker connection evicts a client connection', asyn
   )
 })
 
-test('a starting broker closes connections if other brokers are available, and otherwise holds them', async () => {
+test('a broker that is starting up closes new connections if other brokers are available, and otherwise keeps them waiting', async () => {
   const time = new FakeTime()
   const network = new MemoryNetwork({ timers: time })
   let othersServe = true
@@ -118,7 +118,7 @@ test('a starting broker closes connections if other brokers are available, and o
   assert.deepEqual([closed, listener.connectionCount], [['sent away'], 1])
 })
 
-test('connections that could not be accepted are logged once a second', async () => {
+test('failures to accept a connection are logged at most once per second', async () => {
   const time = new FakeTime()
   const logger = new MemoryLogger()
   let fail: ((error: NetworkError) => void) | undefined
@@ -152,7 +152,7 @@ test('connections that could not be accepted are logged once a second', async ()
   assert.deepEqual(logger.lines, [told])
 })
 
-test('closes a connection with a stalled partial request if others wait for memory', async () => {
+test('closes a connection with a stalled partial request if other connections are waiting for memory', async () => {
   await using fixture = await BrokerFixture.start({ settings: { 'connections.max.idle.ms': '-1' } })
   const [holder, other] = [await fixture.connect(), await fixture.connect()]
   const announced = Buffer.alloc(6)
@@ -166,7 +166,7 @@ test('closes a connection with a stalled partial request if others wait for memo
   assert.equal(await isServed(await fixture.connect()), true)
 })
 
-test('closes a client that has stopped reading if others wait for memory, which unblocks their fetches', async () => {
+test('disconnects a client that has stopped reading if other clients are waiting for memory, which unblocks their fetches', async () => {
   const [memoryBytes, settings] = [32 * 1_048_576, { 'connections.max.idle.ms': '-1' }]
   await using fixture = await BrokerFixture.start({ memoryBytes, settings })
   const producer = await fixture.connect()
@@ -198,7 +198,7 @@ test('closes a client that has stopped reading if others wait for memory, which 
   assert.ok((reply!.responses[0]!.partitions[0]!.records as Buffer).length > 900_000)
 })
 
-test('a response queued after an hours-long request does not block the fetches of other clients', async () => {
+test('a response that is queued after a request that waits for hours does not block the fetches of other clients', async () => {
   await using fixture = await BrokerFixture.start({ memoryBytes: 32 * 1_048_576 })
   const producer = await fixture.connect()
   for (const topic of ['t', 'quiet']) await fixture.createTopic(producer, topic)
@@ -320,7 +320,7 @@ test('shutdown waits only a limited time for a client that does not read its res
   assert.ok(fixture.time.monotonicMs() - before <= 3100)
 })
 
-test('connections over real sockets are served, refused beyond the limit, and closed by a stopping broker', async () => {
+test('with real sockets, connections are served, refused above the limit, and closed at shutdown', async () => {
   const broker = await Broker.start({ storage: 'memory', port: 0, settings: { 'max.connections.per.ip': '2' } })
   const clients = [await RawClient.connect(broker.port), await RawClient.connect(broker.port)]
   for (const client of clients) assert.equal(await isServed(client), true)

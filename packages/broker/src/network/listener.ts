@@ -1,6 +1,6 @@
 /**
- * One listening socket and its connections: limits, idle timeouts and graceful shutdown. `ConnectionLimits` counts connections across all
- * listeners of the broker.
+ * One listening socket and its connections. This class enforces the connection limits and idle timeouts, and performs the graceful
+ * shutdown. `ConnectionLimits` counts connections across all listeners of the broker.
  */
 import { ByteBudget, type Deferred, deferred } from '@ottla/base'
 import type { HttpHandler } from '@ottla/base/http'
@@ -36,7 +36,7 @@ const NOT_ACCEPTED_MS = 1_000
  * an unauthenticated client cannot delay authenticated clients.
  */
 const LOGIN_FRAME_BYTES_MAX = 8 * 1_048_576
-/** How long a partial request may hold this memory while other clients need it to authenticate. */
+/** How long a partial request from an unauthenticated client may hold memory while other clients need that memory to authenticate. */
 export const HALF_LOGIN_MS_MAX = 1_000
 
 /** Burst size of the warning rate limit. */
@@ -49,7 +49,7 @@ export interface ListenerOptions {
   readonly host: string
   readonly port: number
   readonly tls?: ListenerTls
-  /** On a SASL listener: the enabled mechanisms by name. */
+  /** The enabled SASL mechanisms, keyed by name. Set only on a SASL listener. */
   readonly mechanisms?: ReadonlyMap<string, SaslMechanism>
   readonly network: Network
   /** Handles HTTP requests. If absent, or on an inter-broker listener, the response only explains what the port is for. */
@@ -58,7 +58,7 @@ export interface ListenerOptions {
   /** Whether other brokers serve the cluster while this one is still starting. */
   readonly othersServe: () => boolean
   readonly limits: ConnectionLimits
-  /** Called after a connection to the dedicated inter-broker listener, which may have exceeded the broker-wide limit. */
+  /** Called after the dedicated inter-broker listener has accepted a connection, because the total may now exceed the broker-wide limit. */
   readonly makeRoom?: () => void
   readonly requests: RequestDispatcher
   readonly authorizer: Authorizer
@@ -82,7 +82,7 @@ export class BrokerListener implements AsyncDisposable {
   #listening: Listening | null = null
   #sweep: Timer | null = null
   #progress: Timer | null = null
-  /** Set while a client waits for memory to authenticate. */
+  /** The timer for closing stalled authentication requests. It is set while a client waits for memory to authenticate. */
   #halfLogins: Timer | null = null
   #drained: Deferred<void> | null = null
   #isServing = false
@@ -121,7 +121,7 @@ export class BrokerListener implements AsyncDisposable {
     return listener
   }
 
-  /** The actual port, also if port 0 was requested. */
+  /** The port that is actually bound, even if port 0 was requested. */
   get port(): number {
     return this.#listening!.port
   }
@@ -135,7 +135,8 @@ export class BrokerListener implements AsyncDisposable {
   }
 
   #accept(socket: Socket): void {
-    // Many clients try the brokers one at a time and wait 30 seconds for each. Log recovery may take longer than that.
+    // Refuse the connection, so that the client moves on. Many clients try the brokers one at a time and wait 30 seconds for each, and log
+    // recovery may take longer than that.
     if (!this.#isServing && this.#options.othersServe()) return refuseSocket(socket)
     this.#acceptQueue.arrive(socket)
   }
@@ -175,7 +176,7 @@ export class BrokerListener implements AsyncDisposable {
       },
       onClose: (closed) => this.#closed(closed, socket.remoteAddress),
       http: (left, begin) => {
-        // The connection still counts toward the limits, but HTTP timeouts apply to it.
+        // The connection still counts toward the connection limits, but from now on the HTTP timeouts apply to it.
         this.#connections.delete(left)
         const principal = client.principal === ANONYMOUS ? null : client.principal
         const closed = (): void => limits.left(socket.remoteAddress, this.name)
@@ -249,7 +250,7 @@ export class BrokerListener implements AsyncDisposable {
     return { frameBytesMax, frames: this.#loginFrames.of(client.address), login, waits: () => this.#closeHalfLogins() }
   }
 
-  /** Otherwise a few unauthenticated clients with partial requests could block all authentication. */
+  /** Closes unauthenticated connections with stalled partial requests. Otherwise a few such clients could block all authentication. */
   #closeHalfLogins(): void {
     const { clock, timers } = this.#options
     this.#halfLogins ??= timers.after(HALF_LOGIN_MS_MAX, () => {
@@ -261,7 +262,7 @@ export class BrokerListener implements AsyncDisposable {
     })
   }
 
-  /** Refused clients reconnect immediately, so one log line summarizes all refusals of a second. */
+  /** Logs failures to accept a connection. Refused clients reconnect immediately, so one log line summarizes all failures of a second. */
   #notAccepted(error: NetworkError): void {
     this.#notAcceptedCount++
     this.#notAcceptedTimer ??= this.#options.timers.after(NOT_ACCEPTED_MS, () => {
@@ -308,7 +309,8 @@ export class BrokerListener implements AsyncDisposable {
   #watchProgress(): void {
     const { timers, frames } = this.#options
     this.#progress = timers.after(PROGRESS_MS, () => {
-      // Deferred to the end of the turn, so that a broker that was suspended first reads the data that arrived meanwhile.
+      // Defer the check to the end of the event loop turn, so that a broker that was suspended first reads the data that arrived in the
+      // meantime.
       if (frames.areRequestsWaiting) timers.endOfTurn(() => this.#closeStuck())
       timers.endOfTurn(() => this.#closeUnread())
       this.#watchProgress()
@@ -316,8 +318,8 @@ export class BrokerListener implements AsyncDisposable {
   }
 
   /**
-   * Closes connections that reserve memory for a large frame but do not send it while other clients wait for memory. The idle timeout would
-   * take too long.
+   * Closes connections that have reserved memory for a large frame but do not send it, while other clients are waiting for memory. Waiting
+   * for the idle timeout would take too long.
    */
   #closeStuck(): void {
     for (const connection of this.#connections) {
@@ -348,7 +350,7 @@ export class BrokerListener implements AsyncDisposable {
 
   /** Stops accepting connections, gives requests in flight a grace period, and then closes all connections. */
   async [Symbol.asyncDispose](): Promise<void> {
-    // Disposed last, because connections log warnings until they have closed.
+    // The log is disposed last, because connections log warnings until they have closed.
     using _ = this.#clientLog
     this.#sweep?.cancel()
     this.#progress?.cancel()
@@ -391,7 +393,7 @@ export class ClientLog implements Pick<Logger, 'debug' | 'warn' | 'error'>, Disp
   /** Number of warnings that may still be logged. */
   #left = WARNINGS_MAX
   #leftOut = 0
-  /** Runs until `#left` is refilled. */
+  /** The timer that refills `#left`. It runs until `#left` is full again. */
   #second: Timer | null = null
 
   constructor(options: ClientLogOptions) {

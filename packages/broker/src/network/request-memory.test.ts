@@ -4,7 +4,7 @@ import { ByteBudget } from '@ottla/base'
 import * as fc from '@ottla/base/testing/fast-check.ts'
 import { RequestMemory } from './request-memory.ts'
 
-/** Requests memory, and records the name when it is granted. */
+/** Requests memory, and records the given name when the memory is granted. */
 function asker(memory: RequestMemory): {
   got: string[]
   take: (client: string, bytes: number, name: string) => () => void
@@ -26,7 +26,7 @@ function asker(memory: RequestMemory): {
   }
 }
 
-test('a client that waits for its own budget does not block other clients', () => {
+test('a client that has exhausted its own memory budget does not block other clients', () => {
   const all = new ByteBudget('requests', 800)
   const memory = new RequestMemory(all)
   const { got, take } = asker(memory)
@@ -40,7 +40,7 @@ test('a client that waits for its own budget does not block other clients', () =
   assert.equal(all.usedBytes, 0)
 })
 
-test('a request that is larger than all of the memory leaves a part to other clients', () => {
+test('a request that is larger than the whole pool still leaves some memory for other clients', () => {
   const memory = new RequestMemory(new ByteBudget('requests', 800))
   const { got, take } = asker(memory)
   take('a', 5000, 'large')
@@ -48,7 +48,7 @@ test('a request that is larger than all of the memory leaves a part to other cli
   assert.deepEqual(got, ['large', 'small'])
 })
 
-test('under random requests, every waiter eventually gets memory and none leaks', () => {
+test('under random requests, every waiter eventually gets its memory and no memory leaks', () => {
   const step = fc.record({ client: fc.constantFrom('a', 'b', 'c'), bytes: fc.integer({ min: 1, max: 1200 }) })
   fc.assert(
     fc.property(fc.array(step, { maxLength: 40 }), fc.nat(5), (steps, nextMax) => {
@@ -67,7 +67,7 @@ test('under random requests, every waiter eventually gets memory and none leaks'
   )
 })
 
-test('a cancelled request unblocks the next one', () => {
+test('cancelling a memory request unblocks the next waiter', () => {
   const memory = new RequestMemory(new ByteBudget('requests', 800))
   const { got, take } = asker(memory)
   const end = take('a', 700, 'a1')

@@ -31,7 +31,10 @@ export class RequestMemory {
     return this.#all.waiting > 0 || this.#clients.values().some(({ waiting }) => waiting > 0)
   }
 
-  /** `client` is a principal or an address. All connections with the same name share one budget. */
+  /**
+   * Returns the budget of a client, which is identified by its principal or its address. All connections of the same client share one
+   * budget.
+   */
   of(client: string): FrameShare {
     return new ClientShare(this, client)
   }

@@ -76,14 +76,14 @@ test('rejects a wrong password after a delay, and logs the user but not the pass
   assert.doesNotMatch(JSON.stringify(fixture.logger.lines), /hush/)
 })
 
-test('rejects other requests before authentication', async () => {
+test('rejects non-SASL requests before authentication', async () => {
   await using fixture = await startFixture()
   assert.equal(await (await fixture.connect()).call(Metadata, 4, METADATA), null)
   const early = await fixture.connect()
   assert.equal(await early.call(SaslAuthenticate, 2, { authBytes: token(PASSWORD) }), null)
 })
 
-test('a request in the middle of a SASL exchange gets an error response and closes the connection', async () => {
+test('a non-SASL request in the middle of a SASL exchange gets an error response, and the connection is closed', async () => {
   await using fixture = await startFixture()
   const client = await fixture.connect()
   await begin(client)
@@ -93,7 +93,7 @@ test('a request in the middle of a SASL exchange gets an error response and clos
   assert.equal(await client.call(SaslAuthenticate, 2, { authBytes: token(PASSWORD) }), null)
 })
 
-test('responds to an unknown mechanism with the enabled ones', async () => {
+test('responds to an unknown SASL mechanism with the list of enabled mechanisms', async () => {
   await using fixture = await startFixture()
   const client = await fixture.connect()
   client.send(SaslHandshake, 1, { mechanism: 'GSSAPI' })
@@ -108,7 +108,7 @@ test('responds to an unknown mechanism with the enabled ones', async () => {
   )
 })
 
-/** Like OAUTHBEARER: the client first receives a status, and authentication fails after its next message. */
+/** As with OAUTHBEARER, the client first receives an error status, and authentication fails after its next message. */
 const TWO_STEPS: SaslMechanism = {
   name: 'TWO-STEPS',
   begin: () => ({
@@ -152,7 +152,7 @@ for (const [what, next] of [
   })
 }
 
-test('SaslHandshake v0 is followed by tokens without headers', async () => {
+test('after SaslHandshake v0, SASL tokens are exchanged without Kafka request headers', async () => {
   await using fixture = await startFixture()
   const frame = (bytes: Buffer): Buffer => Buffer.concat([Buffer.from([0, 0, 0, bytes.length]), bytes])
   const client = await fixture.connect()

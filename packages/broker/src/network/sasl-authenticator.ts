@@ -28,7 +28,7 @@ import type { ClientIdentity } from '../handlers/request/client-identity.ts'
 import { LoginError, type SaslExchange, type SaslMechanism } from '../security/sasl/mechanism.ts'
 import { isService } from '../security/service-principal.ts'
 
-/** Authentication timeout. */
+/** The time that a client has to complete authentication. */
 export const LOGIN_MS_MAX = 10_000
 /** Minimum interval between the starts of two re-authentications. */
 const AGAIN_MS_MIN = 1_000
@@ -94,9 +94,9 @@ export class SaslAuthenticator {
   }
 
   /**
-   * Handles each request of the connection. Before authentication: ApiVersions, SaslHandshake, then one SaslAuthenticate for each step of
-   * the mechanism. Afterwards: all other requests, and re-authentication before the session expires. Throws, with the reason, where Kafka
-   * closes the connection without a response.
+   * Handles each request of the connection. Before authentication, it accepts ApiVersions, SaslHandshake, and then one SaslAuthenticate for
+   * each step of the mechanism. Afterwards it accepts all other requests, and re-authentication before the session expires. It throws an
+   * error with the reason in the cases where Kafka closes the connection without a response.
    */
   handle(client: ClientIdentity, frame: Frame, receivedMs: number): Dispatched {
     const exchange = this.#exchange
@@ -108,7 +108,7 @@ export class SaslAuthenticator {
     if (exchange !== null && key === SaslAuthenticate.key) return this.#authenticate(client, exchange, reader)
     if (exchange !== null) return this.#interrupted(client, exchange, frame)
     if (key === ApiVersions.key) {
-      // This is the only request that reaches the dispatcher before authentication. It is exempt from quotas.
+      // ApiVersions is the only request that reaches the dispatcher before authentication. It is exempt from quotas.
       client.isLoggingIn = true
       const dispatched = this.#options.requests.handle(client, frame, receivedMs)
       if (isService(client.principal)) this.#admitService(client)
@@ -118,7 +118,10 @@ export class SaslAuthenticator {
     throw new Error(`unexpected request with API key ${key} before authentication`)
   }
 
-  /** A broker's service has no SASL credentials. The broker's signature in its ApiVersions request has authenticated it. */
+  /**
+   * Admits a service that runs inside a broker. It has no SASL credentials, and is authenticated by the broker's signature in its
+   * ApiVersions request.
+   */
   #admitService(client: ClientIdentity): void {
     this.#session = { mechanism: '', principal: client.principal, endMs: Number.POSITIVE_INFINITY }
     client.isLoggingIn = false
@@ -183,7 +186,7 @@ export class SaslAuthenticator {
       throw new Error(`cannot change the SASL mechanism from ${before} to ${mechanism} during re-authentication`)
   }
 
-  /** Throws LoginError. */
+  /** Runs the next step of the SASL exchange. Throws LoginError if authentication fails. */
   #next(client: ClientIdentity, exchange: Exchange, token: Buffer): { answer: Buffer; sessionLifetimeMs: number } {
     const { answer, user, endMs, isTokenAuthenticated = false, refusal } = exchange.steps.next(token)
     if (refusal !== undefined) this.#log(client, exchange, refusal)
@@ -227,7 +230,8 @@ export class SaslAuthenticator {
         this.#beganAgainMs = receivedMs
         return this.#handshake(client, reader)
       }
-      // A broker has proven its identity by more than a password (cluster/commands/introduction.ts).
+      // The session of a broker does not expire, because the broker has also proved its cluster membership
+      // (cluster/commands/introduction.ts).
       const isOver = receivedMs > session.endMs && !client.isBroker
       if (isOver) throw new Error('the SASL session expired and the client did not re-authenticate')
     }
@@ -240,7 +244,7 @@ export class SaslAuthenticator {
       'Unexpected request during SASL authentication: the client must complete authentication first',
     )
     const refusal = this.#options.requests.refuse(frame, error)
-    // kafkajs continues with other requests after its token is rejected.
+    // Avoid logging twice, because KafkaJS continues to send other requests after its token has been rejected.
     if (!exchange.isRefusalLogged) {
       const what = `unexpected request with API key ${frame.buffer.readInt16BE(frame.start)} during authentication`
       this.#options.logger.warn(`Closing the connection from ${address}: ${what}`, {

@@ -61,7 +61,7 @@ test('a client can re-authenticate on the same connection before or after expiry
   }
 })
 
-test('a client can re-authenticate once per second', async () => {
+test('a client can re-authenticate at most once per second', async () => {
   await using fixture = await startFixture()
   const client = await fixture.connect()
   await logIn(client)
@@ -73,7 +73,7 @@ test('a client can re-authenticate once per second', async () => {
   assert.equal((await logIn(client)).errorCode, 0)
 })
 
-test('the session of a verified broker does not expire', async () => {
+test('the SASL session of a verified broker does not expire', async () => {
   await using fixture = await startFixture()
   const client = await fixture.connect()
   await logIn(client)
@@ -108,7 +108,7 @@ test('re-authentication with another mechanism closes the connection after the h
   assert.equal(await client.call(SaslAuthenticate, 2, { authBytes: Buffer.from(first) }), null)
 })
 
-test('rejects other requests during re-authentication', async () => {
+test('rejects non-SASL requests during re-authentication', async () => {
   await using fixture = await startFixture()
   const client = await fixture.connect()
   await logIn(client)

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { TURN_MS_MAX, TurnBudget } from './turn-budget.ts'
 
-/** Serving a connection takes `costMs` and is recorded. */
+/** Serving a connection takes `costMs`, and the fixture records each call. */
 function scene(costMs: number) {
   const time = new FakeTime()
   const budget = new TurnBudget({ clock: time, timers: time })
@@ -18,7 +18,7 @@ function scene(costMs: number) {
 
 const ids = (count: number) => Array.from({ length: count }, (_, index) => index)
 
-test('connections that do not fit into a turn are served in the following turns, each once and in order', () => {
+test('connections that exceed the time budget of an event loop turn are served in later turns, once each and in order', () => {
   const { time, served, read } = scene(TURN_MS_MAX / 4)
   for (const id of ids(10)) read(id)
   assert.deepEqual(served, ids(4))
@@ -29,7 +29,7 @@ test('connections that do not fit into a turn are served in the following turns,
   assert.equal(time.pendingTurn, false)
 })
 
-test('a new connection queues after those already waiting', () => {
+test('a new connection is queued after the connections that are already waiting', () => {
   const { time, served, read } = scene(TURN_MS_MAX)
   for (const id of ids(3)) read(id)
   time.turn()
@@ -39,7 +39,7 @@ test('a new connection queues after those already waiting', () => {
   assert.deepEqual(served, ids(4))
 })
 
-test('at least one connection is served in each turn', () => {
+test('at least one connection is served in each event loop turn', () => {
   const { time, served, read } = scene(1)
   read(0)
   time.stall(TURN_MS_MAX)
@@ -51,7 +51,7 @@ test('at least one connection is served in each turn', () => {
   }
 })
 
-test('time between turns is not charged to the budget', () => {
+test('the time between event loop turns is not charged to the budget', () => {
   const { time, budget } = scene(1)
   assert.equal(budget.isSpent(), false)
   time.turn()

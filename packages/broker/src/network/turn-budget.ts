@@ -1,12 +1,15 @@
 /**
  * Limits the total time that connections spend on requests in one event loop turn. Otherwise a thousand clients with pending requests would
- * delay timers and fsyncs until the last one is served.
+ * delay timers and fsyncs until the last client has been served.
  *
- * Once the time is used up, connections with more requests wait. They are resumed in FIFO order in the following turns.
+ * Once the time is used up, connections with further requests wait. They are resumed in FIFO order in the following turns.
  */
 import type { Clock, Timers } from '@ottla/base/time'
 
-/** No request starts after this much time in a turn. The writes and responses at the end of the turn take additional time. */
+/**
+ * No further request starts once an event loop turn has taken this long. The writes and responses at the end of the turn take additional
+ * time.
+ */
 export const TURN_MS_MAX = 20
 
 export class TurnBudget {
@@ -14,7 +17,7 @@ export class TurnBudget {
   readonly #timers: Timers
   /** The deadline of this turn. Null until the turn has handled a request. */
   #untilMs: number | null = null
-  /** The waiting connections, each at most once. */
+  /** The resume callbacks of the waiting connections. Each connection appears at most once. */
   #resting: (() => void)[] = []
 
   constructor(options: { readonly clock: Clock; readonly timers: Timers }) {
@@ -22,7 +25,9 @@ export class TurnBudget {
     this.#timers = options.timers
   }
 
-  /** Whether a connection with a request has to wait. The first call in a turn starts the clock. */
+  /**
+   * Whether the time of this turn is used up, so that a connection with a request has to wait. The first call in a turn starts the clock.
+   */
   isSpent(): boolean {
     if (this.#resting.length > 0) return true
     const nowMs = this.#clock.monotonicMs()

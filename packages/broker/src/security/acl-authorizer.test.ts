@@ -15,7 +15,7 @@ const ACL: Acl = {
   permission: 'deny',
 }
 
-test('logs ACLs that can never match once, at startup', () => {
+test('logs once at startup if there are ACLs that can never match', () => {
   const logger = new MemoryLogger()
   const overrides = { 'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer' }
   const authorizer = AclAuthorizer.for(loadConfig({ overrides }).config, logger)!

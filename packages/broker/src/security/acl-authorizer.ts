@@ -12,7 +12,7 @@ export function canApply({ host, principal }: Pick<Acl, 'host' | 'principal'>): 
   return isHostOfClients(host) && isOfClients(principal)
 }
 
-/** Memory limit of the authorization caches. Above it, permissions are looked up on each request. */
+/** The memory limit of the authorization caches. Above this limit, permissions are looked up on each request. */
 const REMEMBERED_BYTES_MAX = 32 * 1_048_576
 
 export class AclAuthorizer implements Authorizer {
@@ -45,7 +45,10 @@ export class AclAuthorizer implements Authorizer {
     return true
   }
 
-  /** Earlier versions accepted any string as a host, and any principal type, as Kafka does. */
+  /**
+   * Logs stored ACLs that can never match. They can exist because earlier versions accepted any host string and any principal type, as
+   * Kafka does.
+   */
   #logUnmatchable(acls: ReadonlyMap<string, Acl>): void {
     const useless = [...acls.values()].filter((acl) => !canApply(acl))
     const [first] = useless

@@ -25,7 +25,7 @@ function allows(acls: readonly Acl[], operation: AclOperation, client = ALICE, n
   return (new AclRules(acls, STRICT).allowed(client, 'topic', name) & operationBit(operation)) !== 0
 }
 
-test('allowing an operation allows the implied one, but denying it does not deny the implied one', () => {
+test('an ALLOW ACL also allows the implied operations, but a DENY ACL does not deny them', () => {
   for (const operation of ['read', 'write', 'delete', 'alter'] as const) {
     assert.equal(allows([acl({ operation })], 'describe'), true, operation)
   }
@@ -35,7 +35,7 @@ test('allowing an operation allows the implied one, but denying it does not deny
   assert.equal(allows(describing, 'describe'), true)
 })
 
-test('a host may be an address in any form, or a range of addresses', () => {
+test('the host of an ACL can be an IP address in any notation, or an address range', () => {
   const from = (host: string, address: string) => allows([acl({ host })], 'read', { ...ALICE, address })
   assert.equal(from('0:0:0:0:0:0:0:1', '::1'), true)
   assert.equal(from('::ffff:10.0.0.1', '10.0.0.1'), true)
@@ -105,7 +105,7 @@ const aClient = fc.record({
   address: fc.constantFrom('10.0.0.1', '10.0.0.3'),
 })
 
-test('the index makes the same decisions as a scan with Kafka’s rules', () => {
+test('the ACL index makes the same decisions as a full scan that applies Kafka’s rules', () => {
   fc.assert(
     fc.property(fc.array(anAcl, { maxLength: 12 }), aClient, (acls, client) => {
       const rules = new AclRules(acls, STRICT)
@@ -145,7 +145,7 @@ test('incrementally updated rules match rules built from scratch', () => {
   )
 })
 
-test('super users may do everything, and allow.everyone.if.no.acl.found decides for resources without ACLs', () => {
+test('super users have all permissions, and allow.everyone.if.no.acl.found controls access to resources without ACLs', () => {
   const acls = [acl({ principal: 'User:*', operation: 'all', permission: 'deny' })]
   const rules = new AclRules(acls, { superUsers: new Set(['User:root']), allowsUnlisted: true })
   const may = (principal: string, name: string) =>
@@ -157,7 +157,7 @@ test('super users may do everything, and allow.everyone.if.no.acl.found decides 
   assert.equal(new AclRules(acls, STRICT).allowed(ALICE, 'topic', 'free'), 0)
 })
 
-test('a decision reads only the client’s ACLs, not the prefixes of other principals', (t) => {
+test('an authorization check reads only the client’s ACLs, not the prefixed ACLs of other principals', (t) => {
   const others = Array.from({ length: 100 }, (_, i) =>
     acl({ patternType: 'prefixed', resourceName: 'x'.repeat(i + 1), principal: 'User:bob' }),
   )

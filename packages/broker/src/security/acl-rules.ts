@@ -1,12 +1,12 @@
 /**
- * The decision logic of Kafka's StandardAuthorizer. Pure. ACLs are indexed by resource and principal when the rules are built, so a
- * decision costs a few lookups regardless of the number of ACLs.
+ * A pure implementation of the decision logic of Kafka's StandardAuthorizer. ACLs are indexed by resource and principal when the rules are
+ * built, so a decision costs a few lookups regardless of the number of ACLs.
  *
- * 1. Super users may do everything. A broker's service may use only what it owns (service-principal.ts).
+ * 1. Super users have all permissions. A service inside a broker may use only the resources that it owns (service-principal.ts).
  * 2. The matching ACLs are those for the resource name, for any prefix of it, and for the name `*`.
  * 3. An operation is denied if an ACL for the principal (or `User:*`) and the client's address denies it. Otherwise it is allowed if such
  *    an ACL allows it, or allows an operation that implies it.
- * 4. If the resource has no ACL for any principal, `allow.everyone.if.no.acl.found` decides.
+ * 4. If the resource has no ACL for any principal, `allow.everyone.if.no.acl.found` determines the result.
  */
 
 import { getOrInsert, LayeredMap } from '@ottla/base'
@@ -19,7 +19,7 @@ const EVERYBODY = 'User:*'
 const EVERY = '*'
 const EVERY_OPERATION = ~0
 
-/** The operation that an allowed operation implies. Denials imply nothing. */
+/** Maps an allowed operation to the operation that it implies. A DENY ACL implies nothing. */
 const IMPLIED: { readonly [operation in AclOperationName]?: AclOperation } = {
   read: 'describe',
   write: 'describe',
@@ -31,9 +31,9 @@ const IMPLIED: { readonly [operation in AclOperationName]?: AclOperation } = {
 const ANY_NAME = 'hardcode'
 
 export interface AclRulesOptions {
-  /** Principals that may do everything. */
+  /** The principals that have all permissions. */
   readonly superUsers: ReadonlySet<string>
-  /** `allow.everyone.if.no.acl.found` */
+  /** The value of `allow.everyone.if.no.acl.found`. */
   readonly allowsUnlisted: boolean
 }
 
@@ -45,7 +45,7 @@ interface Rights {
 /** The permissions of one principal on one resource pattern. */
 class Grants {
   readonly #everywhere: Rights = { allowed: 0, denied: 0 }
-  /** Null in the usual case that no ACL names an address. */
+  /** The permissions per client address. Null in the usual case that no ACL specifies an address. */
   #byAddress: Map<string, Rights> | null = null
   #byRange: { readonly range: AddressRange; readonly rights: Rights }[] | null = null
 
@@ -91,7 +91,7 @@ type PatternsByName = ReadonlyMap<string, Pattern>
 
 export interface AclChange {
   readonly added: readonly Acl[]
-  /** The same objects that were added before. */
+  /** The ACLs to remove. They must be the same objects that were added earlier. */
   readonly removed: readonly Acl[]
 }
 
@@ -125,7 +125,7 @@ class Patterns {
   readonly prefixed: PatternsByName
   readonly literalOf: GrantsByPrincipal
   readonly prefixedOf: GrantsByPrincipal
-  /** Null until `hasAnyFor` needs it. */
+  /** The distinct lengths of the prefix patterns. Null until `hasAnyFor` needs them. */
   #prefixLengths: readonly number[] | null = null
 
   constructor(before: Patterns | undefined, change: AclChange) {
@@ -160,7 +160,7 @@ class Patterns {
     }
   }
 
-  /** Whether an ACL allows the client the operation on some name that no other ACL denies. */
+  /** Whether there is any resource name on which an ACL allows the client to perform the operation, and no other ACL denies it. */
   allowsAny(client: Requester, bit: number): boolean {
     const every: Rights = { allowed: 0, denied: 0 }
     this.#collectLiteral(client, EVERY, every)
@@ -262,7 +262,10 @@ function patternOf(acls: readonly Acl[]): Pattern {
   return { acls, byPrincipal }
 }
 
-/** The cost is proportional to the number of changed ACLs, regardless of how many patterns their principals have. */
+/**
+ * Applies a change to the index by principal. The cost is proportional to the number of changed ACLs, regardless of how many patterns their
+ * principals have.
+ */
 function changedPrincipals(
   before: GrantsByPrincipal,
   { added, removed }: AclChange,

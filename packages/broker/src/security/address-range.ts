@@ -1,6 +1,6 @@
 /**
- * IP addresses and CIDR ranges (`10.0.0.0/8`) in ACLs. Pure. All notations of an address have the same key: `::1`, `[::1]` and
- * `0:0:0:0:0:0:0:1` are equal, and an IPv4-mapped IPv6 address equals the IPv4 address.
+ * Pure functions for the IP addresses and CIDR ranges (`10.0.0.0/8`) in ACLs. All notations of an address have the same key. For example,
+ * `::1`, `[::1]` and `0:0:0:0:0:0:0:1` are equal, and an IPv4-mapped IPv6 address equals the IPv4 address.
  */
 
 const IPV4_BITS = 32
@@ -36,7 +36,7 @@ export function isHostOfClients(text: string): boolean {
   return text === '*' || isAddress(text) || parseRange(text) !== null
 }
 
-/** Null if the text is not a range. Bits after the prefix are ignored. */
+/** Returns null if the text is not a CIDR range. Bits after the prefix are ignored. */
 export function parseRange(text: string): AddressRange | null {
   const [, start, length] = /^([^/]+)\/(\d{1,3})$/.exec(text) ?? []
   const address = start === undefined ? null : parseAddress(start)
@@ -79,7 +79,7 @@ function parseIpv6(text: string): bigint | null {
   return groups.reduce((value, group) => (value << 16n) | group, 0n)
 }
 
-/** The last 32 bits may be written as an IPv4 address. */
+/** Parses the colon-separated groups of an IPv6 address. The last 32 bits may be written as an IPv4 address. */
 function groupsOf(text: string): bigint[] | null {
   if (text === '') return []
   const groups: bigint[] = []

@@ -39,7 +39,7 @@ test('does not cache overlong names or topics without permissions', () => {
   assert.equal(remembered.usedBytes, 0)
 })
 
-test('the caches of all connections share one budget, and release it on close', () => {
+test('the caches of all connections share one budget, and each cache releases its share when it is closed', () => {
   const remembered = new ByteBudget('test', 100_000)
   const authorizer = { rules: rulesOf(operationBit('read'), []), remembered }
   const all = Array.from({ length: 20 }, () => new AuthorizationCache(authorizer))

@@ -10,14 +10,14 @@ import {
   type ResourceType,
 } from './authorizer.ts'
 
-/** More topics than clients use in practice. The cache is cleared when it is full. */
+/** The maximum number of cached topics, which is more than clients use in practice. The cache is cleared when it is full. */
 const TOPICS_MAX = 1000
 /** The maximum length of a topic name. Clients may send longer names, which would waste cache memory. */
 const NAME_LENGTH_MAX = 249
-/** Overhead of a cache entry, in addition to the name. */
+/** The memory overhead of a cache entry, in addition to the topic name. */
 const ENTRY_BYTES = 100
 
-/** The owner disposes it with the connection. */
+/** The connection's owner must dispose the cache when the connection closes. */
 export class AuthorizationCache implements Disposable {
   readonly #authorizer: Authorizer
   readonly #topics = new Map<string, number>()
@@ -52,7 +52,7 @@ export class AuthorizationCache implements Disposable {
     const known = this.#topics.get(name)
     if (known !== undefined) return known
     const allowed = rules.allowed(client, 'topic', name)
-    // Denials are not cached: an unauthorized client could name any number of topics, on any number of connections.
+    // Denials are not cached, because an unauthorized client could request any number of topics, on any number of connections.
     if (allowed !== 0) this.#remember(name, allowed)
     return allowed
   }

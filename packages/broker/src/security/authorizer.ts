@@ -1,6 +1,6 @@
 /**
- * Authorization. Handlers call `authorize` on the request context wherever Kafka checks an ACL. Without `authorizer.class.name` everything
- * is allowed; with it, `acl-rules.ts` evaluates the ACLs.
+ * The authorization interfaces. Handlers call `authorize` on the request context wherever Kafka checks an ACL. If `authorizer.class.name`
+ * is not set, everything is allowed. Otherwise `acl-rules.ts` evaluates the ACLs.
  */
 import type { ByteBudget } from '@ottla/base'
 import { ACL_OPERATIONS, type AclOperationName, type AclResourceType } from '@ottla/protocol'
@@ -13,13 +13,13 @@ export const CLUSTER_RESOURCE_NAME = 'kafka-cluster'
 
 /** The attributes of a client that authorization depends on. */
 export interface Requester {
-  /** `type:name` */
+  /** The principal, in the form `type:name`. */
   readonly principal: string
   /** The client's IP address. */
   readonly address: string
 }
 
-/** Immutable: a change of the rules creates a new object. */
+/** An immutable set of access rules. A change of the rules creates a new object. */
 export interface AccessRules {
   /** The operations that the client may perform on the resource, as `operationBit`s. */
   allowed(client: Requester, type: ResourceType, name: string): number

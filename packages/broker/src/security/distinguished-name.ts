@@ -19,7 +19,10 @@ const VERSION = 0xa0
 /** UTF8String, PrintableString, TeletexString, IA5String, GeneralString and BMPString. Java reads all of them as UTF-8. */
 const TEXTS: ReadonlySet<number> = new Set([0x0c, 0x13, 0x14, 0x16, 0x1b, 0x1e])
 
-/** `certificate` is DER, and its signature has been verified. Throws DerError if it is malformed. */
+/**
+ * Returns the subject name of a DER-encoded certificate whose signature has already been verified. Throws DerError if the certificate is
+ * malformed.
+ */
 export function subjectName(certificate: Buffer): string {
   const [signed] = derValues(derValues(certificate)[0]!.content)
   const fields = derValues(signed!.content)
@@ -36,7 +39,7 @@ function attribute({ content }: DerValue): string {
   const identifier = objectIdentifier(type!.content)
   const name = NAMES[identifier]
   if (name !== undefined && TEXTS.has(value!.tag)) return `${name}=${escaped(value!.content.toString())}`
-  // The whole value, including tag and length: the rest of the content after the OID.
+  // Take the whole value including its tag and length, which is the rest of the content after the OID.
   const der = content.subarray(type!.content.length + 2)
   return `${name ?? identifier}=#${der.toString('hex')}`
 }

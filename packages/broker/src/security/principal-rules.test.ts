@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { subjectName } from './distinguished-name.ts'
 import { PrincipalRuleError, PrincipalRules } from './principal-rules.ts'
 
-/** DER with lengths below 128. */
+/** Encodes a DER value. Supports only lengths below 128. */
 function der(tag: number, ...parts: readonly Buffer[]): Buffer {
   const content = Buffer.concat(parts)
   return Buffer.concat([Buffer.from([tag, content.length]), content])
@@ -38,7 +38,7 @@ for (const [rules, name] of [
   ['RULE:CN=kafka1/x/', null],
   ['', null],
   [', RULE:x/y/,, DEFAULT,', NAME],
-  // Java-specific regular expression syntax.
+  // These rules use Java-specific regular expression syntax.
   ['RULE:^(?i)cn=(.*?),ou=server.*$/$1/', 'kafka1'],
   ['RULE:^CN=(\\p{Alnum}+),OU=([\\p{L}-]+),.*$/$1 $2/', 'kafka1 Server'],
   ['RULE:^CN=([\\p{Lower}\\p{Digit}]+),.*$/$1/', 'kafka1'],

@@ -14,19 +14,19 @@ interface Rule {
   readonly letters: string
 }
 
-/** The setting is not a valid list of rules. */
+/** Thrown if the setting is not a valid list of rules. */
 export class PrincipalRuleError extends Error {
   override readonly name = 'PrincipalRuleError'
 }
 
-/** May be empty, as in Kafka. */
+/** Matches one rule. As in Kafka, a rule may be empty. */
 const RULE = /^\s*(?:(DEFAULT)|RULE:((?:\\.|[^\\/])*)\/((?:\\.|[^\\/])*)\/([LU]?))?\s*(?:,|$)/
 
 export class PrincipalRules {
-  /** Null stands for DEFAULT. */
+  /** The parsed rules. A null entry stands for DEFAULT. */
   readonly #rules: readonly (Rule | null)[]
 
-  /** Throws PrincipalRuleError. */
+  /** Throws PrincipalRuleError if the text is not a valid list of rules. */
   constructor(text: string) {
     const rules: (Rule | null)[] = []
     for (let rest = text; rest !== ''; ) {
@@ -40,7 +40,7 @@ export class PrincipalRules {
     this.#rules = rules
   }
 
-  /** Null if no rule matches. */
+  /** Returns the user name for a certificate subject, or null if no rule matches. */
   nameOf(subject: string): string | null {
     for (const rule of this.#rules) {
       if (rule === null) return subject

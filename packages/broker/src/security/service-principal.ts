@@ -1,10 +1,10 @@
 /**
- * The principal with which a service of a broker acts on its own behalf. It lists the resources that the service owns:
+ * The principal with which a service inside a broker acts on its own behalf. It lists the resources that the service owns:
  *
  *   Service:NAME?topic=T&transactionalId=I&group=G
  *
- * The service may do everything with those resources and nothing else, regardless of ACLs. Authentication always yields a principal of
- * type User, so a connection gets this one only with a broker's signature (handlers/request/forwarded-principal.ts).
+ * The service has all permissions on those resources and no others, regardless of ACLs. Authentication always yields a principal of type
+ * User, so a connection can get a Service principal only with a broker's signature (handlers/request/forwarded-principal.ts).
  */
 import type { ResourceType } from './authorizer.ts'
 

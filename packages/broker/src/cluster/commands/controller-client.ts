@@ -25,16 +25,16 @@ import type {
 export interface ScramChange {
   readonly user: string
   readonly mechanism: ScramMechanism
-  /** Null deletes the credential. */
+  /** The new credential, or null to delete it. */
   readonly credential: ScramUser | null
 }
 
 export interface CreateToken {
-  /** Principals, as `type:name`. */
+  /** The owner, the requester and the renewers are principals in the form `type:name`. */
   readonly owner: string
   readonly requester: string
   readonly renewers: readonly string[]
-  /** If not positive, the maximum lifetime that the settings allow. */
+  /** The requested lifetime. If it is not positive, the token gets the maximum lifetime that the settings allow. */
   readonly lifetimeMs: number
 }
 
@@ -42,15 +42,15 @@ export interface AlterToken {
   readonly id: string
   /** The principal that requests the change. */
   readonly requester: string
-  /** `expire` can also extend the token. With a negative period it removes the token. */
+  /** `expire` can also extend the token's expiry time. With a negative period, it removes the token. */
   readonly action: 'renew' | 'expire'
-  /** Measured from now. If not positive, `renew` uses the maximum that the settings allow. */
+  /** The time from now until the token expires. If it is not positive, `renew` uses the maximum that the settings allow. */
   readonly periodMs: number
 }
 
 export interface AlterQuotas {
   readonly entity: readonly { readonly type: string; readonly name: string | null }[]
-  /** The value null removes a quota. */
+  /** The quotas to change. A null value removes the quota. */
   readonly changes: readonly { readonly name: string; readonly value: number | null }[]
 }
 
@@ -59,7 +59,7 @@ export interface ControllerClient {
   deleteTopics(ids: readonly Uuid[], options?: PaidOptions): Promise<Outcome<Paused | null>[]>
   createPartitions(commands: readonly CreatePartitions[], options: MutationOptions): Promise<Outcome<Paused | null>[]>
   alterConfigs(commands: readonly AlterConfig[], options: MutationOptions): Promise<Outcome<null>[]>
-  /** Existing ACLs are left unchanged. */
+  /** Creates the ACLs. An ACL that already exists is left unchanged. */
   createAcls(acls: readonly Acl[]): Promise<Outcome<null>[]>
   /** Returns the ACLs that each filter matched. */
   deleteAcls(filters: readonly AclFilter[]): Promise<Outcome<Acl[][]>>
@@ -67,25 +67,28 @@ export interface ControllerClient {
   createToken(command: CreateToken): Promise<Outcome<TokenImage>>
   /** Returns the token's new expiry time. */
   alterToken(command: AlterToken): Promise<Outcome<number>>
-  /** Rejects an entity that occurs twice. */
+  /** Alters client quotas. Rejects an entity that is listed twice. */
   alterQuotas(alterations: readonly AlterQuotas[], options: MutationOptions): Promise<Outcome<null>[]>
-  /** Applies all updates or none. */
+  /** Applies the feature updates atomically. */
   updateFeatures(updates: readonly FeatureUpdate[], options: MutationOptions): Promise<Outcome<null>>
   allocateProducerIds(): Promise<Outcome<ProducerIdBlock>>
   /** Changes ISRs at the request of a leader (Kafka's AlterPartition). Several requests may share one commit. */
   alterPartitions(request: AlterPartitions): Promise<Outcome<AlteredPartition[]>>
   electLeaders(elections: ElectLeaders): Promise<Outcome<ElectedPartition[]>>
   alterReassignments(command: AlterReassignments): Promise<Outcome<AlteredReassignment[]>>
-  /** Lists the ongoing reassignments of these partitions, or of all if null. The result reflects every change that completed earlier. */
+  /**
+   * Lists the ongoing reassignments of the given partitions, or of all partitions if `asked` is null. The result reflects every change that
+   * completed before the call.
+   */
   listReassignments(asked: ElectLeaders['partitions']): Promise<Outcome<RunningReassignment[]>>
   unregisterBroker(brokerId: number): Promise<Outcome<null>>
-  /** Reports failed logs of the calling broker, so that other replicas are elected. Safe to retry. */
+  /** Reports failed logs of the calling broker, so that the controller elects other replicas. The call is safe to retry. */
   reportFailedLogs(failed: FailedLogs): Promise<Outcome<null>>
 }
 
 /** The client on whose behalf a broker calls the controller. */
 export interface Caller {
-  /** `type:name` */
+  /** The principal, in the form `type:name`. */
   readonly principal: string
   /** The client's IP address. */
   readonly address: string
@@ -109,23 +112,23 @@ export interface PaidOptions {
 }
 
 export interface MutationOptions extends PaidOptions {
-  /** Runs all checks without changing anything. */
+  /** Whether to run all checks without changing anything. */
   readonly validateOnly: boolean
 }
 
 export interface CreateTopic {
   readonly name: string
-  /** -1 uses the broker's default. */
+  /** The value -1 selects the broker's default. */
   readonly partitionCount: number
-  /** -1 uses the broker's default. */
+  /** The value -1 selects the broker's default. */
   readonly replicationFactor: number
-  /** If empty, the controller places the replicas. */
+  /** The manual replica assignments. If the list is empty, the controller places the replicas. */
   readonly assignments: readonly ReplicaAssignment[]
   readonly configs: readonly { readonly name: string; readonly value: string | null }[]
 }
 
 export interface CreatedTopic extends Paused {
-  /** A random id with `validateOnly`, as in Kafka. */
+  /** The topic id. As in Kafka, a `validateOnly` request returns a random id. */
   readonly id: Uuid
   readonly partitionCount: number
   readonly replicationFactor: number
@@ -152,9 +155,9 @@ export type AlteredResourceType = 'topic' | 'broker' | 'group' | 'client-metrics
 
 export interface AlterConfig {
   readonly type: AlteredResourceType
-  /** For the broker type, a broker id, or empty for the cluster-wide default. */
+  /** The resource name. For a broker resource, this is the broker id, or an empty string for the cluster-wide default. */
   readonly name: string
-  /** True for AlterConfigs, which removes the values that it does not list. */
+  /** Whether the changes replace the whole configuration. True for AlterConfigs, which removes the values that it does not list. */
   readonly complete: boolean
   readonly changes: readonly ConfigChange[]
 }
@@ -162,7 +165,7 @@ export interface AlterConfig {
 export interface ConfigChange {
   readonly operation: ConfigOperation
   readonly key: string
-  /** Null only with `delete`. */
+  /** The value. It can be null only if the operation is `delete`. */
   readonly value: string | null
 }
 
@@ -174,16 +177,19 @@ export interface FeatureUpdate {
 }
 
 export interface ElectLeaders {
-  /** `unclean` elects a leader that lacks acknowledged records if there is no other, regardless of the topic's settings. */
+  /**
+   * An `unclean` election chooses a leader that lacks acknowledged records if no other replica can lead, regardless of the topic's
+   * settings.
+   */
   readonly election: 'preferred' | 'unclean'
-  /** Null selects all partitions. */
+  /** The partitions to elect leaders for, or null for all partitions. */
   readonly partitions: readonly { readonly topic: string; readonly index: number }[] | null
 }
 
 export interface ElectedPartition {
   readonly topic: string
   readonly index: number
-  /** Null if a leader was elected. */
+  /** The reason why the election failed, or null if a leader was elected. */
   readonly error: ErrorName | null
   /** A description of each replica's log, if an unclean election compared them. Earlier versions omit it. */
   readonly replicas?: string

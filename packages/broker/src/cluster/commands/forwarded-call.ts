@@ -1,13 +1,13 @@
 /**
- * The format in which brokers send commands to the controller: JSON in the data of an Envelope request (58), which only brokers of one
- * cluster exchange. Pure. The commands are Ottla's own, because Kafka's requests lack some of their fields. An earlier version responds to
- * an unknown method with UNSUPPORTED_VERSION.
+ * The format in which brokers send commands to the controller: JSON in the data field of an Envelope request (API key 58), which only
+ * brokers of the same cluster exchange. This module performs no I/O. Ottla defines its own commands, because Kafka's requests lack some of
+ * the fields that the controller needs. A controller of an earlier version responds to an unknown method with UNSUPPORTED_VERSION.
  *
  *   request   { v, method, args: [...], caller?: { principal, address } }
  *   response  { v, outcomes: [{ ok } | { error, message, pauseMs? }] }  or  { v, outcome: … } for methods with one outcome
  *
  * A map is written as { "map": [[key, value], …] }. `caller` is omitted if a broker acts on its own behalf. Versions before the first
- * release always omit it, and ignore it.
+ * release neither send nor read `caller`.
  */
 import { type ErrorName, isErrorName, ProtocolError } from '@ottla/protocol'
 import type { Caller, ControllerClient, Outcome } from './controller-client.ts'
@@ -21,11 +21,11 @@ export type Result = Outcome<unknown> | Outcome<unknown>[]
 export interface ForwardedCall {
   readonly method: ControllerMethod
   readonly args: readonly unknown[]
-  /** Omitted if the broker acts on its own behalf. */
+  /** The client that the call is made for. Omitted if the broker acts on its own behalf. */
   readonly caller?: Caller
 }
 
-/** Every command, and whether it has one outcome or one for each entry of its first argument. */
+/** For each method, whether it returns a single outcome, or one outcome per entry of its first argument. */
 const METHODS: { readonly [name in ControllerMethod]: 'outcomes' | 'outcome' } = {
   createTopics: 'outcomes',
   deleteTopics: 'outcomes',
@@ -76,7 +76,10 @@ export function decodeCall(bytes: Buffer): ForwardedCall {
   return caller === undefined ? known : { ...known, caller: callerOf(caller) }
 }
 
-/** Rejects a malformed caller: without a caller, the command would run as the broker itself. */
+/**
+ * Parses the caller. A malformed caller is rejected rather than ignored, because a command without a caller runs with the permissions of
+ * the broker itself.
+ */
 function callerOf(value: unknown): Caller {
   const { principal, address } = (value ?? {}) as Fields
   if (typeof principal !== 'string' || typeof address !== 'string') {
@@ -140,7 +143,7 @@ export async function carryOutAllowed(
   return part === null ? refusals : part.complete(await carryOut(client, part.call))
 }
 
-/** The commands whose outcomes match the predicate. */
+/** Returns the part of a call that consists of the commands whose outcomes match the predicate. */
 function partOf(
   call: ForwardedCall,
   outcomes: readonly Outcome<unknown>[],

@@ -74,7 +74,7 @@ async function fixture(...answers: Answer[]) {
     await one.timers.settle()
   }
   await setController(2)
-  /** Runs the clock, and returns the outcome of a call. */
+  /** Advances the clock, and returns the outcome of a call. */
   const outcomeOf = async (ids: readonly string[], forMs = CALL_TIMEOUT_MS + 1000): Promise<unknown[]> => {
     const calling = client.client.deleteTopics(ids)
     await one.timers.run(forMs)
@@ -112,7 +112,7 @@ test('connects to the listener that the controller has published, regardless of 
   assert.deepEqual([await w.outcomeOf(['a'], 100), w.asked], [[null], []])
 })
 
-test('retries at a controller that treats this broker as a client, once the local image is newer', async () => {
+test('retries a call once the local image is newer, if the controller did not recognize the caller as a broker', async () => {
   await using w = await fixture(done)
   const inside = await FakeBroker.start(w.network.join('inside-2'), PORT)
   const puts = [{ key: PRODUCER_IDS_KEY, value: encodeProducerIds(7) }]
@@ -126,7 +126,7 @@ test('retries at a controller that treats this broker as a client, once the loca
   const calls = ['a', 'b'].map((id) => w.client.client.deleteTopics([id]))
   await w.one.timers.run(1000)
   assert.deepEqual(await Promise.all(calls), [[null], [null]])
-  assert.equal(inside.count(ApiVersions), 2, 'the first request of each connection')
+  assert.equal(inside.count(ApiVersions), 2, 'each connection begins with an ApiVersions request')
 })
 
 test('sends no request if this broker is the controller', async () => {
@@ -143,7 +143,7 @@ test('retries a call that a deposed controller rejects, until a controller accep
   assert.equal(w.asked.length, 3)
 })
 
-test('the next controller executes the commands that a replaced controller did not, and none runs twice', async () => {
+test('after a controller failover, the new controller executes only the commands that the old controller did not execute', async () => {
   const notController = new ProtocolError('NOT_CONTROLLER')
   const sent: unknown[] = []
   const remembering = (answer: Answer): Answer => {
@@ -171,7 +171,7 @@ test('a call whose response is lost times out and is never sent twice', async ()
   }
 })
 
-test('retries a read-only call whose response is lost, at the next controller if the first is unresponsive', async () => {
+test('retries a read-only call whose response is lost, at the new controller if the old controller is unresponsive', async () => {
   await using w = await fixture(
     () => 'hang-up',
     () => null,
@@ -186,7 +186,7 @@ test('retries a read-only call whose response is lost, at the next controller if
   assert.deepEqual(await asking, [])
 })
 
-test('a call to an unresponsive controller ends when another is elected, without affecting other calls', async () => {
+test('a call to an unresponsive controller ends when a new controller is elected, without affecting other calls', async () => {
   await using w = await fixture(() => null)
   const successor = await FakeBroker.start(w.network.join('host-1'), PORT)
   successor.on(Envelope, () => ({ errorCode: 0, responseData: encodeResult('deleteTopics', [null]) }))
@@ -199,7 +199,7 @@ test('a call to an unresponsive controller ends when another is elected, without
   assert.ok(outcome instanceof ProtocolError && outcome.error === 'REQUEST_TIMED_OUT')
 })
 
-test('abandons the connection attempt to a controller when another is elected', async () => {
+test('aborts the connection attempt to a controller when a new controller is elected', async () => {
   await using w = await fixture(done)
   w.network.cut('host-3', 'host-2')
   const calling = w.outcomeOf(['a'], 1000)
@@ -210,7 +210,7 @@ test('abandons the connection attempt to a controller when another is elected', 
   assert.deepEqual([w.asked, w.local], [[], ['deleteTopics']])
 })
 
-test('keeps searching for the controller if it is unreachable, because nothing was sent', async () => {
+test('keeps retrying while the controller is unreachable, because the call has not been sent yet', async () => {
   await using w = await fixture(done)
   w.network.cut('host-3', 'host-2')
   const calling = w.outcomeOf(['a'], CALL_TIMEOUT_MS)
@@ -220,7 +220,7 @@ test('keeps searching for the controller if it is unreachable, because nothing w
   assert.deepEqual([w.asked, w.local], [[], ['deleteTopics']])
 })
 
-test('an error of the envelope fails every command', async () => {
+test('an error in the Envelope response fails every forwarded command', async () => {
   await using w = await fixture(done)
   const controller = await FakeBroker.start(w.network.join('host-1'), PORT)
   controller.on(Envelope, () => ({ errorCode: errorCode('CLUSTER_AUTHORIZATION_FAILED'), responseData: null }))
@@ -229,13 +229,13 @@ test('an error of the envelope fails every command', async () => {
   assert.deepEqual(await w.outcomeOf(['a', 'b'], 1000), expected)
 })
 
-test('returns a known outcome even if the store is unavailable', async () => {
+test('returns the outcome that the controller reported even if the metadata store is unavailable', async () => {
   await using w = await fixture(done)
   w.state.readFails = true
   assert.deepEqual(await w.outcomeOf(['a'], 100), [null])
 })
 
-test('caughtUp waits for all earlier commits, but not for an unavailable store', async () => {
+test('caughtUp waits for all earlier commits, but does not block if the metadata store is unavailable', async () => {
   await using w = await fixture(done)
   const { revision } = w.one.image()
   await w.one.store.commit({ ifRevision: [], puts: [{ key: 'names/a', value: 'id' }], deletes: [] })
@@ -245,7 +245,7 @@ test('caughtUp waits for all earlier commits, but not for an unavailable store',
   await w.client.caughtUp()
 })
 
-test('calls that wait for a controller never exhaust the waiters for an image', async () => {
+test('calls that wait for a controller never exceed the limit of waiters for a metadata image', async () => {
   await using w = await fixture(done)
   await w.one.controller[Symbol.asyncDispose]()
   await w.one.store.commit({ ifRevision: [], puts: [], deletes: [CONTROLLER_KEY] })

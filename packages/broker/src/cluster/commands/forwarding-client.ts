@@ -1,10 +1,10 @@
 /**
- * The controller client of a broker in a cluster. If this broker is the controller, it makes a local call. Otherwise it sends a request to
- * the inter-broker listener that the controller has published: `inter.broker.listener.name` may differ between brokers while an operator
- * changes it.
+ * The controller client of a broker in a cluster. If this broker is the controller, the client makes a local call. Otherwise it sends a
+ * request to the inter-broker listener that the controller has published, because `inter.broker.listener.name` may differ between brokers
+ * during a rolling change of that setting.
  *
- * A call that reached a broker other than the controller is retried at the right one. A change whose response was lost fails with
- * REQUEST_TIMED_OUT, and is never sent twice. A call to an unresponsive controller ends when another one is elected.
+ * A call that reached a broker other than the controller is retried at the current controller. A change whose response was lost fails with
+ * REQUEST_TIMED_OUT, and is never sent twice. A call to an unresponsive controller ends when a new controller is elected.
  */
 import type { Network } from '@ottla/base/network'
 import type { Clock, Timers } from '@ottla/base/time'
@@ -39,31 +39,34 @@ export interface ForwardingOptions {
   readonly isController: () => boolean
   readonly store: Pick<MetadataStore, 'read'>
   readonly watcher: MetadataWatcher
-  /** This broker's `inter.broker.listener.name`, used if the controller's version does not publish its listener. */
+  /** This broker's `inter.broker.listener.name`. It is used if the controller runs a version that does not publish its listener. */
   readonly listener: string
   readonly network: Network
   readonly clock: Clock
   readonly timers: Timers
 }
 
-/** Half of the waiters that the watcher allows: clients determine how many calls wait here, and other parts need waiters too. */
+/**
+ * Calls may use only half of the waiters that the metadata watcher allows, because clients control how many calls wait here, and other
+ * components need waiters too.
+ */
 export const WAITING_MAX = IMAGE_WAITERS_MAX / 2
 /** The timeout of a call, including controller discovery. */
 const CALL_TIMEOUT_MS = 30_000
 const SEARCH_AGAIN_MS = 50
-/** The maximum wait until this broker's image reflects the change. */
+/** The maximum time to wait until this broker's image reflects a change. */
 const CATCH_UP_MS_MAX = 5_000
 /** This method is read-only, so it can be retried after a lost response. */
 const QUESTION: ForwardedCall['method'] = 'listReassignments'
 
-/** The controller of one term. */
+/** Identifies the controller of one term. */
 interface Elected {
   readonly host: string
   readonly port: number
   readonly controllerEpoch: number
 }
 
-/** The connection for the calls of one term. */
+/** The connection to the controller that all calls of one term share. */
 interface Line {
   readonly controllerEpoch: number
   /** The revision of the image that was current when the connection was opened. */
@@ -84,7 +87,7 @@ export class ForwardingClient implements AsyncDisposable {
     this.client = clientOf((call) => this.#call(call))
   }
 
-  /** Returns a client for requests on behalf of a caller. A controller on another broker authorizes the caller again. */
+  /** Returns a client that makes requests on behalf of `caller`. If the controller is another broker, it authorizes the caller again. */
   clientFor(caller: Caller): ControllerClient {
     return clientOf((call) => this.#call({ ...call, caller }))
   }
@@ -103,8 +106,9 @@ export class ForwardingClient implements AsyncDisposable {
   }
 
   /**
-   * Retries the rejected commands of a call at the next controller: a controller that was replaced during the call has executed only some
-   * of them. If Java's admin client received the errors, it would retry all commands, and report the executed ones as failed.
+   * Makes the call, and retries the commands that were rejected with NOT_CONTROLLER at the next controller. A controller that was replaced
+   * during the call has executed only some of the commands. If the Java admin client received those errors, it would retry all commands,
+   * and then report the already executed commands as failed.
    */
   async #call(call: ForwardedCall): Promise<Result> {
     const { clock, timers } = this.#options
@@ -129,7 +133,7 @@ export class ForwardingClient implements AsyncDisposable {
     const image = watcher.image
     const broker = image.brokers.get(image.controllerId)
     const endpoint = broker && endpointOf(broker, image.controllerListener ?? this.#options.listener)
-    // If the id is this broker's, its election is not complete yet, or its term has just ended.
+    // If the image names this broker as the controller, then its election is not complete yet, or its term has just ended.
     if (endpoint === undefined || image.controllerId === this.#options.brokerId) return failAll(call, notController())
     return this.#forward(call, { ...endpoint, controllerEpoch: image.controllerEpoch, timeoutMs: leftMs })
   }
@@ -149,7 +153,7 @@ export class ForwardingClient implements AsyncDisposable {
       const answer = await connection.requestAt(Envelope, 0, { value, timeoutMs: to.timeoutMs })
       if (answer.errorCode !== 0) return await this.#refused(call, { line, error: errorName(answer.errorCode) })
       const result = decodeResult(call.method, answer.responseData!)
-      // The caller must find the change in this broker's image.
+      // Wait, so that the change is visible in this broker's image when the call returns.
       await this.caughtUp()
       return result
     } catch {
@@ -159,13 +163,13 @@ export class ForwardingClient implements AsyncDisposable {
   }
 
   /**
-   * Handles a call that was not executed. A connection that was opened before this broker knew that the controller has an authorizer
-   * carried no proof of broker identity (peer-network.ts). The next connection carries it.
+   * Handles a call that the controller rejected without executing it. If the connection was opened before this broker knew that the
+   * controller has an authorizer, this broker sent no proof of its identity (peer-network.ts). A new connection sends the proof.
    */
   async #refused(call: ForwardedCall, { line, error }: { line: Line; error: ErrorName }): Promise<Result> {
     if (error !== 'CLUSTER_AUTHORIZATION_FAILED') return failAll(call, new ProtocolError(error))
     if (this.#line === line) this.#line = null
-    // Keep the connection while other calls wait for their responses.
+    // Keep the connection open while other calls are waiting for their responses.
     const { inFlightCount } = await line.opened
     if (inFlightCount === 0) await this.#drop(line)
     await this.caughtUp()
@@ -208,7 +212,7 @@ export class ForwardingClient implements AsyncDisposable {
     return line
   }
 
-  /** Fails only the calls on this connection. There may already be a connection to the next controller. */
+  /** Closes the connection, which fails only the calls that use it. A connection to the next controller may already exist. */
   async #drop(line: Line): Promise<void> {
     if (this.#line === line) this.#line = null
     line.end.abort()

@@ -1,15 +1,17 @@
 /**
- * A broker proves its cluster membership by knowing the brokers' incarnations, random ids that exist only in the metadata store. It sends
- * the proof as the principal of an Envelope request (58) without a command.
+ * A broker proves its cluster membership by showing that it knows the brokers' incarnation ids, which are random and are stored only in the
+ * metadata store. It sends the proof in the principal field of an Envelope request (API key 58) that has no command.
  *
- *   { v, broker, proof }      proof: HMAC-SHA256 in base64url of the receiver's incarnation, keyed with the sender's.
- *                             A proof is therefore valid only between these two processes.
+ *   { v, broker, proof }
+ *
+ * `proof` is the HMAC-SHA256 of the receiver's incarnation id, keyed with the sender's incarnation id, in base64url. A proof is therefore
+ * valid only between these two processes.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import type { MetadataImage } from '@ottla/metadata'
 
 const VERSION = 1
-/** Longer than any proof. The limit is needed because any client can send arbitrary bytes. */
+/** The maximum input size, which is larger than any valid proof. The limit is needed because any client can send arbitrary bytes. */
 const BYTES_MAX = 1000
 
 /** The source and destination brokers of a connection. */
@@ -18,7 +20,7 @@ export interface Peers {
   readonly to: number
 }
 
-/** Returns null if either broker is not registered. */
+/** Returns the encoded proof of cluster membership, or null if either broker is not registered. */
 export function introduction(image: Pick<MetadataImage, 'brokers'>, peers: Peers): Buffer | null {
   const proof = proofOf(image, peers)
   return proof && Buffer.from(JSON.stringify({ v: VERSION, broker: peers.from, proof: proof.toString('base64url') }))
@@ -37,13 +39,13 @@ function proofOf({ brokers }: Pick<MetadataImage, 'brokers'>, { from, to }: Peer
   return createHmac('sha256', sender.incarnation).update(receiver.incarnation).digest()
 }
 
-/** `proof` is in base64url. */
+/** Whether `proof`, which is encoded in base64url, matches the expected bytes. */
 export function isProof(proof: string, expected: Buffer | null): boolean {
   const told = Buffer.from(proof, 'base64url')
   return expected !== null && told.length === expected.length && timingSafeEqual(told, expected)
 }
 
-/** Returns the fields of a JSON object, or no fields for other input, which any client can send. */
+/** Returns the fields of a JSON object. Any client can send arbitrary bytes, so other input yields an empty object. */
 export function fieldsOf(bytes: Buffer, bytesMax: number): { readonly [name: string]: unknown } {
   if (bytes.length > bytesMax) return {}
   try {

@@ -41,7 +41,7 @@ export function charge(bill: Bill | undefined, partitions: number): void {
   if (bill !== undefined && !bill.take(partitions)) throw new QuotaExceededError(bill.pauseMs)
 }
 
-/** Adds the throttle time that remains after the commands were executed to the outcomes. */
+/** Attaches to the outcomes the throttle time that remains after the commands have been executed. */
 export function withPause<Success>(
   outcomes: readonly (Success | ProtocolError)[],
   pauseMs: number,

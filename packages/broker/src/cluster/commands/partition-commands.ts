@@ -1,6 +1,6 @@
 /**
- * The commands that change existing partitions: ISR changes (AlterPartition), reassignments (AlterPartitionReassignments), and failed logs.
- * Types only; the plans in `controller/` execute them.
+ * The commands that change existing partitions: ISR changes (AlterPartition), reassignments (AlterPartitionReassignments), and reports of
+ * failed logs. This file contains only types. The planners in `controller/` execute the commands.
  */
 
 import type { PartitionImage, Uuid } from '@ottla/metadata'
@@ -17,7 +17,7 @@ export interface AlterIsr {
   readonly index: number
   readonly leaderEpoch: number
   readonly partitionEpoch: number
-  /** A broker epoch of −1 is not compared. */
+  /** The proposed ISR. The controller does not check a broker epoch of −1. */
   readonly isr: readonly { readonly id: number; readonly brokerEpoch: number }[]
   /** Whether this is a retry of a request that had no response and may still arrive. Earlier versions omit it. */
   readonly isRepeated?: boolean
@@ -37,16 +37,16 @@ export interface FailedLog {
   readonly index: number
   /** The leader epoch in which the log failed; −1 if it has not been open since the broker started. */
   readonly failedEpoch: number
-  /** Whether files or durable records are lost. If omitted, the reopened log will contain everything that was fsynced. */
+  /** Whether the log has lost files or durable records. If omitted, the reopened log will contain everything that was fsynced. */
   readonly isLost?: boolean
   /**
-   * The partition's leader epoch when the broker sent the report. A stale report must not take the leadership from a replica that has since
-   * recovered and been elected. Earlier versions omit it, or send it only with `isLost`.
+   * The partition's leader epoch when the broker sent the report. The controller uses it to detect a stale report, which must not demote a
+   * replica that has since recovered and been elected. Earlier versions omit this field, or send it only with `isLost`.
    */
   readonly knownEpoch?: number
   /**
-   * The log has not failed: its files were copied from another cluster, where `failedEpoch` was a leader epoch. The partition needs a
-   * higher epoch. Earlier controller versions treat this as a failure, and bump the epoch by one.
+   * True if the log has not failed, but was copied from another cluster. `failedEpoch` is then a leader epoch of that cluster, and the
+   * partition needs a higher epoch. A controller of an earlier version treats the report as a failure, and bumps the epoch by one.
    */
   readonly isCopied?: boolean
 }
@@ -60,21 +60,21 @@ export interface AlterReassignments {
 export interface WantedReplicas {
   readonly topic: string
   readonly index: number
-  /** In order of preference; null cancels the running reassignment. */
+  /** The target replicas in order of preference, or null to cancel the ongoing reassignment. */
   readonly replicas: readonly number[] | null
 }
 
 export interface AlteredReassignment {
   readonly topic: string
   readonly index: number
-  /** Null if the reassignment is in progress, has already completed, or was cancelled. */
+  /** Null on success, which means that the reassignment is in progress, has already completed, or was cancelled. */
   readonly error: { readonly name: ErrorName; readonly message: string } | null
 }
 
 export interface RunningReassignment {
   readonly topic: string
   readonly index: number
-  /** The target replicas in order of preference, then the removed replicas. */
+  /** The target replicas in order of preference, followed by the replicas that are being removed. */
   readonly replicas: readonly number[]
   readonly adding: readonly number[]
   readonly removing: readonly number[]

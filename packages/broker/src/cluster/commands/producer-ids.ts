@@ -9,14 +9,17 @@ export class ProducerIds {
   readonly #controller: Pick<ControllerClient, 'allocateProducerIds'>
   #next = 0
   #left = 0
-  /** All callers that need a new block share one allocation. */
+  /** The block allocation in flight, which all callers that need a new block share. */
   #allocating: Promise<void> | null = null
 
   constructor(controller: Pick<ControllerClient, 'allocateProducerIds'>) {
     this.#controller = controller
   }
 
-  /** Throws COORDINATOR_LOAD_IN_PROGRESS if no block can be allocated. Older producers treat other errors as fatal (KAFKA-14417). */
+  /**
+   * Returns the next producer id. Throws COORDINATOR_LOAD_IN_PROGRESS if no block can be allocated, because older producers treat other
+   * errors as fatal (KAFKA-14417).
+   */
   async next(): Promise<number> {
     while (this.#left === 0) {
       this.#allocating ??= this.#allocate()

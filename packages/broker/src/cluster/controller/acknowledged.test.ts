@@ -41,7 +41,7 @@ const config = loadConfig({ overrides: {} }).config
 
 interface Machine {
   log: number[]
-  /** How much of the log survives a power failure. */
+  /** The length of the log prefix that survives a power failure. */
   synced: number
   stoppedEpoch: number | null
   /** See `membership/data-generations.ts`. */
@@ -59,9 +59,9 @@ class Life {
   readonly #acknowledged = new Set<number>()
   #settings: { minInSync: number; isCaching: boolean }
   #incarnations = 0
-  /** The leader epoch of each record, by its number. */
+  /** The leader epoch of each record, indexed by record number. */
   readonly #epochs = [-1]
-  /** The process that has led in each leader epoch. */
+  /** The broker incarnation that was the leader in each leader epoch. */
   readonly #leaders = new Map<number, string>()
 
   constructor(seed: number, isCaching: boolean) {
@@ -100,7 +100,11 @@ class Life {
     if (this.leader === null) return
     const { log } = this.#machine(this.leader)
     const { incarnation } = this.image.brokers.get(this.leader)!
-    assert.equal(this.#leaders.get(this.partition.leaderEpoch) ?? incarnation, incarnation, 'One process per epoch')
+    assert.equal(
+      this.#leaders.get(this.partition.leaderEpoch) ?? incarnation,
+      incarnation,
+      'Each leader epoch must have only one leader incarnation',
+    )
     this.#leaders.set(this.partition.leaderEpoch, incarnation)
     const lost = [...this.#acknowledged].find((record) => !log.includes(record))
     assert.equal(lost, undefined, `Leader ${this.leader} lacks record ${lost}\n${this.history.slice(-20).join('\n')}`)
@@ -113,7 +117,11 @@ class Life {
 
   endWell(): void {
     this.end()
-    assert.notEqual(this.leader, null, `No leader at the end\n${this.history.slice(-20).join('\n')}`)
+    assert.notEqual(
+      this.leader,
+      null,
+      `The partition has no leader at the end of the run\n${this.history.slice(-20).join('\n')}`,
+    )
   }
 
   #do(event: string, id: number): void {
@@ -139,13 +147,14 @@ class Life {
     while (!this.#isRunning(id)) this.#start(id)
   }
 
-  /** Performs the next of the two steps. */
+  /** Performs the next of the two startup steps of a broker: first registering, then starting a session. */
   #start(id: number): void {
     const machine = this.#machine(id)
     if (machine.state === 'starting') {
       const isTold = this.#random.below(8) > 0
       this.#raiseGeneration(id, isTold)
-      // Without a session the broker is in no set. It either dies before the store has the generation, or continues.
+      // Without a session, the broker is not in the ISR or the ELR. It either dies before the metadata store has recorded its data
+      // generation, or continues to start.
       machine.state = isTold ? 'running' : 'off'
       if (!isTold) return
       const { incarnation } = this.image.brokers.get(id)!
@@ -156,7 +165,7 @@ class Life {
     const generations = new Map([[directoryOf(id), machine.generation]])
     const broker = { ...plaintext(id), incarnation, stoppedEpoch: machine.stoppedEpoch, generations }
     this.#write([planRegisterBroker(this.image, broker, { newClusterId: () => 'cluster' })])
-    // Recovery ends with an fsync.
+    // Log recovery ends with an fsync.
     Object.assign(machine, { stoppedEpoch: null, synced: machine.log.length, state: 'starting' })
     this.#keepHouse()
   }
@@ -168,7 +177,7 @@ class Life {
     this.#put(brokerDataKey(id), encodeBrokerData({ generation, directories: new Map([[directoryOf(id), '/data']]) }))
   }
 
-  /** Then a minute passes. */
+  /** Takes a copy of the broker's data, and then simulates that a minute passes. */
   #copy(id: number): void {
     const machine = this.#machine(id)
     machine.copy = { log: [...machine.log], generation: machine.generation }
@@ -250,7 +259,7 @@ class Life {
     this.#machines.set(id, newMachine())
   }
 
-  /** Occasionally the controller fails midway, and the next one continues. */
+  /** Occasionally the controller fails between two plans, and the next controller continues its work. */
   #keepHouse(): void {
     const options = { config, isGraceOver: this.#random.below(4) > 0, seenSessions: new Map() }
     for (let plans = 0; ; plans++) {
@@ -261,7 +270,7 @@ class Life {
     }
   }
 
-  /** An unclean recovery whose timeout never passes. */
+  /** Models an unclean recovery whose timeout never expires. */
   #compareLogs(): void {
     for (const { leaderEpoch, brokerIds } of uncleanQuestions(this.image, null, config)) {
       const states = brokerIds.map((id) => {
@@ -285,7 +294,7 @@ class Life {
     this.#end(id, 'power failure')
   }
 
-  /** All brokers crash at once, so none is fenced. Only this one keeps its records, and it returns first. */
+  /** All brokers crash at once, so none is fenced. Only this broker keeps its records, and it restarts first. */
   #outage(id: number): void {
     if (id !== this.leader) return
     for (const one of IDS.filter((other) => this.#isRunning(other))) {
@@ -350,7 +359,7 @@ test('every leader has all acknowledged records under any broker failures, reass
 })
 
 test('every leader has all acknowledged records, even if brokers return with stale copies of their data', async () => {
-  // No reassignments here, because a sole replica leads even with a stale copy.
+  // This test runs no reassignments, because a sole replica becomes the leader even if its data is stale.
   const events = ['balance', 'configure', 'power failure', 'copy', 'restore', 'restore']
   await live({ isCaching: false, events, mayEndWithoutLeader: true })
 })
@@ -359,6 +368,6 @@ test('with write.caching every leader has all acknowledged records as long as no
   await live({ isCaching: true, events: [...ADMINS, 'switch caching'] })
 })
 
-test('every leader has all acknowledged records, even if crashes lose fsynced records of all candidates but one', async () => {
+test('every leader has all acknowledged records, even if all leader candidates but one lose fsynced records in a crash', async () => {
   await live({ isCaching: false, events: ['balance', 'configure', 'power failure', 'damage', 'damage', 'outage'] })
 })

@@ -1,10 +1,10 @@
-/** Creates and deletes ACLs, with Kafka's errors. Pure. */
+/** Pure functions that plan the creation and deletion of ACLs, and return the same errors as Kafka. */
 
 import { aclKey, encodeAcl, findAcls, type MetadataImage } from '@ottla/metadata'
 import { type Acl, type AclFilter, ProtocolError } from '@ottla/protocol'
 import { cut, type Plan } from './plan.ts'
 
-/** Kafka's limit for one request. */
+/** The maximum number of ACLs that one request may change, as in Kafka. */
 const ACLS_CHANGED_MAX = 10_000
 
 /** Returns one plan for each ACL. An ACL that already exists, or occurs twice in the request, is created only once. */

@@ -1,4 +1,4 @@
-/** Plans broker registrations and the allocation of producer id blocks. Pure. */
+/** Pure functions that plan broker registrations and the allocation of producer id blocks. */
 
 import {
   brokerKey,
@@ -22,14 +22,18 @@ import type { ProducerIdBlock, RegisterBroker } from '../commands/controller-cli
 import { possibleLeaders } from './partition-change.ts'
 import type { Plan } from './plan.ts'
 
-/** Kafka's block size. Ids that a broker has not used when it stops are lost. */
+/** The number of producer ids in a block, as in Kafka. Ids that a broker has not used when it stops are lost. */
 export const PRODUCER_ID_BLOCK = 1000
-/** The maximum number of intact logs in a registration: at most 660 KB, which fits into a commit. Further logs are treated as lost. */
+/**
+ * The maximum number of intact logs that a registration lists. They take at most 660 KB, which fits into one commit. Any further logs are
+ * treated as lost.
+ */
 export const INTACT_LOGS_MAX = 20_000
 
 /**
- * Registers a new incarnation of a broker. Its broker epoch is the revision of this commit. The broker is fenced until it has a session,
- * and no other process with this id may have one. The controller then moves the leaderships that it held.
+ * Registers a new incarnation of a broker. Its broker epoch is the revision of this commit. No other process with this broker id may have a
+ * session, and the broker is fenced until it has started its own session. The controller then moves the leaderships that the previous
+ * incarnation held.
  */
 export function planRegisterBroker(
   image: MetadataImage,
@@ -66,7 +70,7 @@ export function planRegisterBroker(
   }
   return {
     ifRevision: [
-      // The broker has checked that it supports these finalized levels.
+      // Make the commit conditional on the finalized feature levels that the broker has checked for compatibility.
       isFirst ? { key: CLUSTER_KEY, revision: 0 } : { key: FEATURES_KEY, revision: Math.max(image.features.epoch, 0) },
       { key: brokerKey(id), revision: before?.revision ?? 0 },
       { key: sessionKey(id), revision: 0 },
@@ -81,8 +85,9 @@ export function planRegisterBroker(
 }
 
 /**
- * For a broker that has lost data: the logs of partitions that it may lead which are in a log directory of the current generation. A log
- * that an earlier, unfinished start found lost remains lost, because that start may have recreated it empty.
+ * Returns the intact logs of a broker that has lost data. A log is intact if the broker may lead its partition and the log is in a log
+ * directory of the current data generation. A log that an earlier, unfinished startup reported as lost remains lost, because that startup
+ * may have recreated it as an empty log.
  */
 function intactLogsOf(image: MetadataImage, command: RegisterBroker): ReadonlyMap<Uuid, ReadonlySet<number>> {
   const { id, directories, hasLog = () => false } = command
@@ -143,10 +148,11 @@ function formattedCluster(clusterId: Uuid, features: readonly SupportedFeature[]
 }
 
 /**
- * A block starts after the previous block, and not below the current time in ms. So ids that running producers still use are not reassigned
- * after the store is restored from a backup. The ids also differ from those in a log that was copied from another cluster or from Apache
- * Kafka. With a reused id, the first records of a new producer could be mistaken for duplicates. If a clock is wrong, the revision protects
- * a restored store whose revision was bumped.
+ * Allocates a block of producer ids. The block starts after the previous block, and no lower than the current time in ms. Ids that running
+ * producers still use are therefore not reassigned after the store is restored from a backup. The ids also differ from the ids in a log
+ * that was copied from another cluster or from Apache Kafka. If an id were reused, the first records of a new producer could be mistaken
+ * for duplicates. The store's revision is a further lower bound, which protects a restored store with a bumped revision even if the clock
+ * is wrong.
  */
 export function planProducerIds(image: MetadataImage, nowMs: number): Plan<ProducerIdBlock> {
   const { next, revision } = image.producerIds

@@ -1,4 +1,4 @@
-/** Changes the configuration of topics, brokers, groups and client metrics, with Kafka's errors. Pure. */
+/** Pure functions that plan configuration changes of topics, brokers, groups and client metrics, and return the same errors as Kafka. */
 
 import {
   BROKER_KEYS,
@@ -67,7 +67,7 @@ function checkLengths(changes: readonly ConfigChange[]): void {
   throw new ProtocolError('INVALID_CONFIG', `The configuration value of ${long.key} is longer than ${VALUE_LENGTH_MAX}`)
 }
 
-/** Checks the values before the existence of the topic, as Kafka does. */
+/** Validates the values before it checks that the topic exists, as Kafka does. */
 function alterTopic(image: MetadataImage, command: AlterConfig, config: BrokerConfig): Plan<null>['sets'] {
   const problem = topicNameProblem(command.name)
   if (problem !== null) throw new ProtocolError('INVALID_TOPIC_EXCEPTION', problem)
@@ -131,7 +131,7 @@ function behind(type: ConfigResourceType, key: ConfigKey, config: BrokerConfig):
 
 function checkLink(image: MetadataImage, name: string, values: Values): void {
   const wrongName = topicNameProblem(name)
-  if (wrongName !== null) throw new ProtocolError('INVALID_REQUEST', `Cannot name a link "${name}": ${wrongName}`)
+  if (wrongName !== null) throw new ProtocolError('INVALID_REQUEST', `Invalid link name "${name}": ${wrongName}`)
   const problem = values.size === 0 ? null : linkConfigProblem(values)
   if (problem !== null) throw new ProtocolError('INVALID_CONFIG', problem)
   if (values.size > 0) {
@@ -196,7 +196,7 @@ function checkBroker(
   config: BrokerConfig,
 ): void {
   const isForAll = command.name === ''
-  // The settings of the target broker, as far as this broker knows them. The static settings are this broker's own.
+  // Build the settings of the target broker as far as they are known here. This broker's static settings stand in for the target's.
   const withOwn = (changed: Values): BrokerConfig =>
     config.withDynamic(isForAll ? { cluster: changed, broker: new Map() } : { broker: changed })
   const before = withOwn(own)
@@ -214,7 +214,7 @@ function checkBroker(
   if (broken !== undefined) throw new ProtocolError('INVALID_REQUEST', broken)
 }
 
-/** As in Kafka, rejects directories that the broker does not have. */
+/** Rejects an attempt to cordon a log directory that the broker does not have, as Kafka does. */
 function checkCordoned(image: MetadataImage, { name, changes }: AlterConfig): void {
   const wanted = changes.find(({ key, operation }) => key === CORDONED_SETTING && operation !== 'delete')
   const directories = image.brokerData.get(Number(name))?.directories
@@ -228,20 +228,20 @@ function checkCordoned(image: MetadataImage, { name, changes }: AlterConfig): vo
 
 interface Lookups {
   readonly keyOf: (name: string) => ConfigKey | undefined
-  /** The effective value, from which APPEND and SUBTRACT start. */
+  /** Returns the effective value of a setting, which APPEND and SUBTRACT modify. */
   readonly current: (key: ConfigKey) => string
 }
 
 /** The resource's overrides after the changes, not yet validated. */
 function changed(command: AlterConfig, own: Values, lookups: Lookups): Map<string, string> {
   const { keyOf } = lookups
-  // The mirror settings belong to the link, and a client that replaces all settings is unaware of them.
+  // Keep the mirror settings, because they belong to the link, and a client that replaces all settings is unaware of them.
   const kept = command.complete ? [...own].filter(([name]) => name.startsWith('mirror.')) : own
   const values = new Map(kept)
   for (const change of command.changes) {
     if (change.operation === 'delete') {
       const isMisspelt = !own.has(change.key) && !FORMER_KEYS.has(change.key) && keyOf(change.key) === undefined
-      // Keep the name, so that validation rejects it as it does when a value is set.
+      // Keep the misspelled name, so that validation rejects it with the same error as when a value is set for it.
       if (isMisspelt) values.set(change.key, '')
       else values.delete(change.key)
     }

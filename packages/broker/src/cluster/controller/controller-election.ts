@@ -1,10 +1,10 @@
 /**
- * The controller election: if there is no `controller` document, this broker writes it, attached to a lease. The broker whose lease holds
- * the document is the controller; the others wait until the document is removed, and try again. `controller.ts` implements what the
- * controller does during its term.
+ * The controller election. If there is no `controller` document, this broker writes the document and attaches it to a lease. The broker
+ * that owns that lease is the controller. The other brokers wait until the document is removed, and then try again. `controller.ts`
+ * implements what the controller does during its term.
  *
- * The controller's authorizer decides who may change the cluster. A broker without an authorizer therefore yields the election, and its
- * term, to brokers that have one. It is a candidate only while none of them is serving.
+ * The controller's authorizer decides who may change the cluster. A broker without an authorizer therefore does not run for controller, and
+ * resigns if it is the controller, as long as any broker with an authorizer is serving.
  */
 import type { Logger } from '@ottla/base/logging'
 import { retry, type Timers } from '@ottla/base/time'
@@ -38,7 +38,7 @@ export interface ControllerElectionOptions {
   readonly serve: (epoch: number, ended: AbortSignal) => Promise<void>
 }
 
-/** The backoff after a candidacy with an unknown outcome. */
+/** The backoff after an election attempt whose commit has an unknown outcome. */
 const UNKNOWN_PAUSE_MS = 200
 
 export class ControllerElection {
@@ -92,7 +92,7 @@ export class ControllerElection {
     await serve(epoch, AbortSignal.any([lease.lost, stopping, this.#deposed(epoch)]))
   }
 
-  /** Whether a serving broker has an authorizer while this broker has none. */
+  /** Whether this broker must leave the controller role to others, because it has no authorizer and another serving broker has one. */
   #isForOthers(image: MetadataImage): boolean {
     const { brokerId, config } = this.#options
     if (config().hasAuthorizer) return false
@@ -100,8 +100,8 @@ export class ControllerElection {
   }
 
   /**
-   * Aborts when the `controller` document of this term is removed while its lease is live, because another broker revoked it, or when
-   * another broker should be the controller.
+   * Returns a signal that aborts when another broker should be the controller, or when another broker has revoked this term by removing the
+   * `controller` document while its lease was still live.
    */
   #deposed(epoch: number): AbortSignal {
     const deposed = new AbortController()
@@ -114,12 +114,15 @@ export class ControllerElection {
   }
 
   async #waitForVacancy(): Promise<void> {
-    // A stale image may still show the vacancy from before the current controller's election.
+    // Catch up first, because a stale image may show no controller although one has already been elected.
     await this.#options.catchUp()
     await this.#until((image) => image.controllerId === NO_CONTROLLER)
   }
 
-  /** The wait also ends if the watcher closes. The next round then finds the store closed. */
+  /**
+   * Waits for an image that satisfies `isSeen`. The wait also ends if the watcher closes, and the next election round then finds that the
+   * store is closed.
+   */
   async #until(isSeen: (image: MetadataImage) => boolean): Promise<void> {
     const { watcher, stopping } = this.#options
     await watcher.until(isSeen, { signal: stopping }).catch(() => undefined)

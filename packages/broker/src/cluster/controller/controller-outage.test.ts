@@ -1,4 +1,4 @@
-/** The controller on a store that serves reads and rejects writes, as a full etcd does. */
+/** Tests the controller with a metadata store that serves reads and rejects writes, as etcd does when it is full. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { brokerKey, CONTROLLER_KEY, type CommitOutcome, type CommitRequest, encodeBroker } from '@ottla/metadata'
@@ -25,7 +25,7 @@ const topic = (name: string): CreateTopic => {
   return { name, partitionCount: 1, replicationFactor: 1, assignments: [], configs: [] }
 }
 
-test('requests complete in time while the store rejects the fencing of a dead broker', async () => {
+test('requests complete in time while the metadata store rejects the commit that fences a dead broker', async () => {
   const store = new FullStore()
   await using broker = await controllerFixture({ store, others: [plaintext(2)] })
   await broker.client.createTopics([topic('a')], NOW)

@@ -39,7 +39,7 @@ const assigned = (...replicas: readonly (readonly number[])[]): Partial<CreateTo
 })
 const errorOf = (outcome: unknown): ErrorName | null => (outcome instanceof ProtocolError ? outcome.error : null)
 
-test('a created topic is in the image when the call returns', async () => {
+test('a created topic is in the metadata image when the call returns', async () => {
   await using broker = await controllerFixture({ others: [plaintext(2), plaintext(3)] })
   const [created] = await broker.client.createTopics(
     [topic('a', { partitionCount: 3, replicationFactor: 2, configs: [{ name: 'retention.ms', value: '5' }] })],
@@ -101,7 +101,7 @@ test('rejects invalid topics individually', async () => {
   assert.equal(broker.image().revision, revision)
 })
 
-test("uses the broker's defaults, and accepts manual assignments unchanged", async () => {
+test("topic creation uses the broker's defaults, and accepts manual assignments unchanged", async () => {
   const settings = { 'num.partitions': '4', 'default.replication.factor': '1' }
   await using broker = await controllerFixture({ settings, others: [plaintext(2)] })
   const commands = [topic('a', { partitionCount: -1, replicationFactor: -1 }), topic('b', assigned([2, 1], [1, 2]))]
@@ -138,7 +138,7 @@ test('validateOnly changes nothing', async () => {
   assert.equal(broker.image().revision, revision)
 })
 
-test('creates, grows and deletes the largest allowed topic, over several commits', async () => {
+test('creates, expands and deletes a topic with the maximum number of partitions, using several commits', async () => {
   await using broker = await controllerFixture()
   await broker.client.createTopics([topic('big', { partitionCount: 10_000 }), topic('small')].slice(0, 1), NOW)
   const { id, partitions } = broker.image().topicsByName.get('big')!
@@ -172,7 +172,7 @@ test('creates all topics of a large request', async () => {
   assert.equal(broker.image().topicsByName.size, 300)
 })
 
-test('adding partitions fills the last partitions document, keeps existing ones, and returns the errors of Kafka', async () => {
+test('adding partitions fills the last partitions document, keeps existing partitions, and returns the same errors as Kafka', async () => {
   await using broker = await controllerFixture({ others: [plaintext(2)] })
   await broker.client.createTopics([topic('a', { partitionCount: 2 })], NOW)
   const before = broker.image().topicsByName.get('a')!.partitions
@@ -201,7 +201,7 @@ test('deleting a topic frees its name and makes its id unknown', async () => {
   assert.notEqual(broker.image().topicsByName.get('a')!.id, id)
 })
 
-test('producer ids are unique across a restart, and above all that an older revision can have allocated', async () => {
+test('producer ids are unique across a restart, and greater than any id that was allocated at an older revision', async () => {
   const content = memoryContent()
   let end = 0
   for (let start = 0; start < 2; start++) {
@@ -216,7 +216,7 @@ test('producer ids are unique across a restart, and above all that an older revi
   }
 })
 
-test('producer ids differ from those of a cluster with the same history, and from those allocated before a restore', () => {
+test('producer ids are not reused by another cluster with the same history, or after a restore', () => {
   const firstIds = [1_700_000_000_000, 1_700_000_001_000].map((nowMs) => {
     const plan = planProducerIds({ ...emptyImage, revision: 13 }, nowMs)
     assert.ok('success' in plan)
@@ -225,7 +225,7 @@ test('producer ids differ from those of a cluster with the same history, and fro
   assert.ok(firstIds[1]! >= firstIds[0]! + PRODUCER_ID_BLOCK, firstIds.join())
 })
 
-test('a new incarnation has a higher broker epoch, keeps the cluster id and leads in a new leader epoch', async () => {
+test('a restarted broker gets a higher broker epoch, keeps the cluster id and leads in a new leader epoch', async () => {
   const content = memoryContent()
   const first = await controllerFixture({ store: new MemoryStore({ content }) })
   await first.client.createTopics([topic('a')], NOW)
@@ -251,7 +251,7 @@ async function ledByTheSecond(settings: { [key: string]: string }): Promise<Cont
   return broker
 }
 
-test('preferred leaders are elected after the interval, unless rebalancing is disabled', async () => {
+test('preferred leaders are elected after the rebalance interval, unless automatic rebalancing is disabled', async () => {
   for (const [enabled, expected] of [
     ['true', 1],
     ['false', 2],
@@ -300,7 +300,7 @@ test('topic settings can be set, deleted, appended to and subtracted from', asyn
   assert.equal(errorOf((await broker.client.alterConfigs([both], NOW))[0]), 'INVALID_CONFIG')
 })
 
-test('deleting a misspelled setting fails, and deleting a known but unset one succeeds', async () => {
+test('deleting a misspelled setting fails, and deleting a valid setting that is not set succeeds', async () => {
   await using broker = await controllerFixture()
   await broker.client.createTopics([topic('a')], NOW)
   const unset = async (key: string) => {
@@ -310,10 +310,10 @@ test('deleting a misspelled setting fails, and deleting a known but unset one su
   }
   assert.equal(await unset('retention.msec'), 'Unknown topic config name: retention.msec (did you mean retention.ms?)')
   assert.equal(await unset('retention.ms'), null)
-  assert.equal(await unset('message.format.version'), null, 'older scripts remove it')
+  assert.equal(await unset('message.format.version'), null, 'older scripts delete this setting')
 })
 
-test('an internal topic keeps its number of partitions and its policy, so that groups keep their offsets', async () => {
+test('the partition count and cleanup policy of an internal topic cannot be changed, so that groups keep their offsets', async () => {
   await using broker = await controllerFixture()
   const offsets = '__consumer_offsets'
   const create = (configs: { name: string; value: string }[] = []) =>
@@ -321,7 +321,7 @@ test('an internal topic keeps its number of partitions and its policy, so that g
   assert.equal(errorOf((await create([{ name: 'cleanup.policy', value: 'delete' }]))[0]), 'INVALID_CONFIG')
   assert.equal(errorOf((await create())[0]), null)
   const policy = () => broker.image().topicsByName.get(offsets)!.configs.get('cleanup.policy')
-  assert.equal(policy(), 'compact', 'even if it was created manually')
+  assert.equal(policy(), 'compact', 'the topic is compacted even if it was created manually')
   const growth = { name: offsets, count: 2, assignments: null }
   const [grown] = await broker.client.createPartitions([growth], NOW)
   assert.match(String(grown), /must keep its 1 partitions: .* most of the groups and offsets/)
@@ -383,7 +383,7 @@ test('groups and client metrics can be configured before they exist', async () =
   assert.equal(await change('client-metrics', 's', 'match', 'x=y'), 'INVALID_CONFIG')
 })
 
-test('an unknown outcome is reported as a timeout, is not retried, and does not affect later operations', async () => {
+test('a commit with an unknown outcome is reported as a timeout, is not retried, and does not affect later operations', async () => {
   await using broker = await controllerFixture()
   for (const fault of ['unknown, lost', 'unknown, applied'] as const) {
     broker.faults.nextCommit = fault
@@ -394,7 +394,7 @@ test('an unknown outcome is reported as a timeout, is not retried, and does not 
   assert.deepEqual(outcomes.map(errorOf), [null, 'TOPIC_ALREADY_EXISTS'])
 })
 
-test('the next controller removes an unfinished topic creation or growth, which is never visible', async () => {
+test('a partially written topic creation or expansion is never visible, and the next controller removes it', async () => {
   const content = memoryContent()
   const first = await controllerFixture({ store: new MemoryStore({ content }) })
   await first.client.createTopics([topic('a', { partitionCount: 2 })], NOW)
@@ -414,7 +414,7 @@ test('the next controller removes an unfinished topic creation or growth, which 
   )
 })
 
-test('a dead leader is replaced ahead of queued operations', async () => {
+test('the controller replaces a dead leader before it runs queued operations', async () => {
   await using broker = await controllerFixture({ others: [plaintext(2)] })
   await broker.client.createTopics([topic('led', assigned([2, 1]))], NOW)
   const creating = Array.from({ length: 100 }, (_, i) => broker.client.createTopics([topic(`t${i}`)], NOW))
@@ -436,7 +436,7 @@ test('a controller that lost its lease rejects commands, and is elected again', 
   assert.deepEqual((await broker.client.createTopics([topic('a')], NOW)).map(errorOf), [null])
 })
 
-/** On request, this store delays the response to the next commit, which has already succeeded. */
+/** When the test enables it, this store delays the response to the next commit, although the commit has already succeeded. */
 class SlowStore extends MemoryStore {
   readonly answer = deferred<void>()
   isSlow = false
@@ -451,7 +451,7 @@ class SlowStore extends MemoryStore {
   }
 }
 
-test('an operation that began in an earlier term writes nothing in the next', async () => {
+test('an operation that began in an earlier controller term writes nothing in the next term', async () => {
   const store = new SlowStore()
   await using broker = await controllerFixture({ store })
   const epoch = broker.image().controllerEpoch
@@ -484,7 +484,7 @@ class LateStore extends MemoryStore {
   }
 }
 
-test('a delayed garbage removal does not delete documents that were written since', async () => {
+test('a delayed garbage collection commit does not delete documents that were written in the meantime', async () => {
   const store = new LateStore()
   await using broker = await controllerFixture({ store })
   await broker.client.createTopics([topic('a', { partitionCount: DOCUMENT_PARTITIONS_MAX })], NOW)
@@ -501,7 +501,7 @@ test('a delayed garbage removal does not delete documents that were written sinc
   assert.deepEqual(await store.arrive(), { type: 'conflict' })
 })
 
-test('a delayed commit that adds partitions does not overwrite partitions that were added since', async () => {
+test('a delayed commit that adds partitions does not overwrite partitions that were added in the meantime', async () => {
   const store = new LateStore()
   await using broker = await controllerFixture({ store })
   await broker.client.createTopics([topic('a')], NOW)
@@ -529,7 +529,7 @@ test('only one of two controllers is active, and the other takes over when it st
   await second.watcher[Symbol.asyncDispose]()
 })
 
-test('a broker can stop while it waits to be elected', async () => {
+test('a broker can shut down while it is waiting to be elected controller', async () => {
   await using first = await controllerFixture()
   const second = await secondController(first)
   await first.client.createTopics([topic('a')], NOW)

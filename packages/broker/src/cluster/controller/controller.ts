@@ -1,9 +1,10 @@
 /**
  * The controller is the only writer of topics, partitions, settings and producer ids, and it fences and unfences brokers (ARCHITECTURE.md,
- * decision 7). Each broker of a cluster has a Controller; the elected one is active, and the others return NOT_CONTROLLER.
+ * decision 7). Each broker of a cluster has a Controller. The elected controller is active, and the others return NOT_CONTROLLER.
  * `controller-election.ts` runs the election, and `reconciler.ts` reacts to brokers that join and leave.
  *
- * Operations run one at a time: plan (pure) against the latest image, commit, wait until the image reflects the change, respond.
+ * Operations run one at a time. Each operation computes a plan from the latest image with a pure function, commits the plan, waits until
+ * the image reflects the change, and then responds.
  */
 
 import { aborted, assert, deferred, type Random } from '@ottla/base'
@@ -90,7 +91,7 @@ export interface ControllerOptions extends WithProbes {
   readonly ignoresCase?: boolean
   /** Charges a client's quota for the partitions of one request. If omitted, there are no quotas. */
   readonly billOf?: (payer: Payer) => Bill
-  /** Includes the dynamic settings of the latest image. */
+  /** Returns the broker configuration, including the dynamic settings of the latest image. */
   readonly config: () => BrokerConfig
   /** Queries brokers for the state of their replicas' logs, before an unclean recovery or election. */
   readonly replicaLogs: Pick<ReplicaLogQuestions, 'ask'>
@@ -133,7 +134,7 @@ export class Controller implements ControllerClient, AsyncDisposable {
     this.#isrRequests = new IsrRequests({ timers: options.timers, alter: (requests) => this.#alterIsr(requests) })
   }
 
-  /** Starts to take part in controller elections. Called once, when other brokers can reach this one, or soon will. */
+  /** Starts participating in controller elections. Called once, when this broker is reachable for other brokers or is about to be. */
   stand(): void {
     this.#electing = this.#election.run().catch((error) => this.#failed(error))
   }
@@ -223,7 +224,7 @@ export class Controller implements ControllerClient, AsyncDisposable {
     return this.#operateOne((image) => planAlterReassignments(image, command, config()))
   }
 
-  /** Read-only, but queued like other operations, so that the result reflects all earlier ones. */
+  /** This operation is read-only, but it is queued like the others, so that its result reflects all earlier operations. */
   listReassignments(asked: ElectLeaders['partitions']): Promise<Outcome<RunningReassignment[]>> {
     return this.#operateOne((image) => ({ sets: [], success: runningReassignments(image, asked) }))
   }
@@ -266,7 +267,7 @@ export class Controller implements ControllerClient, AsyncDisposable {
     return this.#operateOne((image) => planAlterPartitions(image, requests, config()))
   }
 
-  /** The throttle time is computed when the operation has completed. */
+  /** Runs an operation that is charged to the client's mutation quota. The throttle time is computed after the operation has completed. */
   async #charging<Success>(
     { payer }: PaidOptions,
     operate: (bill: Bill | undefined) => Promise<Outcome<Success>[]>,
@@ -295,10 +296,10 @@ export class Controller implements ControllerClient, AsyncDisposable {
       if (this.#writer.isBehind && !(await this.#writer.catchUpInTime())) return commands.map(timedOut)
       const term = this.#term
       if (term === null) return commands.map(notController)
-      // A leaderless partition waits for at most one operation, however many are queued.
+      // Reconcile first, so that a leaderless partition waits for at most one operation, however many operations are queued.
       if (term.isDue && !(await term.reconcile())) return commands.map(timedOut)
       const plans = plan(this.#options.watcher.image)
-      assert(plans.length === commands.length, 'Each command has a plan or an error')
+      assert(plans.length === commands.length, 'The planner must return a plan or an error for each command')
       return validateOnly ? plans.map(successOf) : this.#commitPlans(plans, term)
     })
   }
@@ -313,7 +314,10 @@ export class Controller implements ControllerClient, AsyncDisposable {
     return result
   }
 
-  /** Commits only during the term in which the plans were made. The next term first removes the leftovers of an unfinished plan. */
+  /**
+   * Commits the plans, but only during the term in which they were computed. If a plan is left unfinished, the next term begins by removing
+   * its partial writes.
+   */
   async #commitPlans<Success>(
     plans: readonly (Plan<Success> | ProtocolError)[],
     term: Reconciler,
@@ -336,7 +340,8 @@ export class Controller implements ControllerClient, AsyncDisposable {
   async #serve(epoch: number, ended: AbortSignal): Promise<void> {
     const { watcher, logger, probes } = this.#options
     probes?.reach('controller.elected')
-    // This must precede the first operation, which may span several commits and would look like garbage until the last one.
+    // Garbage must be removed before the first operation, because an operation that spans several commits looks like garbage until its last
+    // commit.
     for (const set of planRemoveGarbage(watcher.image)) await this.#writer.commit(set, epoch)
     const term = new Reconciler({
       ...this.#options,

@@ -11,7 +11,7 @@ export const EVERY_DIRECTORY = '*'
 
 export function isCordoned(image: MetadataImage, brokerId: number): boolean {
   const dynamic = dynamicConfig(image, 'broker', String(brokerId)).values.get(CORDONED_SETTING)
-  // Without a dynamic value, the broker's configuration file applies, which the broker has published in the metadata.
+  // If there is no dynamic value, use the value from the broker's configuration file, which the broker has published in the metadata.
   const cordoned = dynamic === undefined ? (image.supports.get(brokerId)?.cordoned ?? []) : items(dynamic)
   if (cordoned.includes(EVERY_DIRECTORY)) return true
   const directories = [...(image.brokerData.get(brokerId)?.directories.values() ?? [])]

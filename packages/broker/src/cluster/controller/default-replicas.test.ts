@@ -8,7 +8,7 @@ import type { CreateTopic } from '../commands/controller-client.ts'
 import { planCreateTopics } from './topic-plans.ts'
 
 interface Machines {
-  /** The machine of each broker, by id from 1; null for a broker that reports none. */
+  /** The machine of each broker, in order of broker id starting at 1, or null for a broker that reports no machine. */
   readonly machines: readonly (string | null)[]
   readonly hosts?: readonly string[]
   readonly stopped?: readonly number[]
@@ -46,25 +46,25 @@ function created(
 
 const THREE = clusterOf({ machines: ['a', 'b', 'c'] })
 
-test('a new topic has a replica on each machine, up to three, and with three its min.insync.replicas is 2', () => {
+test('a new topic gets one replica per machine, at most three, and min.insync.replicas=2 if it has three replicas', () => {
   assert.deepEqual(created(clusterOf({ machines: ['a'] })), [1, undefined])
   assert.deepEqual(created(clusterOf({ machines: ['a', 'b'] })), [2, undefined])
   assert.deepEqual(created(THREE), [3, '2'])
   assert.deepEqual(created(clusterOf({ machines: ['a', 'b', 'c', 'd', 'e'] })), [3, '2'])
 })
 
-test('brokers on one machine are counted once', () => {
+test('brokers on the same machine count as one for the default replication factor', () => {
   assert.deepEqual(created(clusterOf({ machines: ['a', 'a', 'a'] })), [1, undefined])
   assert.deepEqual(created(clusterOf({ machines: ['a', 'a', 'b', 'b'] })), [2, undefined])
   const hosts = ['10.0.0.1', '10.0.0.1', '10.0.0.1']
   assert.deepEqual(
     created(clusterOf({ machines: [null, null, null], hosts })),
     [1, undefined],
-    'they report no machine',
+    'the brokers report no machine',
   )
 })
 
-test('an explicit value takes precedence', () => {
+test('an explicitly configured value takes precedence over the computed default', () => {
   assert.deepEqual(created(THREE, { settings: { 'default.replication.factor': '1' } }), [1, undefined])
   assert.deepEqual(created(THREE, { settings: { 'default.replication.factor': '3' } }), [3, undefined])
   assert.deepEqual(created(THREE, { settings: { 'min.insync.replicas': '1' } }), [3, undefined])
@@ -76,7 +76,7 @@ test('an explicit value takes precedence', () => {
   assert.deepEqual(created(THREE, { command: { partitionCount: -1, assignments } }), [3, undefined])
 })
 
-test('a topic that is created while a machine restarts has all its replicas', () => {
+test('a topic that is created while a machine is restarting gets the full replication factor', () => {
   assert.deepEqual(created(clusterOf({ machines: ['a', 'b', 'c'], stopped: [2] })), [3, '2'])
   assert.deepEqual(created(clusterOf({ machines: ['a', 'b'], stopped: [1] })), [2, undefined])
 })
@@ -85,7 +85,7 @@ test('a new topic is writable even while most machines are stopped', () => {
   assert.deepEqual(created(clusterOf({ machines: ['a', 'b', 'c'], stopped: [2, 3] })), [2, undefined])
 })
 
-test('the first broker of a rebooted machine is still matched with the other brokers on it', () => {
+test('the first broker to restart after a reboot is still recognized as sharing its machine with the other brokers on it', () => {
   const hosts = ['10.0.0.1', '10.0.0.1', '10.0.0.1']
   const machines = ['second boot', 'first boot', 'first boot']
   assert.deepEqual(created(clusterOf({ machines, hosts, stopped: [2, 3] })), [1, undefined])

@@ -1,9 +1,9 @@
 /**
- * The replication factor of a new topic if neither the request nor `default.replication.factor` specifies one, and the matching
- * `min.insync.replicas`. Pure.
+ * Pure functions that choose the replication factor of a new topic if neither the request nor `default.replication.factor` specifies it,
+ * and the matching `min.insync.replicas`.
  *
- * Such a topic gets a replica on each machine, up to three, so that the loss of one machine loses no records. Kafka's default is one
- * replica. Replicas on the same machine fail together, so several brokers on one machine are counted as one.
+ * Such a topic gets one replica per machine, up to three, so that no records are lost if one machine fails. Kafka's default is one replica.
+ * Replicas on the same machine fail together, so several brokers on one machine are counted as one.
  */
 
 import type { BrokerConfig } from '@ottla/config'
@@ -14,15 +14,16 @@ const REPLICATION_FACTOR = 'default.replication.factor'
 const MIN_IN_SYNC = 'min.insync.replicas'
 const REPLICAS_MAX = 3
 
-/** The replication factor of a topic that is created now without one. */
+/** Returns the replication factor for a new topic whose creation request does not specify one. */
 export function defaultReplicas(image: MetadataImage, config: BrokerConfig): number {
   if (config.isSet(REPLICATION_FACTOR)) return config.defaultReplicationFactor
   return Math.max(1, Math.min(REPLICAS_MAX, machineCount(image)))
 }
 
 /**
- * With three replicas, `acks=all` requires two of them; otherwise the last in-sync replica could hold the only copy. The value is stored
- * with the topic, because existing topics keep theirs. Explicit settings take precedence.
+ * Adds `min.insync.replicas=2` for a topic with three replicas, because otherwise the last in-sync replica could hold the only copy of a
+ * record that was acknowledged with `acks=all`. The value is stored as a topic setting, so that existing topics are not affected. Explicit
+ * settings take precedence.
  */
 export function withDefaultMinInSync(
   configs: ReadonlyMap<string, string>,
@@ -43,7 +44,7 @@ function machineCount(image: MetadataImage): number {
   const live = brokers.filter(({ fenced }) => !fenced)
   // A broker that reports no machine id is identified by its host.
   const machines = new Set(live.map(({ machine, host }) => machine ?? host))
-  // A machine's id changes when it reboots, and its first broker may be live before the others.
+  // A machine's id changes when it reboots, and one of its brokers may be live before the others, so compare hosts as well.
   const hosts = new Set(live.map(({ host }) => host))
   const isElsewhere = brokers.some(
     ({ fenced, machine, host }) => fenced && !hosts.has(host) && !machines.has(machine ?? host),

@@ -1,4 +1,7 @@
-/** The topic setting `deletion.protection`, which makes the loss of a topic's records take two deliberate steps. Pure. */
+/**
+ * Pure checks for the topic setting `deletion.protection`. An operator must disable the setting in a separate step before the topic's
+ * records can be deleted.
+ */
 import { isTieringWanted } from '@ottla/config'
 import { ProtocolError } from '@ottla/protocol'
 
@@ -15,7 +18,10 @@ export function protectionError(action: string): ProtocolError {
   return new ProtocolError('POLICY_VIOLATION', `Cannot ${action}: the topic has ${SETTING}=true. Set it to false first`)
 }
 
-/** Also rejects a request that removes the protection at the same time, as a non-incremental AlterConfigs does by omission. */
+/**
+ * Rejects a change that would delete records of a protected topic. The change is rejected even if the same request removes the protection,
+ * as a non-incremental AlterConfigs does when it omits the setting.
+ */
 export function checkProtectedRetention(before: Values, after: Values): void {
   if (!isProtected(before)) return
   const changed = RETENTION_SETTINGS.find((name) => before.get(name) !== after.get(name))

@@ -2,8 +2,8 @@
  * Starts the elections that compare logs during one controller term, and manages the wait for unavailable candidates.
  * `leader-election-plans.ts` determines which partitions need such an election, and `unclean-elections.ts` runs it.
  *
- * A partition waits for `unclean.recovery.timeout.ms` from the moment that a replica in doubt could lead it. The time is not stored: a new
- * controller restarts it, which can only lengthen the wait.
+ * A partition waits for `unclean.recovery.timeout.ms`, starting when a replica in doubt could first lead it. The start time is not
+ * persisted. A new controller restarts the timeout, which can only lengthen the wait.
  */
 import type { Logger } from '@ottla/base/logging'
 import { type Clock, pause, type Timer, type Timers } from '@ottla/base/time'
@@ -13,7 +13,7 @@ import type { ElectedPartition, Outcome } from '../commands/controller-client.ts
 import type { DueElection, Recovery } from './leader-election-plans.ts'
 
 export interface ElectionSchedulerOptions {
-  /** Queries the replicas' logs, and elects the most complete one. */
+  /** Queries the replicas' logs, and elects the replica with the most complete log. */
   readonly electUncleanly: (
     partitions: readonly DueElection[],
     recovery: Recovery,
@@ -30,7 +30,7 @@ export interface ElectionSchedulerOptions {
 
 /** The backoff before a failed election is retried. */
 const RETRY_MS = 1000
-/** A live candidate may take this long to report its log before the wait is logged. */
+/** How long a live candidate may take to report its log before a warning is logged. */
 const REPORT_WAIT_MS = 5000
 /** The maximum number of partitions in one log line. */
 const NAMED_MAX = 10
@@ -38,11 +38,11 @@ const NAMED_MAX = 10
 export class ElectionScheduler implements AsyncDisposable {
   readonly #due: () => readonly DueElection[]
   readonly #options: ElectionSchedulerOptions
-  /** The elections in progress, by `keyOf`. A call that covers many partitions has an entry for each. */
+  /** The elections in progress, keyed by `keyOf`. A call that covers many partitions has one entry per partition. */
   readonly #running = new Map<string, Promise<void>>()
-  /** The time at which each election became due, by `keyOf`. */
+  /** The time at which each election became due, keyed by `keyOf`. */
   #dueSinceMs: ReadonlyMap<string, number> = new Map()
-  /** The due elections for which a missing report was logged, by `keyOf`. */
+  /** The keys (`keyOf`) of the due elections for which a warning about a missing log report has been logged. */
   #logged = new Set<string>()
   #timer: Timer | null = null
 
@@ -75,7 +75,7 @@ export class ElectionScheduler implements AsyncDisposable {
     if (added.length > 0) this.#logWaiting(added, timeoutMs)
   }
 
-  /** Called after the end of the term. */
+  /** Must be called after the term has ended. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#timer?.cancel()
     await Promise.all(this.#running.values())
@@ -92,7 +92,7 @@ export class ElectionScheduler implements AsyncDisposable {
     const isDone = !(outcome instanceof ProtocolError) && outcome.every(({ error }) => error === null)
     if (recovery === 'complete' && !(outcome instanceof ProtocolError)) this.#logUnreported(partitions, outcome)
     if (!isDone) await pause(RETRY_MS, { timers, signal: ended })
-    // This is skipped after an error, because the broker then stops.
+    // This cleanup is skipped after an error, which is harmless because the broker then stops.
     for (const one of partitions) this.#running.delete(keyOf(one))
     this.schedule()
   }
@@ -111,7 +111,7 @@ export class ElectionScheduler implements AsyncDisposable {
     }
     if (lines.length === 0) return
     logger.warn(
-      'Partitions have no leader because live candidates have not reported their logs after an unclean shutdown. Check the disks of these brokers. Otherwise the best live replica is elected after unclean.recovery.timeout.ms',
+      'Partitions have no leader because live leader candidates have not reported their logs after an unclean shutdown. Check the disks of these brokers. If they do not report, the live replica with the most complete log is elected after unclean.recovery.timeout.ms',
       {
         event: 'election.awaiting-log-reports',
         timeoutMs: config().int('unclean.recovery.timeout.ms'),
@@ -134,7 +134,7 @@ export class ElectionScheduler implements AsyncDisposable {
 
   #logWaiting(waiting: readonly DueElection[], timeoutMs: number): void {
     this.#options.logger.warn(
-      'Partitions have no leader because their live replicas had an unclean shutdown and other candidates are unavailable. Start these brokers. Otherwise the best live replica is elected after unclean.recovery.timeout.ms',
+      'Partitions have no leader because their live replicas had an unclean shutdown and other candidates are unavailable. Start these brokers. If they stay unavailable, the live replica with the most complete log is elected after unclean.recovery.timeout.ms',
       {
         event: 'election.awaiting-candidates',
         brokers: [...new Set(waiting.flatMap(({ awaited }) => awaited))],

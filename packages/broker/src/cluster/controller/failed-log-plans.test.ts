@@ -18,7 +18,7 @@ function after(partition: Partial<PartitionImage>, { one = log(), options = {} a
   const failed = { brokerId, brokerEpoch: 10 + brokerId, logs: [one] }
   const next = written(image, planFailedLogs(image, failed, CONFIG).sets)
   const { leader, isr, leaderEpoch, partitionEpoch, elr = [] } = partitionIn(next)
-  // Repeat the report. Each loss of files fences earlier requests of the leader.
+  // Send the report again. Every report of lost files fences the leader's earlier requests.
   const repeated = partitionIn(written(next, planFailedLogs(next, failed, CONFIG).sets))
   const isNewEpoch = one.isLost === true && repeated.partitionEpoch > partitionEpoch
   const expected = isNewEpoch ? { ...partitionIn(next), partitionEpoch: partitionEpoch + 1 } : partitionIn(next)
@@ -37,7 +37,7 @@ test('a follower whose log has failed leaves the ISR, and the leader and its epo
   assert.deepEqual(after({}, { brokerId: 3 }), expected)
 })
 
-test('a leader that no other replica can replace stays, and its epoch is bumped once', () => {
+test('a leader with a failed log remains the leader if no other replica is electable, and its epoch is bumped once', () => {
   const alone = { isr: [1], replicas: [1, 2, 3] }
   assert.deepEqual(after(alone), { leader: 1, isr: [1], elr: [], leaderEpoch: 5, partitionEpoch: 8 })
   assert.equal(after(alone, { options: { fenced: [2, 3] } }).leaderEpoch, 5)
@@ -45,14 +45,14 @@ test('a leader that no other replica can replace stays, and its epoch is bumped 
   assert.deepEqual([fenced.leader, fenced.leaderEpoch], [1, 5])
 })
 
-test('a log that failed in an earlier epoch, or was never open, does not bump the epoch', () => {
+test('the leader epoch is not bumped for a log that failed in an earlier epoch or was never opened', () => {
   for (const failedEpoch of [-1, 3]) {
     const { leaderEpoch, partitionEpoch } = after({ isr: [1] }, { one: log({ failedEpoch }) })
     assert.deepEqual([leaderEpoch, partitionEpoch], [4, 7])
   }
 })
 
-test('an eligible leader replica leads if no in-sync replica can (KIP-966), and the failed one stays eligible', () => {
+test('an eligible leader replica is elected if no in-sync replica can lead (KIP-966), and the failed replica stays eligible', () => {
   const configs = { 'min.insync.replicas': '2' }
   const state = after({ isr: [1], elr: [2] }, { options: { configs } })
   assert.deepEqual(state, { leader: 2, isr: [2], elr: [1], leaderEpoch: 5, partitionEpoch: 8 })
@@ -70,7 +70,7 @@ test('a failed log triggers an unclean election if the topic allows it and anoth
   assert.equal(after({ isr: [1] }).leader, 1)
 })
 
-test('ignores a sole replica, an unknown or leaderless partition, and an earlier incarnation', () => {
+test('ignores a log failure report for a sole replica, for an unknown or leaderless partition, or from an earlier incarnation', () => {
   assert.equal(after({ replicas: [1], isr: [1] }).partitionEpoch, 7)
   assert.equal(after({}, { one: log({ index: 9 }) }).partitionEpoch, 7)
   assert.equal(after({}, { one: log({ topicId: 'AAAAAAAAAAAAAAAAAAAAAg' }) }).partitionEpoch, 7)
@@ -81,38 +81,42 @@ test('ignores a sole replica, an unknown or leaderless partition, and an earlier
   assert.deepEqual(plan.sets, [])
 })
 
-test('a replica that has lost its files does not join the ELR, because it returns empty', () => {
+test('a replica that has lost its files does not join the ELR, because it restarts with an empty log', () => {
   const configs = { 'min.insync.replicas': '2' }
   const one = log({ isLost: true })
   assert.deepEqual(after({ isr: [1, 2], replicas: [1, 2] }, { one, options: { configs } }).elr, [])
   assert.deepEqual(after({ leader: 2, isr: [2], elr: [1] }, { one, options: { configs } }).elr, [])
-  assert.deepEqual(after({ isr: [1] }, { one }).leader, 1, 'its files may be restored')
+  assert.deepEqual(after({ isr: [1] }, { one }).leader, 1, 'the files of the replica may be restored')
   const never = after({ isr: [1] }, { one: { ...one, failedEpoch: -1, knownEpoch: 4 } })
-  assert.deepEqual([never.leader, never.isr], [NO_LEADER, []], 'the others would truncate their whole logs')
+  assert.deepEqual([never.leader, never.isr], [NO_LEADER, []], 'the other replicas would truncate their entire logs')
   const late = after({ isr: [1] }, { one: { ...one, failedEpoch: -1, knownEpoch: 3 } })
-  assert.deepEqual([late.leader, late.partitionEpoch], [1, 7], 'it has since been elected, with a complete log')
+  assert.deepEqual([late.leader, late.partitionEpoch], [1, 7], 'the replica has since been elected with a complete log')
 })
 
-test('a replica that has lost its files cannot join the ISR through an earlier request, and is not elected as the last leader', () => {
+test('a replica that lost its files cannot join the ISR through an earlier request, and is not elected as last known leader', () => {
   const one = log({ isLost: true })
   const outside = { leader: 2, isr: [2, 3] }
   assert.deepEqual(after(outside, { one }), { ...outside, elr: [], leaderEpoch: 4, partitionEpoch: 8 })
-  assert.equal(after(outside).partitionEpoch, 7, 'its log will be complete')
-  assert.equal(after({ ...outside, replicas: [2, 3] }, { one }).partitionEpoch, 7, 'it is no longer a replica')
+  assert.equal(after(outside).partitionEpoch, 7, 'the log of the replica will be complete')
+  assert.equal(after({ ...outside, replicas: [2, 3] }, { one }).partitionEpoch, 7, 'the broker is no longer a replica')
   const last = { leader: NO_LEADER, isr: [], lastKnownElr: [1] }
   const image = clusterImage([last])
   const next = written(image, planFailedLogs(image, { brokerId: 1, brokerEpoch: 11, logs: [one] }, CONFIG).sets)
   assert.deepEqual([partitionIn(next).leader, partitionIn(next).lastKnownElr], [NO_LEADER, undefined])
 })
 
-test('the epoch is bumped above those of a copied log, even for a sole replica, and nothing else changes', () => {
+test('the leader epoch is bumped above the epochs in a copied log, even for a sole replica, and nothing else changes', () => {
   const one = log({ isCopied: true, failedEpoch: 14 })
   for (const replicas of [[1], [1, 2, 3]]) {
     const state = after({ replicas, isr: replicas }, { one })
     assert.deepEqual([state.leader, state.isr, state.partitionEpoch], [1, replicas, 8])
     assert.ok(state.leaderEpoch > 14 + 100, 'other copies may have later epochs')
   }
-  assert.equal(after({ leader: 2 }, { one }).partitionEpoch, 7, 'the leader’s log decides')
+  assert.equal(after({ leader: 2 }, { one }).partitionEpoch, 7, 'only the leader’s log affects the epoch')
   assert.equal(after({ leaderEpoch: 15 }, { one }).partitionEpoch, 7)
-  assert.equal(after({}, { one: { ...one, failedEpoch: 2 ** 31 - 2 } }).partitionEpoch, 7, 'an epoch has 32 bits')
+  assert.equal(
+    after({}, { one: { ...one, failedEpoch: 2 ** 31 - 2 } }).partitionEpoch,
+    7,
+    'a leader epoch must fit into 32 bits',
+  )
 })

@@ -1,14 +1,14 @@
 /**
- * Removes replicas whose log has failed from the ISR, and elects other leaders. Pure. Such a replica rejoins by fetching once its log is
- * reopened. If no other replica can lead, the broker remains the leader, in a new epoch: records that were not fsynced may be lost, and
- * within one epoch an offset must not refer to two different records.
+ * Pure functions that remove a replica with a failed log from the ISR, and elect another leader. The replica rejoins the ISR by fetching
+ * once its log is reopened. If no other replica can lead, the broker remains the leader but gets a new leader epoch, because records that
+ * were not fsynced may be lost, and an offset must never refer to two different records within one epoch.
  *
- * A replica whose files are lost is no longer electable, because its log will be empty. It creates that log only after the response. The
- * partition epoch is therefore bumped even if the replica is in none of the sets: its leader may already have proposed adding it to the
- * ISR.
+ * A replica whose files are lost is no longer electable, because its log will be empty. The broker creates the empty log only after the
+ * controller has responded. The partition epoch is bumped even if the replica is not in the ISR, the ELR or the last known ELR, because the
+ * leader may already have proposed adding it to the ISR.
  *
- * A log that was copied from another cluster contains that cluster's leader epochs. Its partition gets a higher epoch than all of them,
- * because replicas use the epochs of their records to find where their logs diverge.
+ * A log that was copied from another cluster contains that cluster's leader epochs. Its partition gets an epoch above all of them, because
+ * replicas use the epochs of their records to find where their logs diverge.
  */
 
 import type { BrokerConfig } from '@ottla/config'
@@ -20,12 +20,15 @@ import { changePartition, lastKnownElrOf, possibleLeaders, withoutEarlierRequest
 import { electionRules, PartitionChanges, type TopicRules } from './partition-writes.ts'
 import type { Plan } from './plan.ts'
 
-/** The copies on other replicas may come from brokers that took part in later elections. A new leader must not reuse those epochs. */
+/**
+ * The number of leader epochs to skip after a log was copied. The logs of other replicas may have been copied from brokers that saw later
+ * epochs, and a new leader must not reuse those epochs.
+ */
 export const EPOCHS_SKIPPED = 1000
 /** Record batches and requests store the leader epoch in 32 bits. */
 const LEADER_EPOCH_MAX = 0x7fff_ffff
 
-/** A stale or duplicate report changes nothing. */
+/** Plans the changes for a broker's report of failed logs. A stale or duplicate report changes nothing. */
 export function planFailedLogs(
   image: MetadataImage,
   { brokerId, brokerEpoch, logs }: FailedLogs,
@@ -70,7 +73,7 @@ function withoutLog(
   rules: TopicRules,
 ): PartitionImage {
   const { isr, leader, leaderEpoch } = before
-  // If the loss persists, the broker reports it again with the current epoch.
+  // Ignore a stale report. If the files are still lost, the broker reports them again with the current epoch.
   if (isLost && leader === brokerId && (knownEpoch ?? leaderEpoch) < leaderEpoch) return before
   const lost = isLost ? [brokerId] : []
   const isInSync = leader === brokerId || isr.includes(brokerId)
@@ -78,7 +81,8 @@ function withoutLog(
   if (!isInSync && !possibleLeaders(before).includes(brokerId)) return withoutEarlierRequests(before)
   const isEligible = (id: number): boolean => id !== brokerId && rules.isEligible(id)
   const others = isr.filter((id) => id !== brokerId)
-  // Two ELR members with offline logs would alternate as the leader. If that would starve a third replica, this one leaves the ELR.
+  // Two ELR members with offline logs would be elected alternately. If that would keep a third replica from being elected, the reporting
+  // replica leaves the ELR.
   const successors = (rules.allowsUnclean ? before.replicas : possibleLeaders(before)).filter(isEligible)
   const doubted = leader === brokerId && others.length === 0 && successors.length > 1 ? [brokerId] : []
   const after = changePartition(before, { isr: others, lost, doubted }, { ...rules, isEligible })
@@ -88,11 +92,11 @@ function withoutLog(
   // The log may still be offline in a later epoch than the one in which it failed, because the first report bumped the epoch.
   const isLate = failedEpoch >= 0 && leaderEpoch > (knownEpoch ?? failedEpoch)
   if (!isLate && lastKnownElrOf(after).some(isEligible)) {
-    // A live replica in doubt may have all records. The logs are compared, including this one if it is reopened in time.
+    // A live replica in doubt may have all records, so the logs must be compared. The failed log takes part if it is reopened in time.
     return changePartition(before, { isr: others, lost, doubted: [brokerId] }, { ...rules, isEligible })
   }
   if (rules.allowsUnclean && !isLate && before.replicas.some(isEligible)) {
-    // An unclean election follows. It also queries this replica, whose log may be reopened by then.
+    // This change triggers an unclean election, which also queries this replica, because its log may have been reopened by then.
     return changePartition(before, { isr: others, lost: [brokerId] }, { ...rules, isEligible })
   }
   return leaderEpoch > failedEpoch ? before : changePartition(before, { leader: 'renewed' }, rules)

@@ -1,7 +1,7 @@
 /**
- * Changes the finalized feature levels (KIP-584, KIP-778), atomically for a request. Pure. The checks run in Kafka's order, and fail with
- * INVALID_UPDATE_VERSION. The controller and every registered broker must support a level. That includes stopped brokers, which otherwise
- * could not restart.
+ * Pure functions that plan changes of the finalized feature levels (KIP-584, KIP-778). The updates of one request are atomic. The checks
+ * run in the same order as in Kafka, and fail with INVALID_UPDATE_VERSION. The controller and every registered broker must support a new
+ * level, including stopped brokers, which otherwise could not restart.
  */
 
 import { encodeFeatures, FEATURES_KEY, type MetadataImage, rangesOf, type SupportedFeature } from '@ottla/metadata'
@@ -43,7 +43,7 @@ function refusal({ name, level }: FeatureUpdate, problem: string): ProtocolError
 
 interface Proposal {
   readonly image: MetadataImage
-  /** Undefined if the controller does not know the feature. */
+  /** The controller's definition of the feature, or undefined if the controller does not know it. */
   readonly feature: SupportedFeature | undefined
   readonly proposed: Levels
 }
@@ -64,7 +64,7 @@ function problemOf({ name, level, direction }: FeatureUpdate, { image, feature, 
   return lossyDowngrade(feature, level, current) ?? unmetNeed(feature, level, proposed)
 }
 
-/** A broker that does not know the feature supports only level 0. */
+/** Describes a broker that does not support the level, or returns null. A broker that does not know the feature supports only level 0. */
 function unableBroker(image: MetadataImage, name: string, level: number): string | null {
   for (const id of image.brokers.keys()) {
     const [min, max] = rangesOf(image, id).get(name) ?? [0, 0]
@@ -73,7 +73,7 @@ function unableBroker(image: MetadataImage, name: string, level: number): string
   return null
 }
 
-/** Kafka rejects a downgrade across a metadata change, whether it is requested as safe or unsafe. */
+/** Like Kafka, rejects a downgrade across a level that changed the metadata format, whether a safe or an unsafe downgrade is requested. */
 function lossyDowngrade({ metadataChanges = [] }: SupportedFeature, level: number, current: number): string | null {
   const crossed = metadataChanges.find((change) => level < change && change <= current)
   return crossed === undefined ? null : `metadata may already use the format introduced by level ${crossed}`

@@ -23,7 +23,7 @@ const levels = (entries: { readonly [name: string]: number }) => ({
 })
 const HIGHEST = Object.fromEntries(SUPPORTED_FEATURES.map(({ name, maxVersion }) => [name, maxVersion]))
 
-test('accepts supported feature levels, and rejects any other level or feature by name', () => {
+test('accepts supported feature levels, and rejects an unsupported level or feature with an error that names it', () => {
   checkFinalized(levels({}), SUPPORTED_FEATURES)
   checkFinalized(levels(HIGHEST), SUPPORTED_FEATURES)
   for (const refused of [{ [METADATA_FEATURE]: 5 }, { 'metadata.version': 6 }, { 'of.the.future': 1 }]) {
@@ -35,7 +35,7 @@ test('accepts supported feature levels, and rejects any other level or feature b
   }
 })
 
-test('does not raise a feature that a broker has not advertised', () => {
+test('does not upgrade a feature that a broker has not advertised', () => {
   const ranges = new Map([...featureRanges(SUPPORTED_FEATURES)].filter(([name]) => name !== 'group.version'))
   const changes = [1, 2, 3].map((id) => {
     const told = id === 2 ? ranges : featureRanges(SUPPORTED_FEATURES)

@@ -59,7 +59,7 @@ test('consecutive images share unchanged data', () => {
   assert.equal(after.revision, 2)
 })
 
-test('partitions documents may precede their topic, and partitions beyond its count are hidden', () => {
+test('partitions documents may be written before their topic, and partitions beyond the topic’s partition count are hidden', () => {
   const [topicDocument, document] = topic(3, A, 'a', 2)
   const early = applyRevision(emptyImage, 1, [put(1, partitionsKey(A, 0), document!.value!)])
   assert.equal(early.topicsById.size, 0)
@@ -69,7 +69,7 @@ test('partitions documents may precede their topic, and partitions beyond its co
   assert.equal(beyond.topicsByName.get('a')!.partitions.length, 2)
 })
 
-test('a name that moves to another topic within one revision refers to the new topic', () => {
+test('a topic name that is reassigned to another topic id within one revision resolves to the new topic', () => {
   const before = applyRevision(emptyImage, 1, topic(1, A, 'a'))
   for (const changes of [
     [...topic(2, B, 'a'), drop(2, topicKey(A))],
@@ -99,7 +99,7 @@ test('a resource name may contain slashes', () => {
   assert.equal(dynamicConfig(image, 'group', 'a/b/c').values.get('k'), 'v')
 })
 
-test('the features epoch is the revision of their document, and the controller is unset when its document is deleted', () => {
+test('the features epoch is the revision of the features document, and deleting the controller document unsets the controller', () => {
   const image = applyRevision(emptyImage, 4, [
     put(4, 'features', encodeFeatures(new Map([['x', 2]]))),
     put(4, 'controller', '{"v":1,"broker":3}'),
@@ -111,7 +111,7 @@ test('the features epoch is the revision of their document, and the controller i
   assert.equal(applyRevision(image, 5, [drop(5, 'controller')]).controllerId, NO_CONTROLLER)
 })
 
-test('a corrupt or newer document fails the image, but a key of a newer version does not', () => {
+test('building an image fails on a corrupt document or a newer document format, but ignores keys added by a newer version', () => {
   for (const value of ['{"v":2}', '{', '[]', '{"v":1,"name":5}', '{"v":1,"name":"a","partitions":1.5,"configs":{}}']) {
     assert.throws(() => applyRevision(emptyImage, 1, [put(1, topicKey(A), value)]), DocumentError, value)
   }
@@ -153,7 +153,7 @@ test('a partitions document uses the reassignment format only while one of its p
   assert.throws(() => decodePartitions(partitionsKey(A, 0), later, 0), /schema version 3/)
 })
 
-test('plans share commits up to the limit, and complete with their last change set', () => {
+test('plans are packed into shared commits up to the size limit, and each plan completes with its last change set', () => {
   const set = (puts: number, name = `${puts}`): ChangeSet => ({
     ifRevision: [],
     puts: Array.from({ length: puts }, (_, i) => ({ key: `${name}/${i}`, value: '' })),
@@ -168,7 +168,7 @@ test('plans share commits up to the limit, and complete with their last change s
       [5, [2, 3]],
     ],
   )
-  assert.equal(pack([[set(1, 'same')], [set(2, 'same')]]).length, 2, 'a commit writes a key once')
+  assert.equal(pack([[set(1, 'same')], [set(2, 'same')]]).length, 2, 'a commit must not write the same key twice')
   const deletes = Array.from({ length: 300 }, (_, i) => `k${i}`)
   const cuts = cut({ ifRevision: [], puts: [], deletes })
   assert.ok(cuts.every((one) => changeSetOperations(one) <= SET_OPERATIONS_MAX))

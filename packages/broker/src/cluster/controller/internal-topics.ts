@@ -1,6 +1,6 @@
 /**
- * The settings of auto-created topics, including Kafka's internal topics, and the checks that reject changes to internal topics which would
- * lose their state. Pure.
+ * Pure functions that define the settings of auto-created topics, including Kafka's internal topics, and that reject changes which would
+ * make an internal topic lose its state.
  */
 import { assert } from '@ottla/base'
 import { type BrokerConfig, TopicConfig } from '@ottla/config'
@@ -33,8 +33,8 @@ export function wantedReplicas(name: string, config: BrokerConfig, brokerCount: 
 }
 
 /**
- * Throws INVALID_PARTITIONS for an internal topic: coordinators map a group or transactional id to a partition by its hash and the
- * partition count. Kafka adds the partitions, and its brokers lose the state when they restart.
+ * Throws INVALID_PARTITIONS for an internal topic, because coordinators map a group id or transactional id to a partition by its hash and
+ * the partition count. Kafka allows the change, and its brokers then lose the state when they restart.
  */
 export function checkInternalGrowth({ name, partitions }: Pick<TopicImage, 'name' | 'partitions'>): void {
   const kept = INTERNAL[name]?.kept
@@ -44,8 +44,8 @@ export function checkInternalGrowth({ name, partitions }: Pick<TopicImage, 'name
 }
 
 /**
- * Throws INVALID_CONFIG if a change of its overrides would make an internal topic delete old records, which it must retain. A topic that
- * already has such a policy may keep it.
+ * Throws INVALID_CONFIG if the new overrides would make an internal topic delete old records that it must retain. A topic that already has
+ * such a cleanup policy may keep it.
  */
 export function checkInternalPolicy(
   name: string,
@@ -64,7 +64,7 @@ export function checkInternalPolicy(
   throw new ProtocolError('INVALID_CONFIG', `${name} must keep cleanup.policy=compact: ${reason}`)
 }
 
-/** The configuration of a new topic: an internal topic is compacted unless the caller specifies a policy. */
+/** Returns the configuration of a new topic. An internal topic is compacted unless the caller specifies a cleanup policy. */
 export function withInternalPolicy(name: string, configs: ReadonlyMap<string, string>): ReadonlyMap<string, string> {
   const policy = INTERNAL[name]?.configs['cleanup.policy']
   return policy !== 'compact' || configs.has('cleanup.policy')
@@ -124,6 +124,6 @@ const INTERNAL: { readonly [name: string]: InternalTopic } = {
 function textOf(value: string | { readonly of: string }, config: BrokerConfig): string {
   if (typeof value === 'string') return value
   const text = config.text(value.of)
-  assert(text !== null, `Broker key "${value.of}" has a default`)
+  assert(text !== null, `Broker setting "${value.of}" must have a default`)
   return text
 }

@@ -56,7 +56,7 @@ test('commits the proposed ISR with the next partition epoch and the same leader
   assert.deepEqual(ask(image(), wanted([1])), [[1], 4, 8, 1])
 })
 
-test('rejects invalid proposals, in the same order as Kafka', () => {
+test('rejects invalid ISR proposals, and runs the checks in the same order as Kafka', () => {
   const rows: [expected: string, of: MetadataImage, one: AlterIsr, by?: { brokerId?: number; brokerEpoch?: number }][] =
     [
       ['STALE_BROKER_EPOCH', image(), wanted([1, 2, 3]), { brokerEpoch: 10 }],
@@ -76,21 +76,21 @@ test('rejects invalid proposals, in the same order as Kafka', () => {
   for (const [expected, of, one, by] of rows) assert.equal(ask(of, one, by), expected)
 })
 
-test('a replica whose broker epoch differs from the proposed one does not join (KIP-903)', () => {
+test('a replica does not join the ISR if its broker epoch differs from the epoch in the proposal (KIP-903)', () => {
   const stale = wanted([1, 2, 3], { isr: [1, 2, 3].map((id) => ({ id, brokerEpoch: id === 3 ? 5 : 10 + id })) })
   assert.equal(ask(image(), stale), 'INELIGIBLE_REPLICA')
   const unknown = wanted([1, 2, 3], { isr: [1, 2, 3].map((id) => ({ id, brokerEpoch: -1 })) })
   assert.deepEqual(ask(image(), unknown), [[1, 2, 3], 4, 8, 1])
 })
 
-test('rejecting a retried proposal fences its earlier attempts', () => {
+test('rejecting a retried ISR proposal also fences the earlier attempts of that proposal', () => {
   const [copy, repeated] = [wanted([1, 2, 3]), wanted([1, 2, 3], { isRepeated: true })]
   assert.deepEqual(ask(image({}, [3]), repeated), [[1, 2], 4, 8, 1])
   assert.equal(ask(image({ partitionEpoch: 8 }), copy), 'INVALID_UPDATE_VERSION')
   assert.deepEqual(ask(image(), repeated), [[1, 2, 3], 4, 8, 1], 'a valid retry is committed')
 })
 
-test('requests for one partitions document share a write, and a partition is changed only once', () => {
+test('ISR changes in the same partitions document are written together, and each partition is changed only once', () => {
   const requests = [
     { brokerId: 1, brokerEpoch: 11, partitions: [wanted([1, 2, 3]), wanted([1], { index: 1 })] },
     { brokerId: 1, brokerEpoch: 11, partitions: [wanted([1])] },

@@ -1,4 +1,7 @@
-/** AlterPartition (KIP-497, KIP-903): a leader proposes a new ISR. Pure. The checks run in Kafka's order. */
+/**
+ * Pure functions that plan the ISR changes that leaders propose with AlterPartition (KIP-497, KIP-903). The checks run in the same order as
+ * in Kafka.
+ */
 
 import type { BrokerConfig } from '@ottla/config'
 import { isEligible, type MetadataImage, type PartitionImage } from '@ottla/metadata'
@@ -27,7 +30,8 @@ export function planAlterPartitions(
     const refusal = check(image, partition, wanted, leader)
     const isRetryRejected = refusal === 'INELIGIBLE_REPLICA' && wanted.isRepeated === true
     if (refusal !== null && !isRetryRejected) return refusal
-    // An earlier attempt may arrive when the replica is eligible again, but the leader may have committed records without it by then.
+    // When a retry is rejected, fence its earlier attempts too. A delayed attempt could arrive when the replica is eligible again, after
+    // the leader has committed records without that replica.
     const next = isRetryRejected
       ? withoutEarlierRequests(partition)
       : changePartition(partition, { isr: wanted.isr.map(({ id }) => id) }, rulesOf(topic))
@@ -42,7 +46,7 @@ export function planAlterPartitions(
 }
 
 function check(image: MetadataImage, partition: PartitionImage, wanted: AlterIsr, leader: number): ErrorName | null {
-  // A leader with a newer epoch than this image received it from a later controller.
+  // If the leader has a newer epoch than this image, it must have received that epoch from a newer controller.
   if (wanted.leaderEpoch > partition.leaderEpoch || wanted.partitionEpoch > partition.partitionEpoch) {
     return 'NOT_CONTROLLER'
   }

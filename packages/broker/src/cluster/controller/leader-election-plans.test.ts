@@ -25,16 +25,28 @@ type Row = [
 
 const ROWS: readonly Row[] = [
   ['the preferred leader is elected', 'preferred', { leader: 2 }, [], [null, 1, 5]],
-  ['a preferred leader that already leads needs no election', 'preferred', {}, [], ['ELECTION_NOT_NEEDED', 1, 4]],
   [
-    ...(['an out-of-sync replica cannot lead', 'preferred', { leader: 2, isr: [2, 3] }, []] as const),
+    'no election is needed if the preferred replica is already the leader',
+    'preferred',
+    {},
+    [],
+    ['ELECTION_NOT_NEEDED', 1, 4],
+  ],
+  [
+    ...(['an out-of-sync preferred replica is not elected', 'preferred', { leader: 2, isr: [2, 3] }, []] as const),
     ['PREFERRED_LEADER_NOT_AVAILABLE', 2, 4],
   ],
   [
-    ...(['a fenced replica cannot lead', 'preferred', { leader: 2 }, [1]] as const),
+    ...(['a fenced preferred replica is not elected', 'preferred', { leader: 2 }, [1]] as const),
     ['PREFERRED_LEADER_NOT_AVAILABLE', 2, 4],
   ],
-  ['without a leader the next in-sync replica is elected', 'preferred', { leader: -1, isr: [2, 3] }, [], [null, 2, 5]],
+  [
+    'a preferred election for a leaderless partition elects the next in-sync replica',
+    'preferred',
+    { leader: -1, isr: [2, 3] },
+    [],
+    [null, 2, 5],
+  ],
   [
     'a partition that has a leader needs no unclean election',
     'unclean',
@@ -97,7 +109,7 @@ test('returns outcomes in request order, including unknown and duplicate partiti
   assert.equal(sets.length, 1)
 })
 
-test('a request for all partitions returns only those that needed an election', () => {
+test('an election request for all partitions returns only the partitions that needed an election', () => {
   const image = clusterImage([{}, { leader: 2 }, { leader: 2, isr: [2] }])
   const { errors } = elect(image, { election: 'preferred', partitions: null })
   assert.deepEqual(errors, [
@@ -106,7 +118,7 @@ test('a request for all partitions returns only those that needed an election', 
   ])
 })
 
-test('leadership returns to the preferred replica only where it is eligible', () => {
+test('leadership returns to the preferred replica only in partitions where that replica is eligible', () => {
   const image = clusterImage([
     { leader: 2 },
     { leader: 2, isr: [2, 3] },
@@ -125,7 +137,7 @@ test('leadership returns to the preferred replica only where it is eligible', ()
 const UNCLEAN = { 'unclean.leader.election.enable': 'true' }
 const PLACES = [{ topic: 't', index: 0 }]
 
-test('an unclean election chooses the most complete replica, and describes the log of each', () => {
+test('an unclean election chooses the replica with the most complete log, and describes the log of each replica', () => {
   const image = clusterImage([{ leader: -1, isr: [], replicas: [1, 2, 3] }])
   const states = new Map([
     [1, { startOffset: 0, endOffset: 0, lastEpoch: null }],
@@ -145,7 +157,7 @@ test('an unclean election chooses the most complete replica, and describes the l
   )
 })
 
-test('responses are stale if the leader epoch has changed or a replica has returned', () => {
+test('log query results become stale if the leader epoch changes or a replica comes back online', () => {
   const before = clusterImage([{ leader: -1, isr: [] }], { fenced: [3] })
   const states = new Map([1, 2].map((id) => [id, { startOffset: 0, endOffset: 9, lastEpoch: 3 }]))
   const known = new Map([[placeKey(TOPIC_ID, 0), { leaderEpoch: 4, states }]])
@@ -155,7 +167,10 @@ test('responses are stale if the leader epoch has changed or a replica has retur
   assert.ok(isAsked(clusterImage([{ leader: -1, isr: [] }], { fenced: [2, 3] })), 'broker 2 is offline')
   assert.ok(!isAsked(clusterImage([{ leader: -1, isr: [] }])), 'broker 3 is back')
   const restarted = { ...before.brokers.get(2)!, epoch: 99 }
-  assert.ok(!isAsked({ ...before, brokers: new Map(before.brokers).set(2, restarted) }), 'it may have lost records')
+  assert.ok(
+    !isAsked({ ...before, brokers: new Map(before.brokers).set(2, restarted) }),
+    'the restarted broker may have lost records',
+  )
   const later = clusterImage([{ leader: -1, isr: [], leaderEpoch: 6 }], { fenced: [3] })
   assert.ok(!isAsked(later))
   const plan = planElectLeaders(later, { election: 'unclean', partitions: PLACES }, { config: CONFIG, known })
@@ -186,7 +201,7 @@ test('a new controller delays unclean elections for replicas whose failure it ha
   assert.deepEqual(due(true, []), places)
 })
 
-test('a partition whose leader is fenced is leaderless, and an impossible election returns an error', () => {
+test('a partition whose leader is fenced is treated as leaderless, and an election without a candidate returns an error', () => {
   const image = clusterImage([{ replicas: [1], isr: [1], leader: 1 }], { fenced: [1] })
   const errorOf = (election: ElectLeaders['election']) =>
     planElectLeaders(image, { election, partitions: PLACES }, { config: CONFIG }).success[0]!.error

@@ -1,4 +1,7 @@
-/** Leader elections on request (ElectLeaders), periodic preferred leader elections, and elections that compare logs. Pure. */
+/**
+ * Pure functions that plan requested leader elections (ElectLeaders), periodic preferred leader elections, and elections that compare the
+ * replicas' logs.
+ */
 
 import type { BrokerConfig } from '@ottla/config'
 import {
@@ -48,7 +51,7 @@ export interface DueElection {
   readonly isUnclean: boolean
   /** The candidates whose brokers are unavailable. */
   readonly awaited: readonly number[]
-  /** No candidate is left and unclean elections are disabled, so only an operator can start the election. */
+  /** True if no candidate is left and unclean elections are disabled, so that only an operator can start the election. */
   readonly needsOperator?: true
 }
 
@@ -56,7 +59,7 @@ interface ElectionOptions {
   readonly config: BrokerConfig
   /** The responses to `uncleanQuestions`. */
   readonly known?: KnownReplicas
-  /** Default: `unclean`. */
+  /** The kind of recovery. Defaults to `unclean`. */
   readonly recovery?: Recovery
 }
 
@@ -94,8 +97,8 @@ export function planElectLeaders(
 }
 
 /**
- * Elects the preferred leader (the first replica) wherever it is eligible and not yet the leader. Like Kafka with KRaft, it has no
- * imbalance threshold.
+ * Elects the preferred leader (the first replica) of every partition where it is eligible and not yet the leader. As in Kafka with KRaft,
+ * there is no imbalance threshold.
  */
 export function planBalanceLeaders(image: MetadataImage, config: BrokerConfig): ChangeSet[] {
   const rulesOf = electionRules(image, config)
@@ -108,8 +111,8 @@ export function planBalanceLeaders(image: MetadataImage, config: BrokerConfig): 
 }
 
 /**
- * The queries that an unclean election of these partitions (all if null) must send to their live replicas. A partition that is listed twice
- * gets one query, because a broker rejects duplicates.
+ * Returns the log queries that an unclean election must send to the live replicas of the given partitions, or of all partitions if null. A
+ * partition that is listed twice gets only one query, because brokers reject duplicate partitions.
  */
 export function uncleanQuestions(
   image: MetadataImage,
@@ -131,8 +134,8 @@ export function uncleanQuestions(
 }
 
 /**
- * Whether the responses to an earlier query are still valid. They are not if a replica has since returned, or has restarted and may have
- * lost records, or if the partition has had another leader.
+ * Whether the responses to an earlier query are still valid. They become stale if a replica has come back online, if a replica has
+ * restarted and may have lost records, or if the partition has had another leader in the meantime.
  */
 export function isAnswered(now: ReplicaQuestion, earlier: ReplicaQuestion): boolean {
   const isSameProcess = (id: number, i: number) =>
@@ -141,8 +144,9 @@ export function isAnswered(now: ReplicaQuestion, earlier: ReplicaQuestion): bool
 }
 
 /**
- * The partitions that need a comparison of logs to get a leader: a live replica is in doubt, no candidate is left, or
- * `unclean.leader.election.enable` is set. After a cluster starts, an unclean election waits for replicas whose brokers may return.
+ * Returns the leaderless partitions that need a comparison of logs to get a leader, because a live replica is in doubt, no candidate is
+ * left, or `unclean.leader.election.enable` is set. After a cluster starts, an unclean election waits for replicas whose brokers may still
+ * come back.
  */
 export function dueElections(image: MetadataImage, options: LivenessOptions): DueElection[] {
   const rulesOf = electionRules(image, options.config)
@@ -182,7 +186,10 @@ function needsUnclean(partition: PartitionImage, rules: ElectionRules): boolean 
   return changePartition(partition, {}, rules).leader === NO_LEADER
 }
 
-/** `replicas` describes each replica's log, if the leader may lack acknowledged records or no leader was elected. */
+/**
+ * The result includes a description of each replica's log (`replicas`) if the new leader may lack acknowledged records, or if no leader was
+ * elected.
+ */
 function electedBy(
   election: Election,
   partition: PartitionImage,

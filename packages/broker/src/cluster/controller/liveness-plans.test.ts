@@ -29,7 +29,7 @@ import { needsReconciling, planLiveness, planUnregisterBroker } from './liveness
 
 const TOPIC = 'AAAAAAAAAAAAAAAAAAAAAQ'
 
-/** By log directory id. */
+/** Keyed by log directory id. */
 type Generations = { readonly [directory: string]: number }
 
 interface Start {
@@ -39,7 +39,7 @@ interface Start {
   readonly logs?: { readonly [directory: string]: readonly number[] }
 }
 
-/** The store's documents, and the controller's steps on them. */
+/** Holds the documents of the metadata store, and applies the controller's plans to them. */
 class Metadata {
   image: MetadataImage = emptyImage
   #config
@@ -195,7 +195,7 @@ test('a newly elected controller does not fence brokers without a session', () =
   assert.equal(metadata.reconcile({ isGraceOver: false }), 0)
 })
 
-test('a single replica that stays the leader across a crash gets a new epoch, so that consumers detect truncation', () => {
+test('a sole replica that remains the leader across a crash gets a new leader epoch, so that consumers detect truncation', () => {
   const metadata = new Metadata()
   metadata.come(1)
   metadata.topic({ replicas: [1], isr: [1] })
@@ -204,7 +204,7 @@ test('a single replica that stays the leader across a crash gets a new epoch, so
   assert.deepEqual(metadata.partition(), [1, [1], [], 1])
 })
 
-test('the last in-sync replica joins the ELR, and leads again in a new epoch', () => {
+test('the last in-sync replica joins the ELR when it is fenced, and is elected in a new epoch when it returns', () => {
   const metadata = cluster({ 'min.insync.replicas': '1' })
   for (const id of [3, 2, 1]) {
     metadata.dies(id)
@@ -217,7 +217,7 @@ test('the last in-sync replica joins the ELR, and leads again in a new epoch', (
   assert.deepEqual(metadata.partition(), [1, [1], [], 2])
 })
 
-test('a replica that leaves an ISR below min.insync.replicas has all acknowledged records, and is electable', () => {
+test('a replica whose removal shrinks the ISR below min.insync.replicas stays electable, because it has all acknowledged records', () => {
   const metadata = cluster({ 'min.insync.replicas': '2' })
   for (const id of [3, 2, 1]) {
     metadata.dies(id)
@@ -228,7 +228,7 @@ test('a replica that leaves an ISR below min.insync.replicas has all acknowledge
   assert.deepEqual(metadata.partition(), [2, [2], [1], 2])
 })
 
-test('a restarted standalone broker leads again after one change of each partition', () => {
+test('a restarted standalone broker regains leadership with a single change per partition', () => {
   const metadata = new Metadata()
   metadata.come(1)
   metadata.topic({ replicas: [1], isr: [1] })
@@ -252,7 +252,7 @@ test('a broker that restarts before it is fenced loses its leaderships', () => {
   assert.deepEqual(metadata.partition(), [2, [2, 3], [], 1])
 })
 
-test('a stopping broker hands over its leaderships wherever another replica can lead', () => {
+test('a broker in controlled shutdown hands over leadership of every partition that another replica can lead', () => {
   const metadata = cluster()
   metadata.alive(1, true)
   metadata.reconcile()
@@ -306,7 +306,7 @@ test('a replica with stale data leaves the ISR and the ELR, and one with current
       generations,
       stoppedEpoch: metadata.image.brokers.get(1)!.epoch,
     })
-    // A process that exits here has changed nothing, and the next one makes the same decision.
+    // A process that exits at this point has changed nothing, so the next process makes the same decision.
     metadata.register(1, ['directory-of-1', 'y', 'z'], {
       generations,
       stoppedEpoch: metadata.image.brokers.get(1)!.epoch,
@@ -319,7 +319,7 @@ test('a replica with stale data leaves the ISR and the ELR, and one with current
   assert.deepEqual(
     comesBack({ 'directory-of-1': 6, y: 5, z: 0 }).partition(),
     [1, [1], [2], 2],
-    'killed between two directories',
+    'the process was killed between updating two directories',
   )
   for (const old of [{ 'directory-of-1': 4, y: 5 }, { 'directory-of-1': 5, y: 4 }, { 'directory-of-1': 5 }]) {
     const metadata = comesBack(old)
@@ -329,13 +329,13 @@ test('a replica with stale data leaves the ISR and the ELR, and one with current
   }
 })
 
-test('previous log directories are reported missing until no partition waits for them', () => {
+test('log directories of an earlier incarnation are reported as missing until no partition waits for them', () => {
   const metadata = cluster()
   const missing = (directories: readonly string[]) => missingDirectories(metadata.image, { id: 1, directories })
   assert.deepEqual(
     [...missing([])],
     [['directory-of-1', 'directory.id=directory-of-1']],
-    'as an earlier version wrote it',
+    'the registration was written by an earlier version',
   )
   const directories = new Map([['directory-of-1', '/x']])
   metadata.put(brokerDataKey(1), encodeBrokerData({ generation: 5, directories, missing: new Map([['y', '/y']]) }))
@@ -369,7 +369,7 @@ test('lowering min.insync.replicas clears the ELR, and raising it again does not
   )
 })
 
-test('without a complete replica a partition waits for the log comparison, even if unclean elections are allowed', () => {
+test('if no replica is known to be complete, the election waits for the log comparison, even with unclean elections enabled', () => {
   const metadata = cluster({ 'min.insync.replicas': '1', 'unclean.leader.election.enable': 'true' })
   for (const id of [3, 2, 1]) {
     metadata.dies(id)
@@ -420,7 +420,7 @@ test('replicas of internal topics are removed from an unregistered broker, and r
   const replicasWithout = (id: number): readonly number[] => {
     metadata.dies(id)
     metadata.reconcile()
-    assert.equal(metadata.image.topicsById.get(TOPIC)!.partitions[0]!.replicas.length, 3, 'it may return')
+    assert.equal(metadata.image.topicsById.get(TOPIC)!.partitions[0]!.replicas.length, 3, 'the broker may come back')
     metadata.unregister(id)
     metadata.reconcile()
     return metadata.image.topicsById.get(TOPIC)!.partitions[0]!.replicas
@@ -429,7 +429,7 @@ test('replicas of internal topics are removed from an unregistered broker, and r
   assert.deepEqual(replicasWithout(4), [1, 2])
 })
 
-test('while replicas of unregistered brokers are replaced, a commit needs as many replicas as before', () => {
+test('replacing the replicas of unregistered brokers does not change how many replicas are required to commit a record', () => {
   const metadata = new Metadata({ 'min.insync.replicas': '2' })
   metadata.come(1, 2, 3, 4, 5)
   metadata.topicNamed('__transaction_state', [{}])
@@ -466,10 +466,14 @@ test('a broker cannot be unregistered if it is live, is unknown, or has the only
   assert.equal(metadata.refusalToUnregister(1), 'INVALID_REQUEST')
   metadata.unregister(2)
   metadata.come(2)
-  assert.deepEqual(metadata.partition(), [-1, [], [1], 1], 'an empty broker with its id leads nothing')
+  assert.deepEqual(
+    metadata.partition(),
+    [-1, [], [1], 1],
+    'a new broker with the same id and an empty disk does not become the leader',
+  )
 })
 
-test('without ELR, the last in-sync replica cannot be unregistered either', () => {
+test('with ELR disabled, the broker of the last in-sync replica cannot be unregistered', () => {
   const metadata = cluster({ 'min.insync.replicas': '1' })
   metadata.put(FEATURES_KEY, encodeFeatures(new Map()))
   for (const id of [3, 2, 1]) {
@@ -480,7 +484,7 @@ test('without ELR, the last in-sync replica cannot be unregistered either', () =
   assert.equal(metadata.refusalToUnregister(1), 'INVALID_REQUEST')
 })
 
-test('without ELR, the last in-sync replica does not lead with an empty disk either', () => {
+test('with ELR disabled, the last in-sync replica is not elected if it returns with an empty disk', () => {
   const metadata = cluster({ 'min.insync.replicas': '1' })
   metadata.put(FEATURES_KEY, encodeFeatures(new Map()))
   for (const id of [3, 2, 1]) {
@@ -495,7 +499,7 @@ test('without ELR, the last in-sync replica does not lead with an empty disk eit
   assert.deepEqual(metadata.partition(), [-1, [], [], 1])
 })
 
-/** All three have died, 3 first and 1 last. */
+/** All three brokers have died, broker 3 first and broker 1 last. */
 function allDied(): Metadata {
   const metadata = cluster({ 'min.insync.replicas': '2' })
   for (const id of [3, 2, 1]) {
@@ -506,7 +510,7 @@ function allDied(): Metadata {
   return metadata
 }
 
-test('a replica that returns from a crash is in doubt, and waits for an ELR member, which leads if it shut down cleanly', () => {
+test('a replica that restarts after a crash is marked in doubt and not elected; an ELR member that shut down cleanly is elected', () => {
   for (const [first, second] of [
     [1, 2],
     [2, 1],
@@ -519,7 +523,7 @@ test('a replica that returns from a crash is in doubt, and waits for an ELR memb
   }
 })
 
-test('a replica in doubt leads once the other candidate is unregistered, and cannot be unregistered itself then', () => {
+test('a replica in doubt is elected once the other candidate is unregistered, and its own broker then cannot be unregistered', () => {
   const metadata = allDied()
   metadata.comeBack(1, 'crash')
   metadata.unregister(2)
@@ -533,7 +537,7 @@ test('a replica in doubt leads once the other candidate is unregistered, and can
   assert.equal(other.refusalToUnregister(1), 'INVALID_REQUEST')
 })
 
-test('a clean shutdown after a crash does not remove the doubt', () => {
+test('a replica that crashed stays in doubt after a later clean shutdown', () => {
   const metadata = allDied()
   metadata.register(2)
   metadata.comeBack(2, 'stop')
@@ -554,7 +558,7 @@ for (const level of [0, 1]) {
   })
 }
 
-test('a fenced broker does not stay the leader of a partition with other replicas, even under a new controller', () => {
+test('a fenced broker loses leadership of a partition that has other replicas, even after a controller failover', () => {
   const metadata = cluster()
   metadata.topic({ isr: [1] }, {})
   metadata.dies(1)
@@ -563,7 +567,7 @@ test('a fenced broker does not stay the leader of a partition with other replica
   assert.deepEqual(metadata.partition(), [-1, [], [1], 1])
 })
 
-test('a broker that returns without a log directory loses only the logs that are not in its other directories', () => {
+test('a broker that restarts with a log directory missing loses only the logs that are not in its other directories', () => {
   const metadata = new Metadata()
   metadata.register(1, ['a', 'b'])
   metadata.alive(1)
@@ -571,7 +575,7 @@ test('a broker that returns without a log directory loses only the logs that are
   metadata.topic({ isr: [1] }, { isr: [1] })
   metadata.dies(1)
   metadata.register(1, ['a', 'new'], { logs: { a: [0], new: [1] } })
-  // This start recreated the lost log empty, and then crashed.
+  // This startup recreated the lost log as an empty log, and then the broker crashed.
   metadata.register(1, ['a', 'new'], { logs: { a: [0, 1] } })
   metadata.dies(2)
   metadata.dies(3)
@@ -581,7 +585,7 @@ test('a broker that returns without a log directory loses only the logs that are
   assert.equal(metadata.image.brokers.get(1)!.intactLogs, undefined)
 })
 
-test('a change that does not trigger reconciliation leaves nothing to reconcile', () => {
+test('metadata changes that do not trigger reconciliation never leave work for the reconciler', () => {
   const random = seededRandom('changes without work')
   const switched = (name: string): { [key: string]: string } => ({ [name]: `${random.below(2) === 0}` })
   const changes: readonly ((metadata: Metadata, id: number) => void)[] = [

@@ -1,9 +1,9 @@
 /**
- * Fences and unfences brokers according to their sessions, and changes the leaders and ISRs of their partitions. Pure.
+ * Pure functions that fence and unfence brokers according to their sessions, and change the leaders and ISRs of their partitions.
  *
- * A plan depends on the image, the settings, and the sessions that this process has seen. A new controller therefore resumes at the same
- * step, within one session timeout. A controller may safely fail between two commits: a dead broker is fenced before it leaves its
- * partitions, and a returning broker gets its partitions back before it is unfenced.
+ * A plan depends only on the image, the settings, and the sessions that this process has seen. A new controller therefore resumes at the
+ * same step, within one session timeout. A controller may safely fail between two commits, because a dead broker is fenced before it is
+ * removed from its partitions, and a returning broker gets its partitions back before it is unfenced.
  */
 
 import { LayeredMap } from '@ottla/base'
@@ -48,8 +48,8 @@ export interface LivenessOptions {
 }
 
 /**
- * Returns the next changes to commit, in order. The controller calls this again after committing them, until it returns nothing: when a
- * session ends, one call fences the broker, and the next elects leaders (`reconciler.ts`).
+ * Returns the next changes to commit, in order. The controller commits them and calls this function again, until it returns no changes
+ * (`reconciler.ts`). For example, when a session ends, the first call fences the broker and the second call elects new leaders.
  */
 export function planLiveness(image: MetadataImage, options: LivenessOptions): ChangeSet[] {
   for (const broker of image.brokers.values()) {
@@ -65,9 +65,10 @@ export function planLiveness(image: MetadataImage, options: LivenessOptions): Ch
 }
 
 /**
- * Whether `planLiveness` may return changes for `image`, given that it returned none for `before`. True if brokers, sessions or settings
- * have changed: unclean.leader.election.enable may give a partition a leader, and min.insync.replicas or the level of the ELR feature may
- * clear its ELR. Also true if a leaderless partition has changed, because an election may be due (`election-scheduler.ts`).
+ * Whether `planLiveness` may return changes for `image`, given that it returned none for `before`. This is true if brokers, sessions or
+ * settings have changed. Settings matter because unclean.leader.election.enable may give a partition a leader, and min.insync.replicas or
+ * the ELR feature level may clear its ELR. It is also true if a leaderless partition has changed, because an election may then be due
+ * (`election-scheduler.ts`).
  */
 export function needsReconciling(before: MetadataImage, image: MetadataImage): boolean {
   const { brokers, sessions, features, configs, topicsById } = before
@@ -89,9 +90,9 @@ export function needsReconciling(before: MetadataImage, image: MetadataImage): b
 }
 
 /**
- * Removes a broker permanently (UnregisterBroker). Rejected while the broker is live, because it would register again immediately. Also
- * rejected while only this broker has all acknowledged records of a partition: a new broker with its id would be assumed to have these
- * records, regardless of what is on its disk.
+ * Removes a broker permanently (UnregisterBroker). The request is rejected while the broker is live, because the broker would immediately
+ * register again. It is also rejected if only this broker has all acknowledged records of a partition, because a new broker with the same
+ * id would be assumed to have those records, regardless of what is on its disk.
  */
 export function planUnregisterBroker(
   image: MetadataImage,
@@ -138,8 +139,8 @@ export function planUnregisterBroker(
 }
 
 /**
- * The single definition of whether a broker is dead. Also true if it restarted before its session expired: the session then belongs to
- * another incarnation.
+ * Whether a broker is dead. This is the only place that decides it. A broker that restarted before its session expired also counts as dead,
+ * because the session belongs to its previous incarnation.
  */
 function isGone(image: MetadataImage, broker: BrokerRegistration, options: LivenessOptions): boolean {
   const session = image.sessions.get(broker.id)
@@ -147,7 +148,10 @@ function isGone(image: MetadataImage, broker: BrokerRegistration, options: Liven
   return options.isGraceOver || options.seenSessions.get(broker.id) === broker.incarnation
 }
 
-/** Whether a broker that cannot lead now may be about to return: the controller is new, or the broker is being unfenced. */
+/**
+ * Whether a broker that cannot lead now may be about to come back, because the controller was only just elected or the broker is being
+ * unfenced.
+ */
 export function mayComeBack(image: MetadataImage, brokerId: number, options: LivenessOptions): boolean {
   const broker = image.brokers.get(brokerId)
   if (broker === undefined || isEligible(image, brokerId)) return false
@@ -160,8 +164,8 @@ function isReady(image: MetadataImage, broker: BrokerRegistration): boolean {
 }
 
 /**
- * Unfences a returning broker. The single-replica partitions that it still leads first get a new leader epoch: it may have lost records
- * that were not fsynced, and consumers detect that truncation only by the epoch (KIP-320).
+ * Unfences a returning broker. Before that, the single-replica partitions that the broker still leads get a new leader epoch, because the
+ * broker may have lost records that were not fsynced, and consumers detect such a truncation only through the epoch (KIP-320).
  */
 function planReturn(image: MetadataImage, broker: BrokerRegistration, { config }: LivenessOptions): ChangeSet[] {
   const eligible = (id: number): boolean => id === broker.id || isEligible(image, id)
@@ -200,8 +204,8 @@ function planInternalReplicas(image: MetadataImage, { config }: LivenessOptions)
       const added = spreadOverRacks(known(inTurn), { beside: known(replicas), count: missing })
       const next = [...replicas, ...added]
       const joiners = next.filter((id) => adding.includes(id) || added.includes(id))
-      // Some joiners replace unregistered brokers. They become full replicas immediately, so that a commit needs as many replicas as
-      // before.
+      // Some of the new replicas replace replicas on unregistered brokers. They become full replicas immediately, so that the number of
+      // replicas required to commit a record does not change.
       const replacing = joiners.length - (next.length - (partition.replicas.length - adding.length))
       const assignment = { replicas: next, adding: joiners.slice(replacing), removing }
       return changePartition(partition, { assignment }, rulesOf(topic))
@@ -221,7 +225,7 @@ function edit(image: MetadataImage, options: LivenessOptions): PartitionEdit {
     if (isLedByIsrAlone(partition) && partition.isr.every((id) => eligible.has(id))) return partition
     const isr = partition.isr.filter((id) => eligible.has(id))
     if (partition.replicas.length === 1) {
-      // A sole replica leads even if it has lost records. It remains the leader while its broker starts, which saves a metadata change.
+      // A sole replica leads even if it has lost records, so it remains the leader while its broker starts, which saves a metadata change.
       const isKept = mayComeBack(image, partition.leader, options)
       return isKept ? partition : changePartition(partition, { isr }, rulesOf(topic))
     }
@@ -230,12 +234,15 @@ function edit(image: MetadataImage, options: LivenessOptions): PartitionEdit {
   }
 }
 
-/** False for a partition with candidates outside the ISR, which depend on settings and on how brokers shut down. */
+/**
+ * Returns false for a partition with leader candidates outside the ISR, because those candidates depend on the settings and on whether
+ * brokers shut down cleanly.
+ */
 function isLedByIsrAlone({ leader, elr, lastKnownElr }: PartitionImage): boolean {
   return leader !== NO_LEADER && elr === undefined && lastKnownElr === undefined
 }
 
-/** Compares the revision, because the broker may register again concurrently. */
+/** The change is conditional on the revision of the registration, because the broker may register again concurrently. */
 function fencing(broker: BrokerRegistration, fenced: boolean): ChangeSet {
   const key = brokerKey(broker.id)
   const stoppedUncleanly = fenced && broker.stoppedUncleanly === true

@@ -1,4 +1,4 @@
-/** Validates a client's list of replicas for a new topic, added partitions, or a reassignment. Pure. */
+/** Validates the replica list that a client specifies for a new topic, for added partitions, or for a reassignment. */
 
 import type { MetadataImage } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'
@@ -20,7 +20,7 @@ export function checkManualAssignment(
   }
   const cordoned = added.find((id) => isCordoned(image, id))
   if (cordoned !== undefined) {
-    const reason = 'all log directories of which are cordoned'
+    const reason = 'but all of its log directories are cordoned'
     throw badAssignment(`The manual partition assignment includes broker ${cordoned}, ${reason}.`)
   }
   if (new Set(replicas).size === replicas.length) return

@@ -1,9 +1,9 @@
 /**
- * Commits the controller's changes to the metadata store, and waits until this broker's image reflects them. Each commit compares the
- * revision at which the controller was elected, and each document that it replaces. So neither a deposed controller nor a delayed write can
- * undo a later change.
+ * Commits the controller's changes to the metadata store, and waits until this broker's image reflects them. Each commit is conditional on
+ * the revision at which the controller was elected, and on the revision of each document that it replaces. Neither a deposed controller nor
+ * a delayed write can therefore undo a later change.
  *
- * After a conflict or an unknown outcome the image may be stale. `catchUp` must succeed before the next change is planned.
+ * After a conflict or an unknown outcome, the image may be stale, so `catchUp` must succeed before the next change is planned.
  */
 
 import type { WithProbes } from '@ottla/base/probes'
@@ -40,7 +40,7 @@ export class MetadataWriter {
     this.#options = options
   }
 
-  /** Whether the store may contain changes that the image does not reflect, or may still receive a delayed one. */
+  /** Whether the store may contain changes that the image does not reflect, or may still apply a delayed commit. */
   get isBehind(): boolean {
     return this.#isBehind
   }
@@ -71,8 +71,8 @@ export class MetadataWriter {
   }
 
   /**
-   * Returns false if the image did not catch up within CATCH_UP_MS_MAX: the store is unavailable, or its watch does not deliver events (a
-   * full etcd to which other applications write).
+   * Returns false if the image did not catch up within CATCH_UP_MS_MAX. This happens if the store is unavailable, or if its watch delivers
+   * no events, as with a full etcd that other applications write to.
    */
   async catchUpInTime(): Promise<boolean> {
     const { timers, stopping } = this.#options
@@ -90,8 +90,8 @@ export class MetadataWriter {
   }
 
   /**
-   * Retains at least as much history as the embedded stores do, and at most twice as much. A broker that lags further reloads all
-   * documents.
+   * Compacts the store's history, retaining between one and two times as much as the embedded stores do. A broker that lags further behind
+   * reloads all documents.
    */
   async #compactBehind(revision: number): Promise<void> {
     if (revision - this.#compactedAt < HISTORY_REVISIONS_MAX) return

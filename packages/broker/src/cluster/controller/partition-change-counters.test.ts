@@ -18,7 +18,7 @@ const rows: [string, Partial<PartitionImage>, Partial<PartitionImage>, number[]]
 ]
 
 for (const [name, before, after, expected] of rows) {
-  test(`${name}: counted as shrinks and expansions ${expected}`, () => {
+  test(`counts ISR shrinks and expansions as ${expected} when ${name}`, () => {
     const changes = new PartitionChangeCounters()
     changes.count(image(before), image(after))
     const { isrShrinks, isrExpansions } = changes

@@ -3,9 +3,9 @@ import { Counter } from '@ottla/base'
 import { imageChange, type MetadataImage, type PartitionImage } from '@ottla/metadata'
 
 export class PartitionChangeCounters {
-  /** Elections of leaders that may lack acknowledged records. */
+  /** The number of elected leaders that may lack acknowledged records. */
   readonly uncleanElections = new Counter()
-  /** Elections among replicas in doubt: with the logs of all candidates, or after the timeout. */
+  /** The number of elections among replicas in doubt, split by whether all candidates reported their logs or the timeout expired. */
   readonly uncleanRecoveries = { complete: new Counter(), timeout: new Counter() }
   readonly isrShrinks = new Counter()
   readonly isrExpansions = new Counter()

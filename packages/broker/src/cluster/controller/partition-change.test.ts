@@ -47,7 +47,7 @@ test('a dead leader is replaced by the first live in-sync replica, in assignment
   assert.equal(after(partition({ isr: [1, 3] }), { isr: [3] }, rules([2, 3])).leader, 3)
 })
 
-test('replicas that leave an ISR below the minimum join the ELR, which is cleared once enough are back (KIP-966)', () => {
+test('replicas that leave an ISR below its minimum size join the ELR, which is cleared once the ISR recovers (KIP-966)', () => {
   const alone = changePartition(partition({ isr: [1, 2] }), { isr: [1] }, rules([1, 3]))
   assert.deepEqual(alone.elr, [2])
   const none = changePartition(alone, { isr: [] }, rules([3]))
@@ -58,7 +58,7 @@ test('replicas that leave an ISR below the minimum join the ELR, which is cleare
   assert.deepEqual([back.isr, back.elr], [[2, 3], undefined])
 })
 
-test('after min.insync.replicas is lowered, the ELR is cleared before the leader commits without it', () => {
+test('after min.insync.replicas is lowered, the ELR is cleared before the leader commits records that ELR members lack', () => {
   const alone = changePartition(partition({ isr: [1, 2] }), { isr: [1] }, rules([1, 3]))
   assert.deepEqual(alone.elr, [2])
   const lowered = { minInSyncReplicas: 1 }
@@ -68,7 +68,7 @@ test('after min.insync.replicas is lowered, the ELR is cleared before the leader
   assert.equal(changePartition(none, {}, rules([2, 3], lowered)).leader, -1)
 })
 
-test('a replica that leaves the ISR stays a candidate until enough other members have a session', () => {
+test('a replica that leaves the ISR stays a leader candidate until enough other ISR members have a session', () => {
   const waiting = rules([2, 3], { hasSession: (id) => id === 2 })
   assert.deepEqual(changePartition(partition({}), { isr: [2, 3] }, waiting).elr, [1])
   const doubted = changePartition(partition({}), { doubted: [1] }, waiting)
@@ -83,7 +83,7 @@ test('a replica that lost its data is not in the ELR', () => {
   assert.deepEqual(found, { isr: [], leader: -1, elr: [2], epochs: [0, 1] })
 })
 
-test('without ELR, the last in-sync replica stays in the ISR, and only it may lead again', () => {
+test('with ELR disabled, the last in-sync replica stays in the ISR, and is the only replica that can be elected', () => {
   const by = (alive: readonly number[]) => rules(alive, { usesElr: false })
   const down = changePartition(partition({ isr: [1] }), { isr: [] }, by([2, 3]))
   assert.deepEqual([down.isr, down.leader], [[1], -1])
@@ -116,7 +116,7 @@ test('an unclean election elects the given replica if it is live and no other re
   assert.equal(after(partition({ isr: [1, 3] }), { isr: [3], uncleanLeader: 2 }, rules([2, 3])).leader, 3)
 })
 
-test('adding replicas raise the minimum ISR size only when the reassignment completes, including for the ELR', () => {
+test('replicas added by a reassignment raise the minimum ISR size, also for the ELR, only when the reassignment completes', () => {
   const growing = partition({ isr: [1, 2], addingReplicas: [2, 3] })
   const alone = changePartition(growing, { isr: [1] }, rules([1, 2, 3]))
   assert.deepEqual([alone.isr, alone.elr], [[1], undefined], 'records are acknowledged without replica 2 from now on')
@@ -132,16 +132,20 @@ test('the preferred leader is elected if it is in sync and alive', () => {
   assert.equal(after(partition({ leader: 2, isr: [2, 3] }), { leader: 'preferred' }, rules([1, 2, 3])).leader, 2)
 })
 
-test('a renewed leader stays and gets a new epoch, because it may have lost unsynced records', () => {
+test('a leader that is re-elected gets a new leader epoch, because it may have lost unsynced records', () => {
   const found = after(partition(), { leader: 'renewed' }, rules([1, 2, 3]))
   assert.deepEqual(found, { isr: [1, 2, 3], leader: 1, elr: [], epochs: [1, 1] })
 })
 
-test('replicas in doubt stay candidates, and lead only after a comparison, or if there is nothing to compare', () => {
+test('replicas in doubt stay candidates, but are elected only after a log comparison or if there is no other log to compare', () => {
   const leaderless = partition({ isr: [1], elr: [2], leader: -1 })
   const next = changePartition(leaderless, { isr: [], doubted: [1] }, rules([1]))
   assert.deepEqual([next.leader, next.isr, next.elr, next.lastKnownElr], [-1, [], [2], [1]])
-  assert.equal(changePartition(next, { recoveredLeader: 1 }, rules([1, 2])).leader, 2, 'a replica that is not in doubt')
+  assert.equal(
+    changePartition(next, { recoveredLeader: 1 }, rules([1, 2])).leader,
+    2,
+    'a replica that is not in doubt is preferred',
+  )
   const both = changePartition(next, { doubted: [2] }, rules([1, 2]))
   assert.deepEqual([both.leader, both.elr, both.lastKnownElr], [-1, undefined, [1, 2]])
   const led = changePartition(both, { recoveredLeader: 2 }, rules([1, 2]))

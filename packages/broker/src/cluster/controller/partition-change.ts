@@ -1,15 +1,15 @@
 /**
- * Computes the next state of one partition when replicas are added, are removed or lag: its ISR, its leader, its eligible leader replicas
- * (ELR, KIP-966) and last known ELR, its reassignment (KIP-455) and its epochs. Pure. `liveness-plans.ts`, `isr-plans.ts` and
- * `reassignment-plans.ts` build their plans with it.
+ * Pure functions that compute the next state of one partition when replicas are added, are removed or fall behind. The state consists of
+ * the ISR, the leader, the eligible leader replicas (ELR, KIP-966), the last known ELR, the reassignment (KIP-455) and the epochs.
+ * `liveness-plans.ts`, `isr-plans.ts` and `reassignment-plans.ts` build their plans with these functions.
  *
  * Invariants:
- * - A leader is in the ISR. A partition without a leader accepts no writes. The three sets are disjoint.
- * - A replica that leaves the ISR while fewer than `requiredInSync` remain joins the ELR. The high watermark does not advance until enough
- *   replicas are back, so this replica has every acknowledged record.
- * - Only brokers with a session count toward that minimum. After a crash of the whole cluster, the ISR still lists dead brokers.
- * - A replica that may have lost records in a crash is in doubt: it moves to the last known ELR, for as long as it would have been in the
- *   ELR. It leads only after the logs were compared (`replica-logs.ts`), or if there is no log to compare it with.
+ * - A leader is in the ISR. A partition without a leader accepts no writes. The ISR, the ELR and the last known ELR are disjoint.
+ * - A replica that leaves the ISR while fewer than `requiredInSync` members remain joins the ELR. The high watermark does not advance until
+ *   enough replicas are back, so this replica has every acknowledged record.
+ * - Only brokers with a session count toward that minimum, because the ISR still lists dead brokers after a crash of the whole cluster.
+ * - A replica that may have lost records in a crash is "in doubt". It moves to the last known ELR, and stays there for as long as it would
+ *   have stayed in the ELR. It leads only after the logs have been compared (`replica-logs.ts`), or if there is no log to compare it with.
  * - The change that adds the last target replica of a reassignment to the ISR also completes the reassignment.
  * - When a broker stops being a replica, the leader epoch is bumped, so that its stale requests are rejected.
  */
@@ -19,7 +19,7 @@ import { NO_LEADER, type PartitionImage, requiredInSync } from '@ottla/metadata'
 export interface ElectionRules {
   /** Whether the broker may lead or be in the ISR: it is alive, unfenced, and not shutting down. */
   readonly isEligible: (brokerId: number) => boolean
-  /** False for an eligible broker while a new controller waits for its session. */
+  /** Whether the broker has a session. An eligible broker may have none while a new controller is still waiting for it. */
   readonly hasSession: (brokerId: number) => boolean
   /** The topic's `min.insync.replicas`. */
   readonly minInSyncReplicas: number
@@ -36,11 +36,11 @@ export interface Assignment {
 }
 
 export interface PartitionChange {
-  /** If omitted, the assignment is unchanged. */
+  /** The new assignment. If omitted, the assignment is unchanged. */
   readonly assignment?: Assignment
   /** The new ISR. If omitted, the ISR is unchanged. */
   readonly isr?: readonly number[]
-  /** Replicas that have lost their data. They leave all three sets. */
+  /** The replicas that have lost their data. They are removed from the ISR, the ELR and the last known ELR. */
   readonly lost?: readonly number[]
   /** Replicas that may lack acknowledged records. They move from the ISR and the ELR to the last known ELR. */
   readonly doubted?: readonly number[]
@@ -51,20 +51,25 @@ export interface PartitionChange {
   readonly leader?: 'keep' | 'preferred' | 'renewed'
   /** The replica that the comparison of logs has chosen. It is elected if no member of the ISR or the ELR can lead. */
   readonly recoveredLeader?: number
-  /** For an unclean election: this replica is elected if no other can lead, although it may lack acknowledged records. */
+  /**
+   * The replica that an unclean election has chosen. It is elected if no other replica can lead, although it may lack acknowledged records.
+   */
   readonly uncleanLeader?: number
 }
 
 /**
- * The state of a new, empty partition. While the ISR is too small to commit a record, the other replicas lack nothing, and remain
- * electable: the only live replica may lose its disk.
+ * Returns the state of a new, empty partition. While the ISR is too small to commit a record, the other replicas cannot miss any committed
+ * record, so they remain electable. This matters if the only live replica loses its disk.
  */
 export function createdPartition(index: number, replicas: readonly number[], rules: ElectionRules): PartitionImage {
   const isr = replicas.filter(rules.isEligible)
   const isBelowMinimum = isr.length < requiredInSync({ replicas }, rules.minInSyncReplicas)
   const elr = rules.usesElr && isBelowMinimum ? replicas.filter((id) => !isr.includes(id)) : []
   const leader = isr[0] ?? NO_LEADER
-  assert(replicas.length > 0 && new Set(replicas).size === replicas.length, 'Each replica is on a different broker')
+  assert(
+    replicas.length > 0 && new Set(replicas).size === replicas.length,
+    'A partition must have at least one replica, and each replica must be on a different broker',
+  )
   return { index, replicas, isr, leader, leaderEpoch: 0, partitionEpoch: 0, ...(elr.length > 0 && { elr }) }
 }
 
@@ -83,12 +88,12 @@ export function changePartition(before: PartitionImage, change: PartitionChange,
   const isSameSets =
     sameSet(isr, before.isr) && sameSet(elr, elrOf(before)) && sameSet(lastKnownElr, lastKnownElrOf(before))
   if (!isLeaderChanged && isSameSets && isSameAssignment(assignment, assignmentOf(before))) return before
-  assert(leader === NO_LEADER || isr.includes(leader), 'The leader is in the ISR')
+  assert(leader === NO_LEADER || isr.includes(leader), 'The leader must be in the ISR')
   assert(
     isr.every((id) => assignment.replicas.includes(id)),
-    'Each ISR member is a replica',
+    'Each ISR member must be a replica',
   )
-  assert(!elr.some((id) => isr.includes(id)), 'No replica is in both the ISR and the ELR')
+  assert(!elr.some((id) => isr.includes(id)), 'A replica must not be in both the ISR and the ELR')
   return {
     index: before.index,
     replicas: assignment.replicas,
@@ -107,7 +112,7 @@ export function assignmentOf({ replicas, addingReplicas, removingReplicas }: Par
   return { replicas, adding: addingReplicas ?? [], removing: removingReplicas ?? [] }
 }
 
-/** The number of replicas; during a reassignment, of target replicas. */
+/** Returns the number of replicas, or the number of target replicas during a reassignment. */
 export function replicationFactorOf(partition: PartitionImage): number {
   return staying(assignmentOf(partition)).length
 }
@@ -134,7 +139,10 @@ function isComplete(assignment: Assignment, isr: readonly number[]): boolean {
   return staying(assignment).every((id) => isr.includes(id))
 }
 
-/** Whether this ISR can commit records, so that the other replicas stop being candidates. Until then the leader commits nothing. */
+/**
+ * Whether this ISR is large enough to commit records, in which case the replicas outside the ISR stop being leader candidates. With a
+ * smaller ISR, the leader commits nothing.
+ */
 function isEnough(isr: readonly number[], partition: PartitionImage, rules: ElectionRules): boolean {
   const live = isr.filter((id) => rules.isEligible(id) && rules.hasSession(id))
   return live.length >= (rules.usesElr ? requiredInSync(partition, rules.minInSyncReplicas) : 1)
@@ -158,8 +166,8 @@ export function possibleLeaders({ isr, elr = [], lastKnownElr = [] }: PartitionI
 }
 
 /**
- * Returns the same sets with a new partition epoch, which fences the leader's earlier requests. A request that is still in flight may list
- * a replica that has since lost records.
+ * Returns the partition with only its partition epoch bumped, which fences the leader's earlier requests. A request that is still in flight
+ * may list a replica that has since lost records.
  */
 export function withoutEarlierRequests(partition: PartitionImage): PartitionImage {
   return { ...partition, partitionEpoch: partition.partitionEpoch + 1 }
@@ -177,7 +185,7 @@ function nextSets(before: PartitionImage, change: PartitionChange, rules: Electi
   const wanted = (change.isr ?? before.isr).filter((id) => hasLog(id) && !doubted.includes(id))
   if (isEnough(wanted, before, rules)) return { isr: wanted, elr: [], lastKnownElr: [] }
   const outside = [...lastKnownElrOf(before), ...elrOf(before)]
-  // Ordered by when they left the ISR, so the leader is last.
+  // Sort the replicas by when they leave the ISR, so the leader comes last.
   const inSync = before.isr.toSorted((a, b) => Number(a === before.leader) - Number(b === before.leader))
   const candidates = [...outside, ...inSync].filter((id) => hasLog(id) && !wanted.includes(id))
   const isInDoubt = (id: number): boolean => doubted.includes(id) || lastKnownElrOf(before).includes(id)
@@ -204,12 +212,12 @@ function electLeader(
   const alone = eligible ?? onlyChoice(sets, live) ?? live.find((id) => id === change.recoveredLeader)
   if (alone !== undefined) return leadsAlone(alone, sets)
   const unclean = live.find((id) => id === change.uncleanLeader)
-  // The other sets are cleared: records that only their members have are discarded, so none of them may lead later.
+  // Clear the ELR and the last known ELR. Records that only their members have are now discarded, so those replicas must not lead later.
   if (unclean !== undefined) return { leader: unclean, isr: [unclean], elr: [], lastKnownElr: [] }
   return { ...sets, leader: NO_LEADER }
 }
 
-/** A replica in doubt that is the only candidate and the only live replica: there is no log to compare it with. */
+/** Returns the replica in doubt if it is the only candidate and the only live replica, because there is no other log to compare it with. */
 function onlyChoice({ isr, elr, lastKnownElr }: Sets, live: readonly number[]): number | undefined {
   const isOnly = isr.length === 0 && elr.length === 0 && live.length === 1 && sameSet(lastKnownElr, live)
   return isOnly ? live[0] : undefined

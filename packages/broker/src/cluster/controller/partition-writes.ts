@@ -1,4 +1,4 @@
-/** Turns changes of individual partitions into conditional writes of whole partitions documents. Pure. */
+/** Pure functions that turn changes of individual partitions into conditional writes of whole partitions documents. */
 import { assert } from '@ottla/base'
 import { type BrokerConfig, TopicConfig } from '@ottla/config'
 import {
@@ -38,18 +38,20 @@ export function editPartitions(image: MetadataImage, edit: PartitionEdit, only?:
   return sets
 }
 
-/** Brokers would ignore a change that does not bump the epochs, and stale requests of a former leader would be accepted. */
+/**
+ * Asserts that a change bumps the epochs. Otherwise brokers would ignore the change, and would accept stale requests from a former leader.
+ */
 function assertNext({ brokers }: MetadataImage, before: PartitionImage, next: PartitionImage): void {
   if (next === before) return
-  assert(next.index === before.index, 'A partition keeps its place in its document')
-  assert(next.partitionEpoch > before.partitionEpoch, 'Each change of a partition raises its epoch')
+  assert(next.index === before.index, 'A change must not alter the index of a partition')
+  assert(next.partitionEpoch > before.partitionEpoch, 'Every change of a partition must bump its partition epoch')
   const isLeaderChanged = next.leader !== before.leader
   assert(
     next.leaderEpoch >= before.leaderEpoch + (isLeaderChanged ? 1 : 0),
-    'Each new leader has a higher leader epoch',
+    'A new leader must have a higher leader epoch',
   )
   const areKnown = next.replicas.every((id) => brokers.has(id) || before.replicas.includes(id))
-  assert(areKnown, 'Only registered brokers get new replicas')
+  assert(areKnown, 'New replicas must be on registered brokers')
 }
 
 /** Collects the changes of one plan. A later change of a partition builds on an earlier one, because a request may list it twice. */
@@ -61,7 +63,7 @@ export class PartitionChanges {
     this.#image = image
   }
 
-  /** The partition with the changes so far; undefined if it does not exist. */
+  /** Returns the partition with the changes collected so far, or undefined if it does not exist. */
   get(topicId: Uuid, index: number): PartitionImage | undefined {
     return this.#changed.get(topicId)?.get(index) ?? partitionOf(this.#image, topicId, index)
   }
@@ -78,7 +80,9 @@ export class PartitionChanges {
 }
 
 export interface TopicRules extends ElectionRules {
-  /** `unclean.leader.election.enable`: prefers a leader that lacks acknowledged records to no leader. */
+  /**
+   * The value of `unclean.leader.election.enable`, which allows a replica that lacks acknowledged records to lead if no other replica can.
+   */
   readonly allowsUnclean: boolean
 }
 

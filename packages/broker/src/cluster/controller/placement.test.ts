@@ -9,7 +9,7 @@ import { type PlaceableBroker, placeableBroker, placeReplicas } from './placemen
 const broker = (id: number, rack: string | null = null, fenced = false): PlaceableBroker => ({ id, rack, fenced })
 const request = { count: 3, replicationFactor: 2, start: 0 }
 
-/** Ids are assigned to the racks in blocks. */
+/** Broker ids are assigned to the racks in consecutive blocks. */
 function racksOf(...sizes: number[]): PlaceableBroker[] {
   return sizes
     .flatMap((size, rack) => Array.from({ length: size }, () => `r${rack}`))
@@ -35,10 +35,10 @@ function assertEvenRounds(
   }
 }
 
-test('in clusters of common sizes, each round gives all brokers equal numbers of leaders and replicas, for every start', () => {
+test('in common cluster sizes, each placement round gives all brokers equally many leaders and replicas, for every start index', () => {
   for (const sizes of [[3], [4], [5], [6], [12], [2, 2], [3, 3], [2, 2, 2], [3, 3, 3], [4, 4, 4], [2, 2, 2, 2]]) {
     const brokers = racksOf(...sizes)
-    // After this many starts, the placements of leaders and followers repeat.
+    // After this many start indexes, the placements of leaders and followers repeat.
     const starts = brokers.length * sizes[0]! * Math.max(1, sizes[0]! - 1) * Math.max(1, sizes.length - 1)
     for (let start = 0; start < starts; start++) {
       for (const replicationFactor of [2, 3]) assertEvenRounds(brokers, { replicationFactor, start })
@@ -46,7 +46,7 @@ test('in clusters of common sizes, each round gives all brokers equal numbers of
   }
 })
 
-test('each round is balanced for any racks and machines of equal size', () => {
+test('each placement round is balanced if all racks and machines have the same size', () => {
   const upTo = (max: number) => fc.integer({ min: 1, max })
   const shapes = fc.record({ racks: upTo(4), machines: upTo(3), each: upTo(2), factor: upTo(5), start: fc.nat(30_000) })
   fc.assert(
@@ -79,7 +79,7 @@ test('with three racks of any sizes, the brokers of a rack differ by at most one
   )
 })
 
-test('a leader has each broker of the other racks as its first follower, over rounds and over starts', () => {
+test('across rounds and start indexes, every broker of the other racks becomes the first follower of each leader', () => {
   const brokers = racksOf(3, 3, 3)
   const rounds = placeReplicas(brokers, { count: 6 * 9, replicationFactor: 3, start: 4 })
   const topics = Array.from({ length: 6 * 9 }, (_, start) =>
@@ -91,14 +91,14 @@ test('a leader has each broker of the other racks as its first follower, over ro
   }
 })
 
-test('with unequal racks or a fenced broker, no broker takes over more than half of the leaderships of another', () => {
+test('with unequal racks or a fenced broker, no broker takes over more than half of a failed broker’s leaderships', () => {
   const withFenced = racksOf(2, 2, 2).map((one) => ({ ...one, fenced: one.id === 0 }))
   for (const brokers of [racksOf(3, 2, 2), withFenced]) {
     const count = 12 * brokers.filter(({ fenced }) => !fenced).length
     for (let start = 0; start < 120; start++) {
       const placed = placeReplicas(brokers, { count, replicationFactor: 3, start })
       for (const same of Map.groupBy(placed, ([leader, second]) => `${leader} ${second}`).values()) {
-        assert.ok(same.length <= 6, `start ${start}: ${same.length} of 12 like ${same[0]}`)
+        assert.ok(same.length <= 6, `start index ${start}: ${same.length} of 12 placements are like ${same[0]}`)
       }
     }
   }
@@ -124,7 +124,7 @@ test('the second round shifts the followers, so that the load of a failed broker
   ])
 })
 
-test('added partitions balance the leaders and replicas of the topic, for any start', () => {
+test('added partitions keep the leaders and replicas of the topic balanced, for any start index', () => {
   const brokers = racksOf(2, 2, 2)
   fc.assert(
     fc.property(fc.integer({ min: 1, max: 11 }), fc.nat(6000), fc.nat(6000), (count, first, second) => {
@@ -134,13 +134,13 @@ test('added partitions balance the leaders and replicas of the topic, for any st
         ...placeReplicas(brokers, { existing, count: 12 - count, replicationFactor: 3, start: second }),
       ]
       assert.equal(rangeOf(heldBy(brokers, leadersOf(all))), 0)
-      // After a partial round, a broker that has yet to lead may have its share of replicas already.
+      // After a partial round, a broker that leads no partition yet may already have its full share of replicas.
       assert.ok(rangeOf(heldBy(brokers, all.flat())) <= (count === 6 ? 0 : 2))
     }),
   )
 })
 
-test('no rack holds two replicas while another holds none', () => {
+test('no rack holds two replicas of a partition while another rack holds none', () => {
   const brokers = [broker(1, 'a'), broker(2, 'a'), broker(3, 'b'), broker(4, 'b')]
   for (const replicas of placeReplicas(brokers, { ...request, count: 12 })) {
     assert.equal(new Set(replicas.map((id) => (id < 3 ? 'a' : 'b'))).size, 2)
@@ -171,7 +171,7 @@ test('replicas are spread evenly over different machines without any configurati
   assert.deepEqual(new Set(held), new Set([30]))
 })
 
-test('uses the machine that the registered incarnation has reported, not an earlier one', () => {
+test('placement uses the machine that the broker’s current incarnation reported, not that of an earlier incarnation', () => {
   const machineAfter = (incarnation: string): string | undefined => {
     const value = encodeSupports({ incarnation, ranges: new Map(), machine: 'm' })
     const image = applyRevision(clusterImage([{}]), 21, [{ key: supportsKey(2), value, revision: 21 }])
@@ -181,7 +181,7 @@ test('uses the machine that the registered incarnation has reported, not an earl
   assert.equal(machineAfter('another'), undefined)
 })
 
-test('brokers that report no machine are placed as if each had its own', () => {
+test('brokers that report no machine are treated as if each ran on a separate machine', () => {
   const told = [1, 2, 3, 4].map((id) => ({ ...broker(id), machine: `m${9 - id}` }))
   const untold = [1, 2, 3, 4].map((id) => broker(id))
   const mixed = [{ ...broker(1), machine: 'm' }, { ...broker(2), machine: 'm' }, broker(3)]
@@ -190,7 +190,7 @@ test('brokers that report no machine are placed as if each had its own', () => {
   for (const replicas of placeReplicas(mixed, { ...request, count: 12 })) assert.ok(replicas.includes(3))
 })
 
-test('for any racks of machines, replicas share a machine or a rack only if there are too few', () => {
+test('replicas of a partition share a machine or a rack only if there are too few machines or racks', () => {
   const machines = fc.array(
     fc.record({ rack: fc.constantFrom('a', 'b', 'c'), brokers: fc.integer({ min: 1, max: 3 }) }),
     {
@@ -215,14 +215,14 @@ test('for any racks of machines, replicas share a machine or a rack only if ther
   )
 })
 
-test('a fenced broker never leads and is chosen last', () => {
+test('a fenced broker is never placed as the leader, and is the last choice for a follower', () => {
   const brokers = [broker(1, 'a', true), broker(2, 'b'), broker(3, 'c')]
   for (const [leader, second] of placeReplicas(brokers, { ...request, count: 9, replicationFactor: 3 })) {
     assert.ok(leader !== 1 && second !== 1)
   }
 })
 
-test('for any brokers, replicas are distinct and leaders differ by at most one partition', () => {
+test('for any set of brokers, a partition’s replicas are distinct and the brokers’ leader counts differ by at most one', () => {
   const brokers = fc.uniqueArray(
     fc.record({ id: fc.nat(50), rack: fc.constantFrom(null, 'a', 'b'), fenced: fc.constant(false) }),
     {

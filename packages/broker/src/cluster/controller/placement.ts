@@ -1,21 +1,26 @@
 /**
- * Places replicas on brokers: leaders round robin, followers spread over machines and racks. Pure: the caller supplies the random start.
+ * Places replicas on brokers. Leaders are assigned round robin, and followers are spread over machines and racks. The functions are pure,
+ * because the caller supplies the random start index.
  *
  * Replicas share a machine only if there are too few machines, and a rack only if there are too few racks. If all brokers are in one rack,
  * or none has a rack, machines are treated as racks.
  *
- * Brokers are arranged in a ring in which racks alternate, and partitions are placed in rounds of one for each broker. Each replica goes to
- * the allowed broker with the fewest replicas of the topic so far. Ties are broken by an order that is the same for each leader, relative
- * to its position in the ring. So with racks of equal size, a full round gives each broker the same number of leaders and replicas. That
- * order shifts with each round, and the followers of a leader take turns as the second replica, so that the leaderships of a failed broker
- * are spread out. With unequal racks they are spread less evenly, because balanced replica counts take precedence. A fenced broker (which
- * may return) is chosen only when no unfenced one is left, and never as the leader.
+ * Brokers are arranged in a ring in which racks alternate. Partitions are placed in rounds, and each round has one partition per broker.
+ * Each replica goes to the allowed broker with the fewest replicas of the topic so far. Ties are broken by an order that is the same for
+ * each leader, relative to its position in the ring. With racks of equal size, a full round therefore gives each broker the same number of
+ * leaders and replicas. The tie-break order shifts with each round, and the followers of a leader take turns as the second replica, so that
+ * the leaderships of a failed broker are spread over the other brokers. With unequal racks they are spread less evenly, because balanced
+ * replica counts take precedence. A fenced broker, which may come back, is chosen only if no unfenced broker is left, and never as the
+ * leader.
  */
 import { assert, getOrInsert } from '@ottla/base'
 import { isEligible, type MetadataImage } from '@ottla/metadata'
 import { isCordoned } from './cordoned-brokers.ts'
 
-/** Added partitions are balanced against this many of the topic's last rounds, so that their cost does not grow with the topic. */
+/**
+ * When partitions are added, only this many of the topic's most recent placement rounds are considered for balancing, so that the cost does
+ * not grow with the size of the topic.
+ */
 const EXISTING_ROUNDS_MAX = 32
 
 export interface PlaceableBroker {
@@ -31,7 +36,10 @@ export interface PlacementRequest {
   readonly existing?: readonly (readonly number[])[]
   readonly count: number
   readonly replicationFactor: number
-  /** Any non-negative integer. It selects the first leader, and by how many rounds its followers are shifted. */
+  /**
+   * The start index, which can be any non-negative integer. It selects the first leader, and the number of rounds by which its followers
+   * are shifted.
+   */
   readonly start: number
 }
 
@@ -41,7 +49,8 @@ export function placeableBrokers(image: MetadataImage): PlaceableBroker[] {
 }
 
 /**
- * Returns null if the broker is not registered. A stopping broker is treated as fenced, because it would not hand over a new leadership.
+ * Returns null if the broker is not registered. A stopping broker is treated as fenced, because it would not hand over a leadership that it
+ * received during its shutdown.
  */
 export function placeableBroker(image: MetadataImage, id: number): PlaceableBroker | null {
   const broker = image.brokers.get(id)
@@ -56,8 +65,8 @@ export function placeReplicas(brokers: readonly PlaceableBroker[], request: Plac
   const all = withMachinesAsRacks(brokers)
   const circle = alternateRacks(all.filter((broker) => !broker.fenced))
   const fenced = all.filter((broker) => broker.fenced)
-  assert(circle.length > 0, 'Placement needs a broker that is not fenced')
-  assert(request.replicationFactor <= all.length, 'Placement needs a broker for each replica')
+  assert(circle.length > 0, 'Replica placement requires at least one unfenced broker')
+  assert(request.replicationFactor <= all.length, 'The replication factor must not exceed the number of brokers')
   const { count, replicationFactor, start } = request
   const rounds = Math.floor((request.existing?.length ?? 0) / circle.length)
   const existing = request.existing?.slice(Math.max(0, rounds - EXISTING_ROUNDS_MAX) * circle.length) ?? []
@@ -75,7 +84,8 @@ export function placeReplicas(brokers: readonly PlaceableBroker[], request: Plac
         candidates: [...followerOrder(leader, circle, shift), ...fenced],
       }
     })
-    // All second replicas of the round are placed first, then all third ones. With equal racks, each pass gives each broker one replica.
+    // Place the second replica of every partition in the round first, then the third, and so on. With racks of equal size, each pass gives
+    // each broker one replica.
     for (let size = 1; size < replicationFactor; size++) {
       for (const { replicas, candidates } of round) {
         const left = candidates.filter((broker) => !replicas.includes(broker))
@@ -87,7 +97,7 @@ export function placeReplicas(brokers: readonly PlaceableBroker[], request: Plac
   return placed
 }
 
-/** For each leader, how often each broker is the second replica, which takes over if the leader fails. */
+/** Counts, for each leader, how often each broker is the second replica, which takes over if the leader fails. */
 class Successors {
   readonly #byLeader = new Map<number, Tally>()
 
@@ -97,7 +107,10 @@ class Successors {
     }
   }
 
-  /** Reorders the replicas: the second is the follower that has least often been second for this leader, in another rack if possible. */
+  /**
+   * Reorders the replicas so that the second replica is the follower that has least often been second for this leader, preferring a
+   * follower in another rack.
+   */
   ordered(replicas: readonly PlaceableBroker[]): readonly PlaceableBroker[] {
     const [leader, ...followers] = replicas
     if (leader === undefined || followers.length === 0) return replicas
@@ -146,7 +159,9 @@ function turned<Item>(items: readonly Item[], by: number): readonly Item[] {
   return [...items.slice(first), ...items.slice(0, first)]
 }
 
-/** Returns the ids of up to `count` candidates, preferring earlier ones where machines and racks leave a choice. */
+/**
+ * Returns the ids of up to `count` candidates, spread over machines and racks. Among equally good candidates, earlier ones are preferred.
+ */
 export function spreadOverRacks(
   candidates: readonly PlaceableBroker[],
   { beside, count }: { beside: readonly PlaceableBroker[]; count: number },
@@ -160,7 +175,8 @@ export function spreadOverRacks(
 }
 
 /**
- * The candidates that share the fewest machines with the replicas, and then the fewest racks. Includes fenced ones only if all are fenced.
+ * Returns the candidates that share the fewest machines with the existing replicas, and among those the fewest racks. Fenced candidates are
+ * included only if all candidates are fenced.
  */
 function bestSpread(candidates: readonly PlaceableBroker[], replicas: readonly PlaceableBroker[]): PlaceableBroker[] {
   const unfenced = candidates.filter((broker) => !broker.fenced)
@@ -176,7 +192,7 @@ function lowest(brokers: readonly PlaceableBroker[], costOf: (broker: PlaceableB
   return brokers.filter((_, i) => costs[i] === least)
 }
 
-/** Returns the brokers unchanged if there are several racks, or if no two brokers share a machine. */
+/** Treats each machine as a rack. Returns the brokers unchanged if there are several racks, or if no two brokers share a machine. */
 function withMachinesAsRacks(brokers: readonly PlaceableBroker[]): readonly PlaceableBroker[] {
   const machines = Map.groupBy(brokers, ({ id, machine }) => machine ?? id)
   if (machines.size === brokers.length || new Set(brokers.map(({ rack }) => rack)).size > 1) return brokers
@@ -200,7 +216,7 @@ function alternateMachines(brokers: readonly PlaceableBroker[]): PlaceableBroker
   return columnsOf([...Map.groupBy(brokers, ({ id, machine }) => machine ?? id).values()])
 }
 
-/** The first broker of each rack, then the second of each, and so on. */
+/** Interleaves the racks: returns the first broker of each rack, then the second broker of each rack, and so on. */
 function columnsOf(racks: readonly (readonly PlaceableBroker[])[]): PlaceableBroker[] {
   const deepest = Math.max(0, ...racks.map((members) => members.length))
   return Array.from({ length: deepest }, (_, column) => racks.flatMap((members) => members[column] ?? [])).flat()

@@ -1,4 +1,4 @@
-/** The result of a planner, and the packing of plans into commits within the limits of the store. Pure. */
+/** Defines the result of a planner, and packs plans into commits within the limits of the metadata store. The functions are pure. */
 import { assert } from '@ottla/base'
 import {
   type ChangeSet,
@@ -9,9 +9,12 @@ import {
 } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'
 
-/** A command that passed all checks: the changes in order, and the outcome once all of them are committed. */
+/**
+ * The plan for a command that has passed all checks. It contains the changes in order, and the outcome to return once all of them are
+ * committed.
+ */
 export interface Plan<Success> {
-  /** Usually one set; none if there is nothing to change; several if the changes do not fit into one commit. */
+  /** The change sets. There is usually one, none if nothing changes, and several if the changes do not fit into one commit. */
   readonly sets: readonly ChangeSet[]
   readonly success: Success
 }
@@ -41,7 +44,7 @@ export function pack(plans: readonly (readonly ChangeSet[])[]): PackedCommit[] {
   const commits: { set: ChangeSet; finishes: number[] }[] = []
   for (const [i, sets] of plans.entries()) {
     for (const set of sets) {
-      assert(fits(set), 'A change set fits into a commit')
+      assert(fits(set), 'A change set must fit into one commit')
       const last = commits.at(-1)
       const joined = last === undefined || overlap(last.set, set) ? null : join(last.set, set)
       if (last !== undefined && joined !== null && fits(joined)) last.set = joined
@@ -52,7 +55,10 @@ export function pack(plans: readonly (readonly ChangeSet[])[]): PackedCommit[] {
   return commits
 }
 
-/** Splits order-independent changes into sets that fit into a commit. Each key is compared in the commit that writes it. */
+/**
+ * Splits order-independent changes into sets that each fit into a commit. The revision check of a key stays in the commit that writes the
+ * key.
+ */
 export function cut({ ifRevision, puts, deletes }: ChangeSet): ChangeSet[] {
   const compared = new Map(ifRevision.map((compare) => [compare.key, [compare]]))
   const single: ChangeSet[] = [
@@ -67,7 +73,8 @@ function fits(set: ChangeSet): boolean {
 }
 
 /**
- * A commit may write a key only once. If the sets are committed separately, the second conflicts, because the first changes the revision.
+ * Whether two sets write the same key, which one commit must not do. If the sets are committed separately, the second commit conflicts,
+ * because the first has changed the key's revision.
  */
 function overlap(first: ChangeSet, second: ChangeSet): boolean {
   const written = new Set(writtenKeys(first))

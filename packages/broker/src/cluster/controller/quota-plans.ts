@@ -1,4 +1,4 @@
-/** Changes client quotas, with Kafka's checks and errors. Pure. */
+/** Pure functions that plan changes of client quotas, with the same checks and errors as Kafka. */
 
 import { encodeQuotas, type MetadataImage, quotasKey } from '@ottla/metadata'
 import {
@@ -17,7 +17,7 @@ const FRACTIONS: ReadonlySet<string> = new Set(['request_percentage', 'controlle
 const INT64_MAX = 2 ** 63
 /** The maximum connection rate. As in Kafka, it means unlimited. */
 const INT32_MAX = 2 ** 31 - 1
-/** Kafka accepts rounding errors of this size in an integer. */
+/** Like Kafka, accept a value as an integer if it has a rounding error of at most this size. */
 const ROUNDING = 1e-6
 
 /** Returns one plan for each alteration. Each alteration is atomic. */

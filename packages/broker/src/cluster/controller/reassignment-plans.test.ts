@@ -51,7 +51,7 @@ function seen(image: MetadataImage) {
 
 const settled = { adding: [], removing: [] }
 
-test('adding and removing replicas coexist until the target is in sync; then the old ones are removed and the leader moves', () => {
+test('a reassignment keeps old and new replicas until the target is in sync, then removes the old replicas and moves the leader', () => {
   const begun = reassign(imageOf(), [4, 5, 1])
   assert.deepEqual(seen(begun), {
     replicas: [4, 5, 1, 2, 3],
@@ -72,7 +72,7 @@ test('adding and removing replicas coexist until the target is in sync; then the
   })
 })
 
-test('the target keeps its order; added and removed replicas are listed by id', () => {
+test('the target replicas keep their order, and the adding and removing replicas are sorted by broker id', () => {
   const begun = reassign(imageOf({ replicas: [3, 2, 1] }), [5, 4])
   assert.deepEqual(seen(begun), {
     replicas: [5, 4, 1, 2, 3],
@@ -95,7 +95,7 @@ test('a removed leader is replaced by the first target replica, in a new epoch',
   })
 })
 
-test('reordering replicas completes immediately, and removing some needs only the remaining ones in sync', () => {
+test('reordering replicas completes immediately, and removing replicas completes once the remaining replicas are in sync', () => {
   assert.deepEqual(seen(reassign(imageOf(), [3, 2, 1])), {
     replicas: [3, 2, 1],
     isr: [1, 2, 3],
@@ -147,7 +147,7 @@ test('a cancellation restores the original replicas, and removes the added ones 
   })
 })
 
-test('a second reassignment starts from the original replicas, and removes added ones that are no longer targets', () => {
+test('a second reassignment starts from the original replicas, and drops adding replicas that are not in the new target', () => {
   const half = inSync(reassign(imageOf(), [4, 5, 1]), [1, 2, 3, 4])
   const again = reassign(half, [5, 2, 1])
   assert.deepEqual(seen(again), {
@@ -168,7 +168,7 @@ test('a cancellation is rejected if only added replicas have all records, even i
   }
 })
 
-test('without a leader no replica is removed immediately, because it may have the last copy of some records', () => {
+test('a leaderless partition loses no replica immediately, because that replica may have the last copy of some records', () => {
   const moving = { replicas: [2, 1], isr: [], leader: -1, addingReplicas: [2], removingReplicas: [1] }
   for (const elr of [{}, { elr: [1] }]) {
     assert.equal(refusal(imageOf({ ...moving, ...elr }), null), 'INVALID_REPLICA_ASSIGNMENT')
@@ -177,7 +177,7 @@ test('without a leader no replica is removed immediately, because it may have th
   assert.deepEqual(seen(reassign(imageOf(moving), [2, 3])).replicas, [2, 3, 1])
 })
 
-test('an electable added replica is removed only when the target is in sync, because the leader may lose its disk', () => {
+test('an electable adding replica is removed only once the target is in sync, because the leader may lose its disk', () => {
   const moving = { replicas: [2, 3, 1], isr: [3], elr: [2], leader: 3, addingReplicas: [2] }
   for (const target of [[3, 1], null]) {
     const again = reassign(imageOf(moving), target)
@@ -201,7 +201,7 @@ test('a reassignment to the current replicas changes nothing', () => {
   assert.equal(reassign(begun, [4, 2, 3]), begun)
 })
 
-test('rejects invalid reassignments, in the same order as Kafka', () => {
+test('rejects invalid reassignments, and runs the checks in the same order as Kafka', () => {
   const image = imageOf()
   assert.equal(refusal(image, [4, 5], true, 'u'), 'UNKNOWN_TOPIC_OR_PARTITION')
   assert.equal(refusal(image, [4, 5], true, 't', 1), 'UNKNOWN_TOPIC_OR_PARTITION')
@@ -213,13 +213,13 @@ test('rejects invalid reassignments, in the same order as Kafka', () => {
   assert.equal(refusal(image, null), 'NO_REASSIGNMENT_IN_PROGRESS')
 })
 
-test('the replication factor is that of the reassignment in progress', () => {
+test('during a reassignment, the replication factor is the number of target replicas', () => {
   const begun = reassign(imageOf(), [4, 5])
   assert.equal(refusal(begun, [3, 5], false), null)
   assert.equal(refusal(begun, [3, 5, 1], false), 'INVALID_REPLICATION_FACTOR')
 })
 
-test('the last replica that has all records is not removed before others have them', () => {
+test('the last replica that has all records is not removed until other replicas have caught up', () => {
   const moving = imageOf({ replicas: [4, 1], isr: [4], leader: 4, addingReplicas: [4], removingReplicas: [1] })
   assert.equal(refusal(moving, null), 'INVALID_REPLICA_ASSIGNMENT', 'cancelling would need an unclean election')
   assert.equal(refusal(moving, [2, 3]), 'INVALID_REPLICA_ASSIGNMENT')
@@ -240,7 +240,7 @@ test('a fenced broker may be a target, and the reassignment waits until it is in
   assert.deepEqual(seen(begun).adding, [4])
 })
 
-test('rejects more replicas than fit in a partitions document', () => {
+test('rejects a reassignment with more replicas than fit in a partitions document', () => {
   const ids = Array.from({ length: 200 }, (_, i) => 1000 + i)
   assert.equal(refusal(clusterImage([{}], { brokers: [1, 2, 3, ...ids] }), ids), 'INVALID_REPLICA_ASSIGNMENT')
 })

@@ -1,11 +1,11 @@
 /**
- * Starts and cancels reassignments (KIP-455). Pure. Starting one only records the adding and removing replicas. `partition-change.ts`
- * completes it with the change that adds the last target replica to the ISR.
+ * Pure functions that start and cancel reassignments (KIP-455). Starting a reassignment only records the adding and removing replicas.
+ * `partition-change.ts` completes it with the change that adds the last target replica to the ISR.
  *
- * A second reassignment of a partition starts from the replicas before the first one. An adding replica of the first that is not a target
- * of the second is removed immediately; the others continue. (Kafka treats an adding replica of the first as an original replica.) An
- * adding replica that is electable (ELR, last known ELR) stays until the target is in sync: the ISR is then so small that it may have the
- * last copy of some records.
+ * A second reassignment of a partition starts from the replicas that the partition had before the first reassignment. An adding replica of
+ * the first reassignment is removed immediately unless it is also a target of the second. (Kafka instead treats it as an original replica.)
+ * As an exception, an adding replica that is electable (in the ELR or the last known ELR) stays until the target is in sync, because the
+ * ISR is then so small that this replica may have the last copy of some records.
  */
 
 import type { BrokerConfig } from '@ottla/config'
@@ -36,7 +36,9 @@ import {
 import { electionRules, PartitionChanges } from './partition-writes.ts'
 import { attempt, type Plan } from './plan.ts'
 
-/** The partitions under reassignment among `asked`, or among all if that is null. Unknown partitions are omitted. */
+/**
+ * Returns the ongoing reassignments of the partitions in `asked`, or of all partitions if `asked` is null. Unknown partitions are omitted.
+ */
 export function runningReassignments(
   image: MetadataImage,
   asked: readonly { readonly topic: string; readonly index: number }[] | null,
@@ -122,8 +124,9 @@ function checkFactor(partition: PartitionImage, target: readonly number[]): void
 }
 
 /**
- * Throws INVALID_REPLICA_ASSIGNMENT if the change would immediately remove a replica that may have the only copy of some records: while the
- * partition has no leader, or if no in-sync replica would remain. Unlike in Kafka, `unclean.leader.election.enable` has no effect here.
+ * Throws INVALID_REPLICA_ASSIGNMENT if the change would immediately remove a replica that may have the only copy of some records. That is
+ * the case if the partition has no leader, or if no in-sync replica would remain. Unlike in Kafka, `unclean.leader.election.enable` has no
+ * effect here.
  */
 function checkLeaving({ leader, replicas, isr }: PartitionImage, next: Assignment): void {
   const leaving = replicas.filter((id) => !next.replicas.includes(id))
@@ -134,7 +137,7 @@ function checkLeaving({ leader, replicas, isr }: PartitionImage, next: Assignmen
     )
   }
   if (isr.some((id) => next.replicas.includes(id))) return
-  throw badAssignment(`No in-sync replica would remain: ${isr.join(', ')} would be removed`)
+  throw badAssignment(`Cannot change the assignment: it would remove all in-sync replicas (${isr.join(', ')})`)
 }
 
 function fitting(partition: PartitionImage): PartitionImage {

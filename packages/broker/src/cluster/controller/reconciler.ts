@@ -22,14 +22,14 @@ export interface ReconcilerOptions extends ElectionSchedulerOptions {
   readonly inTurn: <Result>(operation: () => Promise<Result>) => Promise<Result>
 }
 
-/** The maximum number of commits with an unknown outcome in one round, after which other operations may run. */
+/** The maximum number of commits with an unknown outcome in one reconciliation round. After that, other operations get a chance to run. */
 const UNKNOWN_MAX = 2
 
 export class Reconciler {
   readonly #options: ReconcilerOptions
-  /** Whether a session timeout has passed since the election. A broker that has had no session key since then is dead. */
+  /** Whether a session timeout has passed since the election. From then on, a broker that has not had a session key is considered dead. */
   #isGraceOver = false
-  /** The latest image that needed no change; null if the next round is due regardless of the image. */
+  /** The latest image that needed no changes, or null if the next reconciliation must run regardless of the image. */
   #reconciled: MetadataImage | null = null
   readonly #elections: ElectionScheduler
 
@@ -68,8 +68,8 @@ export class Reconciler {
   }
 
   /**
-   * Commits the changes of `planLiveness` step by step, until it returns none. Called from the operation queue. Returns false if the store
-   * is unavailable, or rejects writes (a full etcd).
+   * Commits the changes of `planLiveness` step by step, until it returns no more changes. Called from the operation queue. Returns false if
+   * the store is unavailable or rejects writes, as etcd does when it is full.
    */
   async reconcile(): Promise<boolean> {
     const { writer, watcher, epoch } = this.#options
@@ -108,7 +108,7 @@ export class Reconciler {
     }
   }
 
-  /** Other operations may run between two attempts. */
+  /** Retries the reconciliation after a failure. Other operations may run between two attempts. */
   async #reconcileWithRetry(): Promise<void> {
     const { timers, inTurn, stopping } = this.#options
     while (!(await inTurn(() => this.reconcile()))) await timers.sleep(STORE_RETRY_BACKOFF_MS, { signal: stopping })

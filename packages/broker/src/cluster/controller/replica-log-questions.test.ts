@@ -58,7 +58,7 @@ async function fixture(...answers: Answer[]) {
     time,
     state,
     other,
-    /** The state of broker 2, and when it became known. */
+    /** The reported log state of broker 2, and the time at which it was received. */
     async ask(runMs: number): Promise<unknown> {
       const [known, ...more] = await this.answers([QUESTION], runMs)
       assert.ok(known !== undefined, `no response within ${runMs} ms`)
@@ -87,7 +87,7 @@ test('a broker reports the start and end offsets of its replica, and the epoch o
   assert.deepEqual(await w.ask(50), { startOffset: 3, endOffset: 9, lastEpoch: 2 })
 })
 
-test('an earlier version returns the epoch of the partition, so the epoch of its last record is unknown', async () => {
+test('the epoch of the last record is treated as unknown if a broker of an earlier version returns the partition’s epoch', async () => {
   const w = await fixture({ start: 3, end: 9, epoch: EPOCH })
   assert.deepEqual(await w.ask(50), { startOffset: 3, endOffset: 9, lastEpoch: null })
 })
@@ -99,13 +99,13 @@ for (const [what, first] of [
   ['a broker that does not know the leader epoch yet', 'UNKNOWN_LEADER_EPOCH'],
   ['a log that is being reopened after a failure', 'KAFKA_STORAGE_ERROR'],
 ] as const) {
-  test(`${what}: the query is retried`, async () => {
+  test(`retries the query for ${what}`, async () => {
     const w = await fixture(first, { start: 0, end: 9, epoch: 2 })
     assert.deepEqual(await w.ask(2500), { startOffset: 0, endOffset: 9, lastEpoch: 2 })
   })
 }
 
-test('a broker that never responds, or only reports a failed log, delays the others until the deadline', async () => {
+test('the query waits until its deadline for a broker that never responds or only reports a failed log', async () => {
   assert.equal(await (await fixture(null)).ask(12_000), 'silent')
   assert.equal(await (await fixture('KAFKA_STORAGE_ERROR')).ask(9000), 'failed')
 })
@@ -118,7 +118,7 @@ test('a fenced broker is no longer queried', async () => {
   assert.equal(await w.ask(700), 'silent')
 })
 
-test('a partition does not wait for a broker that has no replica of it', async () => {
+test('the query for a partition does not wait for a broker that has no replica of that partition', async () => {
   const w = await fixture(null)
   const own = { ...QUESTION, index: 1, brokerIds: [1], brokerEpochs: [11] }
   const all = await w.answers([QUESTION, own], 50)
@@ -136,7 +136,7 @@ test('a broker with a failed log is queried with increasing backoff, on one conn
   assert.ok(count('ListOffsets') < 30, `${count('ListOffsets')} requests`)
 })
 
-test('a broker that treats this one as a client is queried on a new connection', async () => {
+test('reconnects before it retries the query if the other broker did not recognize the caller as a broker', async () => {
   const w = await fixture('TOPIC_AUTHORIZATION_FAILED', { start: 0, end: 9, epoch: 2 })
   assert.deepEqual(await w.ask(2500), { startOffset: 0, endOffset: 9, lastEpoch: 2 })
   assert.equal(w.other.asked.filter(({ name }) => name === 'ApiVersions').length, 2)

@@ -1,12 +1,13 @@
 /**
- * Queries live brokers for the state of their replicas of leaderless partitions, to compare the logs (`replica-logs.ts`).
+ * Queries live brokers for the state of their replicas of leaderless partitions, so that the logs can be compared (`replica-logs.ts`).
  *
- * The query is ListOffsets with the debugging replica id, which a broker also serves for replicas that do not lead. For the latest offset
- * it returns the leader epoch of the last record. A broker of an earlier version returns the partition's leader epoch. No record has that
- * epoch, because the partition has no leader in it.
+ * The query is a ListOffsets request with the debugging replica id, which a broker also serves for replicas that are not the leader. With
+ * the latest offset, the broker returns the leader epoch of the last record. A broker of an earlier version returns the partition's current
+ * leader epoch instead. No record can have that epoch, because the partition has no leader in that epoch.
  *
- * The query to an unresponsive broker is retried until the deadline, or until the broker is fenced. So a lost response, a short stall or a
- * log that is being reopened costs time, but not this replica's records. Only partitions with a replica on that broker wait for it.
+ * The query to an unresponsive broker is retried until the deadline, or until the broker is fenced. A lost response, a short stall or a log
+ * that is being reopened therefore delays the election, but does not discard this replica's records. Only partitions with a replica on that
+ * broker wait for it.
  */
 import { type Deferred, deferred } from '@ottla/base'
 import type { Network } from '@ottla/base/network'
@@ -30,10 +31,10 @@ export interface ReplicaQuestion {
 
 export interface ReplicaLogQuestionsOptions {
   readonly brokerId: number
-  /** The state of this broker's own replica; undefined while it is unknown. */
+  /** Returns the state of this broker's own replica, or undefined if the state is not known yet. */
   readonly own: (question: ReplicaQuestion) => ReplicaLog | 'failed' | undefined
   readonly image: () => MetadataImage
-  /** `inter.broker.listener.name` */
+  /** Returns the value of `inter.broker.listener.name`. */
   readonly listener: () => string
   readonly network: Network
   readonly clock: Clock
@@ -44,7 +45,7 @@ export interface ReplicaLogQuestionsOptions {
 const DEBUG_REPLICA = -2
 const LATEST = -1
 const EARLIEST = -2
-/** The first version with leader epochs. */
+/** The first ListOffsets version that has leader epochs. */
 const VERSION_MIN = 4
 /** The maximum number of partitions in one request. */
 const PARTITIONS_MAX = 1000
@@ -106,7 +107,7 @@ export class ReplicaLogQuestions {
         if (brokerId !== this.#options.brokerId) connection ??= await this.#connect(brokerId, signal)
         left = await this.#askOnce(brokerId, left, { connection, answers, signal })
       } catch {
-        // Without a response the states are unchanged.
+        // If there is no response, the replica states remain unchanged.
         await connection?.[Symbol.asyncDispose]()
         connection = null
       }
@@ -117,7 +118,7 @@ export class ReplicaLogQuestions {
     await connection?.[Symbol.asyncDispose]()
   }
 
-  /** Returns the queries to retry. */
+  /** Queries the broker once, and returns the queries that must be retried. */
   async #askOnce(
     brokerId: number,
     questions: readonly ReplicaQuestion[],
@@ -159,7 +160,7 @@ export class ReplicaLogQuestions {
   }
 }
 
-/** The state of each partition, until all its replicas have responded. */
+/** Collects the replica states of each partition until all its replicas have responded. */
 class Answers {
   readonly #open = new Map<string, ReplicaStates & { states: Map<number, ReplicaState>; asked: Set<number> }>()
   #complete = new Map<string, ReplicaStates>()
@@ -253,7 +254,8 @@ function stateOf(
   const [start, end] = [starts.get(key), ends.get(key)]
   if (start === undefined || end === undefined) return 'silent'
   const error = [start, end].map(({ errorCode }) => errorName(errorCode)).find((name) => name !== 'NONE')
-  // The connection was opened before this broker knew that the peer has an authorizer, so it carried no proof (peer-network.ts).
+  // The connection was opened before this broker knew that the peer has an authorizer, so this broker sent no proof of its identity
+  // (peer-network.ts).
   if (error === 'TOPIC_AUTHORIZATION_FAILED') throw new ProtocolError(error)
   // The broker does not know this epoch yet, or is opening or truncating the log, so a retry will soon succeed.
   if (error !== undefined) return error === 'KAFKA_STORAGE_ERROR' ? 'failed' : 'silent'

@@ -8,7 +8,7 @@ const log = (endOffset: number, lastEpoch: number | null = 5, startOffset = 0): 
 }
 const EMPTY = log(0, null)
 
-/** The states of brokers 1, 2, …, which are the replicas in this order. */
+/** The log states of brokers 1, 2, …, which are the replicas of the partition in this order. */
 function elected(states: readonly ReplicaState[], fields: Partial<PartitionImage> = {}): number | undefined {
   const replicas = states.map((_, i) => i + 1)
   const base = { index: 0, replicas, isr: [], leader: -1, leaderEpoch: 6, partitionEpoch: 1, ...fields }
@@ -16,20 +16,28 @@ function elected(states: readonly ReplicaState[], fields: Partial<PartitionImage
 }
 
 const ROWS: readonly (readonly [promise: string, states: readonly ReplicaState[], expected: number | undefined])[] = [
-  ['the longest log leads', [log(7), log(9), log(8)], 2],
-  ['a later epoch takes precedence over the length', [log(9, 4), log(7, 5)], 2],
-  ['an empty replica leads only if all are empty', [EMPTY, log(1, 0)], 2],
-  ['records that another replica has deleted are ignored', [log(3), log(500, null, 500)], 2],
-  ['records above the start of an empty replica are considered', [log(500, null, 500), log(501)], 2],
-  ['with equal end offsets, the higher start offset wins', [log(9), log(9, 5, 4)], 2],
-  ['among empty replicas, the highest end offset wins', [EMPTY, log(500, null, 500)], 2],
-  ['among equal replicas, the preferred one leads', [log(9), log(9)], 1],
-  ['an unresponsive replica may have records, so it ranks above an empty one', [EMPTY, 'silent'], 2],
-  ['a replica that is known to have records ranks above an unresponsive one', ['silent', log(1)], 2],
-  ['a failed log cannot lead', ['failed', EMPTY], 2],
-  ['if all logs have failed, no replica leads', ['failed', 'failed'], undefined],
-  ['if any version does not report its epoch, only lengths are compared', [log(9, 4), log(10, null), log(8, 5)], 2],
-  ['an empty replica has no epoch, and the epochs of the others are compared', [EMPTY, log(9, 4), log(7, 5)], 3],
+  ['elects the replica with the longest log', [log(7), log(9), log(8)], 2],
+  ['prefers a log with a later leader epoch over a longer log', [log(9, 4), log(7, 5)], 2],
+  ['elects an empty replica only if all replicas are empty', [EMPTY, log(1, 0)], 2],
+  ['ignores records that another replica has already deleted', [log(3), log(500, null, 500)], 2],
+  ['counts records above the log start offset of an empty replica', [log(500, null, 500), log(501)], 2],
+  ['prefers the higher log start offset if the end offsets are equal', [log(9), log(9, 5, 4)], 2],
+  ['elects the replica with the highest end offset if all replicas are empty', [EMPTY, log(500, null, 500)], 2],
+  ['elects the preferred replica if the logs are equal', [log(9), log(9)], 1],
+  ['prefers an unresponsive replica over an empty replica, because it may have records', [EMPTY, 'silent'], 2],
+  ['prefers a replica that is known to have records over an unresponsive replica', ['silent', log(1)], 2],
+  ['does not elect a replica whose log has failed', ['failed', EMPTY], 2],
+  ['elects no replica if all logs have failed', ['failed', 'failed'], undefined],
+  [
+    'compares only log lengths if any replica does not report the epoch of its last record',
+    [log(9, 4), log(10, null), log(8, 5)],
+    2,
+  ],
+  [
+    'still compares the epochs of the other replicas if an empty replica has no epoch',
+    [EMPTY, log(9, 4), log(7, 5)],
+    3,
+  ],
 ]
 for (const [promise, states, expected] of ROWS) {
   test(promise, () => {
@@ -37,33 +45,49 @@ for (const [promise, states, expected] of ROWS) {
   })
 }
 
-test('a replica that has returned since the query may have records, so it ranks above an empty one', () => {
+test('prefers a replica that came back online after the query over an empty replica, because it may have records', () => {
   assert.equal(elected([EMPTY], { replicas: [1, 2] }), 2)
   assert.equal(elected([log(1)], { replicas: [1, 2] }), 1)
 })
 
-test('an adding replica leads if it has more records, but not if it has the same', () => {
+test('elects an adding replica only if it has more records than the original replicas', () => {
   assert.equal(elected([log(9), log(9)], { addingReplicas: [1] }), 2)
   assert.equal(elected([log(9), log(8)], { addingReplicas: [1] }), 1)
 })
 
 type Recovered = readonly [leader: number, isComplete: boolean] | undefined
 
-/** Brokers 1 and 2 are the candidates, and 3 is another replica. */
+/** Brokers 1 and 2 are the leader candidates, and broker 3 is a replica that is not a candidate. */
 const RECOVERIES: readonly (readonly [promise: string, states: readonly ReplicaState[], expected: Recovered])[] = [
-  ['the best candidate leads', [log(7), log(9), log(3)], [2, true]],
-  ['an unresponsive candidate is missing, and does not lead', [EMPTY, 'silent', 'silent'], [1, false]],
-  ['a candidate with a failed log is missing', ['failed', log(9), EMPTY], [2, false]],
-  ['another replica does not lead in place of the candidates', ['failed', 'failed', log(9)], undefined],
+  ['elects the candidate with the most complete log', [log(7), log(9), log(3)], [2, true]],
   [
-    'if no candidate responds, an unresponsive one can lead after the timeout',
+    'does not elect an unresponsive candidate, and reports the comparison as incomplete',
+    [EMPTY, 'silent', 'silent'],
+    [1, false],
+  ],
+  ['reports the comparison as incomplete if the log of a candidate has failed', ['failed', log(9), EMPTY], [2, false]],
+  ['does not elect a non-candidate if the logs of all candidates have failed', ['failed', 'failed', log(9)], undefined],
+  [
+    'an unresponsive candidate can be elected after the timeout if no candidate responds',
     ['failed', 'silent', log(9)],
     [2, false],
   ],
-  ['another replica leads if it extends the best log', [log(7), log(8), log(9)], [3, true]],
-  ['any log extends one that ends at 0', [EMPTY, EMPTY, log(9)], [3, true]],
-  ['a higher epoch of another replica proves nothing', [log(7, 4), log(8, 4), log(9, 5)], [2, true]],
-  ['another replica does not restore deleted records', [log(8, 5, 4), log(8, 5, 4), log(9)], [1, true]],
+  ['elects a non-candidate if its log extends the best candidate’s log', [log(7), log(8), log(9)], [3, true]],
+  [
+    'elects a non-candidate with records if the logs of the candidates end at offset 0',
+    [EMPTY, EMPTY, log(9)],
+    [3, true],
+  ],
+  [
+    'does not elect a non-candidate just because it has a higher leader epoch',
+    [log(7, 4), log(8, 4), log(9, 5)],
+    [2, true],
+  ],
+  [
+    'does not elect a non-candidate that would restore deleted records',
+    [log(8, 5, 4), log(8, 5, 4), log(9)],
+    [1, true],
+  ],
 ]
 for (const [promise, answers, expected] of RECOVERIES) {
   test(`unclean recovery: ${promise}`, () => {

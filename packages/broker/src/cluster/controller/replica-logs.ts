@@ -1,11 +1,12 @@
 /**
- * Compares the logs of a leaderless partition, and chooses the leader (KIP-966). Pure; `replica-log-questions.ts` queries the brokers.
+ * Pure functions that compare the replica logs of a leaderless partition, and choose the leader (KIP-966). `replica-log-questions.ts`
+ * queries the brokers.
  *
- * 1. Replicas with records rank first: by the epoch of the last record, then by end offset. Epochs are compared only if all of these
- *    replicas report them, which a broker of an earlier version does not. Records below the log start offset of any replica are deleted,
- *    and are ignored.
- * 2. Next are replicas on live brokers that did not respond in time, because they may have records.
- * 3. Replicas without records rank last, by their end offsets.
+ * 1. Replicas with records rank first, ordered by the epoch of their last record and then by end offset. Epochs are compared only if all of
+ *    these replicas report them, which a broker of an earlier version does not. Records below the log start offset of any replica count as
+ *    deleted, and are ignored.
+ * 2. Replicas on live brokers that did not respond in time rank next, because they may have records.
+ * 3. Replicas without records rank last, ordered by end offset.
  *
  * Ties are broken by the higher log start offset. A replica whose log has failed cannot lead.
  */
@@ -22,14 +23,14 @@ export interface ReplicaLog {
 /** `silent`: the replica did not respond in time. `failed`: its log is offline after a disk error. */
 export type ReplicaState = ReplicaLog | 'silent' | 'failed'
 
-/** The responses of one partition's replicas, while it had no leader in this leader epoch. */
+/** The responses that the replicas of one partition sent while the partition had no leader in this leader epoch. */
 export interface ReplicaStates {
   readonly leaderEpoch: number
-  /** By broker id. */
+  /** The state of each replica, keyed by broker id. */
   readonly states: ReadonlyMap<number, ReplicaState>
 }
 
-/** By `placeKey`. */
+/** The replica states of each partition, keyed by `placeKey`. */
 export type KnownReplicas = ReadonlyMap<string, ReplicaStates>
 
 export function placeKey(topicId: Uuid, index: number): string {
@@ -37,12 +38,13 @@ export function placeKey(topicId: Uuid, index: number): string {
 }
 
 /**
- * Returns the leader for an unclean recovery: the best candidate that has reported. If none has, returns a live one that did not respond,
- * so that a partition does not wait for responses indefinitely; undefined if there is none. `isComplete` means that no candidate is
- * missing. A crash only shortens a log, so if any candidate still has all committed records, the best one has them.
+ * Returns the leader for an unclean recovery, which is the best candidate that has reported its log. If no candidate has reported, returns
+ * a live candidate that did not respond, so that the partition does not wait indefinitely, or undefined if there is none. `isComplete`
+ * means that every candidate has reported. A crash can only shorten a log, so if any candidate still has all committed records, the best
+ * candidate has them.
  *
- * Another replica wins only if its log provably extends that of the best candidate. A higher epoch proves nothing: it may belong to records
- * that were never committed, at offsets where a later leader has committed older ones.
+ * A replica that is not a candidate wins only if its log provably extends the best candidate's log. A higher epoch does not prove that,
+ * because it may belong to records that were never committed, at offsets where a later leader has committed records of an older epoch.
  */
 export function recovered(
   partition: PartitionImage,
@@ -65,7 +67,10 @@ export function recovered(
   return { leader: bestOf(longer) ?? best, isComplete: reported.length === candidates.length }
 }
 
-/** One leader wrote all records of an epoch, so of two logs that end in the same epoch one is a prefix of the other. */
+/**
+ * Whether `log` extends `shorter`. A single leader writes all records of an epoch, so if two logs end in the same epoch, one is a prefix of
+ * the other.
+ */
 function continues(log: ReplicaLog | undefined, shorter: ReplicaLog): boolean {
   if (log === undefined || log.endOffset <= shorter.endOffset || log.startOffset < shorter.startOffset) return false
   return shorter.endOffset === 0 || (shorter.lastEpoch !== null && log.lastEpoch === shorter.lastEpoch)

@@ -1,4 +1,4 @@
-/** Sets and deletes the SCRAM credentials of users, with Kafka's errors. Pure. */
+/** Pure functions that plan setting and deleting the SCRAM credentials of users, and return the same errors as Kafka. */
 
 import { encodeScramUser, type MetadataImage, scramKey, scramUserKey } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'

@@ -16,7 +16,7 @@ function outcome(tokens: readonly TokenImage[], renewers: readonly string[] = []
   return plan instanceof ProtocolError ? plan.error : 'created'
 }
 
-test('a user cannot fill the metadata store with tokens', () => {
+test('limits the number of delegation tokens, so that a user cannot fill the metadata store', () => {
   const some = (count: number, requester = ANN) =>
     Array.from({ length: count }, (_, i) => ({ ...token, requester, id: `${requester} ${i}` }))
   assert.equal(outcome(some(TOKENS_PER_USER_MAX - 1)), 'created')

@@ -1,4 +1,7 @@
-/** Creates, renews and removes delegation tokens (KIP-48), with Kafka's errors and order of checks. Pure. */
+/**
+ * Pure functions that plan the creation, renewal and removal of delegation tokens (KIP-48), with the same errors and order of checks as
+ * Kafka.
+ */
 
 import type { BrokerConfig } from '@ottla/config'
 import { type ChangeSet, encodeToken, type MetadataImage, type TokenImage, tokenKey } from '@ottla/metadata'
@@ -7,12 +10,12 @@ import type { AlterToken, CreateToken } from '../commands/controller-client.ts'
 import { cut, type Plan } from './plan.ts'
 
 /**
- * Any user may create tokens, even without other permissions, and the metadata store and all brokers hold them. So the names in a token and
- * the number of tokens per user are bounded. One response may contain all of them.
+ * The length of the names in a token and the number of tokens per user are limited, because any user may create tokens without further
+ * permissions. The metadata store and all brokers hold every token, and one response may contain all of them.
  */
 export const NAMES_LENGTH_MAX = 4_096
 export const TOKENS_PER_USER_MAX = 10_000
-/** The limit across all tokens that a user has created. */
+/** The maximum total number of renewers in all tokens that one user has created. */
 export const RENEWERS_PER_USER_MAX = 50_000
 
 export interface TokenPlanning {
@@ -86,7 +89,7 @@ function write(token: TokenImage): ChangeSet {
   return { ifRevision: [], puts: [{ key: tokenKey(token.id), value: encodeToken(token) }], deletes: [] }
 }
 
-/** Saturates, because a setting may be large enough to mean "never". */
+/** Adds `byMs` to `nowMs` without overflowing, because a setting may be large enough to mean "never". */
 function later(nowMs: number, byMs: number): number {
   return Math.min(Number.MAX_SAFE_INTEGER, nowMs + byMs)
 }

@@ -33,7 +33,7 @@ function created(image: MetadataImage, command: Partial<CreateTopic>): readonly 
   return written(image, plan.sets).topicsByName.get('new')!.partitions
 }
 
-/** The partitions that are added to topic `t`, which has one. */
+/** The partitions that are added to topic `t`, which has one partition. */
 function added(image: MetadataImage, command: Omit<CreatePartitions, 'name'>): readonly PartitionImage[] {
   const [plan] = planCreatePartitions(image, [{ name: 't', ...command }], CONTEXT)
   if (plan === undefined || plan instanceof ProtocolError) throw plan
@@ -47,7 +47,7 @@ function assertNotLedByWhoStops(partitions: readonly PartitionImage[]): void {
   }
 }
 
-test('rejects names that differ only in case if the file system is case-insensitive', () => {
+test('rejects topic names that differ only in case if the file system is case-insensitive', () => {
   const image = clusterImage([{}])
   const commands = ['T', 'new', 'New'].map((name) => ({
     name,
@@ -67,7 +67,7 @@ test('rejects names that differ only in case if the file system is case-insensit
 test('a topic that is created while a broker is stopping is led by the remaining brokers', () => {
   const partitions = created(whileOneStops(), { partitionCount: 6, replicationFactor: 3 })
   assertNotLedByWhoStops(partitions)
-  assert.deepEqual(partitions[0]!.replicas.toSorted(), [1, 2, 3], 'it has its replicas when it returns')
+  assert.deepEqual(partitions[0]!.replicas.toSorted(), [1, 2, 3], 'the stopping broker is still assigned replicas')
   assertNotLedByWhoStops(created(whileOneStops(), { assignments: [{ index: 0, replicas: [1, 2, 3] }] }))
 })
 
@@ -80,7 +80,7 @@ test('rejects a new partition whose replicas are all on stopping brokers', () =>
   assert.throws(() => created(whileOneStops(), { assignments }), { error: 'INVALID_REPLICA_ASSIGNMENT' })
 })
 
-test('offline replicas of a new partition are electable later, unless records can be committed without them', () => {
+test('offline replicas of a new partition stay electable, unless records can be committed without them', () => {
   const assignments = [{ index: 0, replicas: [1, 2, 3] }]
   const withMinimum = (value: string) => {
     const [partition] = created(whileOneStops(), { assignments, configs: [{ name: 'min.insync.replicas', value }] })
@@ -90,7 +90,7 @@ test('offline replicas of a new partition are electable later, unless records ca
   assert.deepEqual(withMinimum('3'), [[2, 3], [1]])
 })
 
-test('partitions that are added while the first one is reassigned get its target replication factor', () => {
+test('partitions that are added during a reassignment of partition 0 get the replication factor of its target', () => {
   const moving = { replicas: [3, 4, 1, 2], isr: [1, 2], addingReplicas: [3, 4], removingReplicas: [1, 2] }
   const image = clusterImage([moving], { brokers: [1, 2, 3, 4] })
   const factors = added(image, { count: 4, assignments: null }).map(({ replicas }) => replicas.length)

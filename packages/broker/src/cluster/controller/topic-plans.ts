@@ -1,6 +1,6 @@
 /**
- * Creates and deletes topics, and adds partitions, with Kafka's errors and order of checks. Pure. `handlers/` runs the checks that need
- * only the request (duplicate names, authorization).
+ * Pure functions that plan creating topics, deleting topics and adding partitions, with the same errors and order of checks as Kafka.
+ * `handlers/` runs the checks that need only the request (duplicate names, authorization).
  */
 
 import {
@@ -52,7 +52,7 @@ import { electionRules } from './partition-writes.ts'
 import { type PlacementRequest, placeableBrokers, placeReplicas } from './placement.ts'
 import { attempt, cut, type Plan, SET_BYTES_MAX, SET_OPERATIONS_MAX } from './plan.ts'
 
-/** Kafka's limit for the partitions that one request creates. */
+/** The maximum number of partitions that one request may create, as in Kafka. */
 const NEW_PARTITIONS_MAX = 10_000
 /**
  * The random start of a placement ranges over this many rounds, so that any leader can get any followers. If the small topics of one leader
@@ -87,7 +87,7 @@ export function planCreateTopics(
   const taken = new Map<string, string>()
   return commands.map((command) => {
     const plan = attempt(() => planCreateTopic(image, command, { ...context, taken }))
-    // Topics of one request must not collide with each other either.
+    // Record the name, because the topics of one request must not collide with each other either.
     if (!(plan instanceof ProtocolError)) taken.set(collisionKey(command.name), command.name)
     return plan
   })
@@ -137,7 +137,7 @@ function planCreateTopic(
   }
 }
 
-/** Null for an ordinary topic. */
+/** Returns the objects that the new topic is attached to, or null for an ordinary topic. */
 function attachmentOf(image: MetadataImage, command: CreateTopic, own: ReadonlyMap<string, string>): Attachment | null {
   const setting = command.configs.find(({ name }) => name === ATTACHMENT)
   if (setting === undefined) return null
@@ -183,7 +183,7 @@ function newConfigs(command: CreateTopic, config: BrokerConfig): ReadonlyMap<str
   return configs
 }
 
-/** The link may have been deleted in the meantime, and nothing would ever replicate or promote its mirror. */
+/** Rejects a mirror topic whose link has been deleted in the meantime, because nothing would ever replicate or promote that topic. */
 function checkLinkExists(image: MetadataImage, configs: ReadonlyMap<string, string>): void {
   const link = configs.get('mirror.link')
   if (link === undefined || dynamicConfig(image, 'link', link).values.size > 0) return
@@ -321,8 +321,8 @@ function headLast(head: ChangeSet, documents: ChangeSet): ChangeSet[] {
 }
 
 /**
- * Compares the revision of each partitions document, because a commit with an unknown outcome may arrive late, when the document is already
- * in use.
+ * The write is conditional on the revision of each partitions document, because a commit with an unknown outcome may be applied late, when
+ * the document is already in use.
  */
 function documentSet(
   id: Uuid,
@@ -342,7 +342,10 @@ function documentSet(
   return { ifRevision, puts, deletes: [] }
 }
 
-/** Also compares revisions: a document that has no topic now may belong to one when the commit arrives. */
+/**
+ * The removal is conditional on the documents' revisions, because a document that belongs to no topic now may belong to one by the time the
+ * commit is applied.
+ */
 function removalOf(id: Uuid, documents: readonly PartitionsDocument[]): ChangeSet {
   const ifRevision = documents.map(({ first, revision }) => ({ key: partitionsKey(id, first), revision }))
   return { ifRevision, puts: [], deletes: ifRevision.map(({ key }) => key) }
@@ -359,7 +362,7 @@ export function planDeleteTopic(image: MetadataImage, id: Uuid, bill?: Bill): Ou
 }
 
 function deletion(image: MetadataImage, { id, name, revision }: TopicImage): ChangeSet[] {
-  // These revisions are not compared, because a topic id is never reused.
+  // These deletions need no revision check, because a topic id is never reused.
   const documents = (image.partitionsDocuments.get(id) ?? []).map(({ first }) => partitionsKey(id, first))
   const head = {
     ifRevision: [{ key: topicKey(id), revision }],
@@ -372,7 +375,8 @@ function deletion(image: MetadataImage, { id, name, revision }: TopicImage): Cha
 }
 
 /**
- * Removes partitions documents whose topic was deleted, or that lie beyond its last partition. A controller that fails midway leaves them.
+ * Removes partitions documents whose topic was deleted, or that lie beyond the topic's last partition. Such documents are left over if a
+ * controller fails in the middle of an operation.
  */
 export function planRemoveGarbage(image: MetadataImage): ChangeSet[] {
   const gone = Array.from(image.partitionsDocuments, ([id, documents]) => {
@@ -453,7 +457,7 @@ function growth(image: MetadataImage, topic: TopicImage, added: readonly Partiti
     ],
     deletes: [],
   }
-  // First remove the documents of an unfinished CreatePartitions, which would otherwise become part of this one.
+  // First remove the documents of an earlier, unfinished CreatePartitions, which would otherwise become part of the expanded topic.
   const left = known.filter(({ first }) => first > last.first && !written.has(partitionsKey(id, first)))
   return [...cut(removalOf(id, left)), ...headLast(head, documents)]
 }

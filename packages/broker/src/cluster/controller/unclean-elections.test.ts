@@ -52,7 +52,7 @@ const answering: ReplicaLogs = {
 const leaderOf = (broker: ControllerFixture) => broker.image().topicsByName.get('t')!.partitions[0]!.leader
 const elect = (broker: ControllerFixture) => broker.client.electLeaders({ election: 'unclean', partitions: PARTITIONS })
 
-test('a requested election chooses the most complete replica, and its queries do not block other operations', async () => {
+test('a requested unclean election chooses the most complete replica, and its log queries do not block other operations', async () => {
   const asked = deferred<void>()
   await using broker = await withoutLeader({
     ask: async function* (questions) {
@@ -70,7 +70,7 @@ test('a requested election chooses the most complete replica, and its queries do
   assert.equal(leaderOf(broker), 2)
 })
 
-test('the election is automatic if unclean.leader.election.enable is set', async () => {
+test('an unclean election starts automatically if unclean.leader.election.enable is set', async () => {
   await using broker = await withoutLeader(answering, { 'unclean.leader.election.enable': 'true' })
   assert.equal(leaderOf(broker), 2)
 })
@@ -135,7 +135,7 @@ test('an election with unresponsive replicas does not block later elections', as
   never.resolve()
 })
 
-test('an election that throws ends the term, and is not retried', async () => {
+test('an exception during an election ends the controller’s term, and the election is not retried', async () => {
   const ended = new AbortController()
   const never = deferred<void>()
   const waiting: ReplicaLogs = {

@@ -1,8 +1,9 @@
 /**
- * Elects leaders when no member of the ISR or the ELR is available: replicas in doubt after an unclean shutdown (unclean recovery), or any
- * replica (unclean election). The live replicas are queried first, because the most complete one must lead. That takes time, so it happens
- * outside the controller's operation queue. If the controller fails meanwhile, the partition still has no leader, and the next controller
- * queries again. Each partition gets a leader as soon as its own replicas have responded.
+ * Elects a leader when no member of the ISR or the ELR is available. An unclean recovery chooses among the replicas that are in doubt after
+ * an unclean shutdown, and an unclean election chooses among all replicas. The live replicas are queried first, because the replica with
+ * the most complete log must lead. The queries take time, so they run outside the controller's operation queue. If the controller fails in
+ * the meantime, the partition still has no leader, and the next controller repeats the queries. Each partition gets a leader as soon as its
+ * own replicas have responded.
  */
 import type { Logger } from '@ottla/base/logging'
 import type { Clock } from '@ottla/base/time'
@@ -34,8 +35,8 @@ export interface UncleanElectionOptions {
 const NAMED_MAX = 10
 
 /**
- * The election waits for unresponsive replicas for one session timeout: by then a dead broker has lost its session, and a live one may stay
- * unresponsive for a long time. A `complete` recovery can fail safely and is retried, so it waits for only one attempt.
+ * The election waits up to one session timeout for unresponsive replicas. By then a dead broker has lost its session, and a live broker may
+ * stay unresponsive for a long time. A `complete` recovery can safely fail and be retried, so it waits for only one query attempt.
  */
 export async function electUncleanly(
   partitions: ElectLeaders['partitions'],
@@ -45,7 +46,7 @@ export async function electUncleanly(
   const deadlineMs = clock.monotonicMs() + (recovery === 'complete' ? 0 : config().int('broker.session.timeout.ms'))
   const elected = new Map<string, ElectedPartition>()
   const left = () => uncleanQuestions(image(), partitions, config()).filter((one) => !elected.has(nameOf(one)))
-  // The timeout applies to one leader epoch only, so `election-scheduler.ts` decides whether to run another round.
+  // The recovery timeout applies to one leader epoch only, so `election-scheduler.ts` decides whether to run another round.
   const again = recovery === 'timeout' ? () => [] : left
   for (let questions = left(); questions.length > 0 && !ended.aborted; questions = again()) {
     for await (const known of replicaLogs.ask(questions, { deadlineMs, signal: ended })) {
@@ -105,7 +106,7 @@ function nameOf({ topic, index }: { readonly topic: string; readonly index: numb
 
 const RISKS = {
   timeout:
-    'Elected leaders that had an unclean shutdown after unclean.recovery.timeout.ms, without the logs of all candidates: they may lack acknowledged records. Start the missing brokers, and check their logs for truncation',
+    'Elected leaders that had an unclean shutdown, because unclean.recovery.timeout.ms expired before all candidates reported their logs. The new leaders may lack acknowledged records. Start the missing brokers, and check their logs for truncation',
   unclean:
     'Unclean leader election: no in-sync replica was left, so the new leaders may lack acknowledged records. Compare the offsets that each replica reported',
 } as const

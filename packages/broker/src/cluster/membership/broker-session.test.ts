@@ -26,7 +26,7 @@ function stoppable() {
   return { session, lease, stop }
 }
 
-test('a broker that was suspended for longer than its session knows immediately that it may have been replaced', () => {
+test('a broker that was suspended for longer than the session timeout immediately treats its session as possibly expired', () => {
   const { session, stop } = stoppable()
   stop(TTL_MS - 1)
   assert.deepEqual([session.isLive, session.isExpired], [true, false])
@@ -34,7 +34,7 @@ test('a broker that was suspended for longer than its session knows immediately 
   assert.deepEqual([session.isLive, session.isExpired], [false, true])
 })
 
-test('a new session is not live until it is in the image, because an older image lists stale leaders', () => {
+test('a new session is not live until it appears in the metadata image, because an older image lists stale leaders', () => {
   const { session, lease, stop } = stoppable()
   stop(TTL_MS)
   session.ended()

@@ -1,11 +1,12 @@
 /**
- * This broker's local view of its session: whether it is live, and whether it expired so long ago that the controller may have elected
- * other leaders. `Broker` creates the one session and shares it with all parts that need it; registration.ts renews it in the store.
+ * This broker's local view of its session: whether the session is live, and whether it expired so long ago that the controller may have
+ * elected other leaders. `Broker` creates a single session and shares it with all components that need it. registration.ts renews it in the
+ * store.
  *
  * Both properties read the clock on each access. A process that was suspended for ten seconds therefore knows that its session has expired
- * before it handles the first request that arrived meanwhile, and before any timer fires. After an expiry the broker considers itself
- * replaced until its image contains the new session key: an older image may still list this broker as the leader of partitions that have
- * other leaders.
+ * before it handles the first queued request, and before any timer fires. After an expiry, the broker assumes that other leaders have been
+ * elected until its image contains the new session key, because an older image may still list this broker as the leader of partitions that
+ * now have other leaders.
  */
 import { assert } from '@ottla/base'
 import type { Clock, Timer, Timers } from '@ottla/base/time'
@@ -15,7 +16,10 @@ import type { Lease } from '@ottla/metadata'
 export interface BrokerSession {
   /** The broker epoch, which increases with every registration, and so with every start. */
   readonly epoch: number
-  /** Whether the session is live and in this broker's image. If so, no other leader was elected because this broker seemed dead. */
+  /**
+   * Whether the session is live and appears in this broker's image. If so, the controller has not replaced this broker as a leader on the
+   * assumption that it is dead.
+   */
   readonly isLive: boolean
   /** Whether the session ended so long ago that other brokers may have taken over this broker's leaderships. */
   readonly isExpired: boolean
@@ -24,14 +28,15 @@ export interface BrokerSession {
 export interface LeasedSessionOptions {
   readonly clock: Clock
   readonly timers: Timers
-  /** Called when the session has expired, and then every LOOK_MS until there is a new one. */
+  /** Called when the session has expired, and then every LOOK_MS until there is a new session. */
   readonly onExpired: () => void
 }
 
 const LOOK_MS = 500
 /**
- * Measured from the last check that found the session live. The session ends locally before it ends in the store, and only then can the
- * controller elect other leaders. Clients that are redirected earlier find no new leader, and may back off for a long time.
+ * The time after which other leaders may have been elected, measured from the last check that found the session live. The session ends
+ * locally before it ends in the store, and only then can the controller elect other leaders. Clients that were redirected earlier would
+ * find no new leader, and might back off for a long time.
  */
 const REPLACED_AFTER_MS = 2_000
 
@@ -48,11 +53,11 @@ export class LeasedSession implements BrokerSession, Disposable {
   }
 
   get epoch(): number {
-    assert(this.#epoch !== null, 'A broker has an epoch once it is registered')
+    assert(this.#epoch !== null, 'The broker must be registered before its epoch is read')
     return this.#epoch
   }
 
-  /** Null before the first session. The lease may have expired, or may not have a session key attached yet. */
+  /** The current lease, or null before the first session. The lease may have expired, or may not have a session key attached yet. */
   get lease(): Lease | null {
     return this.#lease
   }
@@ -67,7 +72,7 @@ export class LeasedSession implements BrokerSession, Disposable {
   }
 
   registered(epoch: number): void {
-    assert(this.#epoch === null, 'A process registers its broker once')
+    assert(this.#epoch === null, 'A process must register its broker only once')
     this.#epoch = epoch
   }
 

@@ -42,7 +42,7 @@ function toldBy(one: ControllerFixture): number | undefined {
   return one.image().brokerData.get(1)?.generation
 }
 
-test('the data generation increases at startup and each minute, first in all directories and then in the store', async () => {
+test('the data generation increases at startup and every minute, first in all log directories and then in the metadata store', async () => {
   const { one, noted, state, generations, told } = await fixture()
   await using _ = one
   await generations.begin()
@@ -67,7 +67,7 @@ test('the data generation increases at startup and each minute, first in all dir
   await generations[Symbol.asyncDispose]()
 })
 
-test('startup continues only when the store has the generation, even if responses are lost', async () => {
+test('startup waits until the metadata store has recorded the data generation, even if responses are lost', async () => {
   const { one, generations, told } = await fixture()
   await using _ = one
   one.faults.nextCommit = 'unknown, lost'
@@ -78,7 +78,7 @@ test('startup continues only when the store has the generation, even if response
   await generations[Symbol.asyncDispose]()
 })
 
-test('a replaced process publishes no further generation', async () => {
+test('a broker process that has been replaced stops publishing data generations', async () => {
   const { one, generations, told } = await fixture()
   await using _ = one
   await generations.begin()

@@ -1,15 +1,15 @@
 /**
- * Lets the cluster detect that a broker has returned with a stale copy of its data: restored from a backup, rolled back to a snapshot, or
- * on a repaired disk that was offline. Such a broker may lack records that it had acknowledged. It must not lead or be in the ISR before it
- * has fetched them.
+ * Lets the cluster detect that a broker has restarted with a stale copy of its data, for example after a restore from a backup, a rollback
+ * to a snapshot, or the repair of a disk that was offline. Such a broker may lack records that it had acknowledged. It must not lead or be
+ * in the ISR until it has fetched them.
  *
- * The data has a generation, which increases with each start and each minute. The broker writes it durably to all its log directories, and
- * then to the metadata store. So after a crash between any two steps, the directories have at least the generation that is in the store. A
- * directory with an older one is a copy (`outdatedDirectories` in `controller/broker-plans.ts`). Only a snapshot of the running broker that
- * is less than a minute old is mistaken for the current data.
+ * The data has a generation number, which increases at each startup and every minute. The broker writes the generation durably to all its
+ * log directories, and then to the metadata store. After a crash at any point, the directories therefore have at least the generation that
+ * is in the store. A directory with an older generation is a stale copy (`outdatedDirectories` in `controller/broker-plans.ts`). The only
+ * undetected case is a snapshot of the running broker that is less than a minute old.
  *
- * At startup the generation increases after the logs are opened, because it also identifies the newer of two directories of one partition.
- * It increases before the broker has a session, and so before the broker can be in sync.
+ * At startup, the generation is increased after the logs are opened, because it is also used to identify the newer of two directories of
+ * the same partition. It is increased before the broker has a session, and therefore before the broker can join an ISR.
  */
 import { resolve } from 'node:path'
 import { DiskError } from '@ottla/base/disk'
@@ -46,7 +46,7 @@ export interface DataGenerationsOptions {
   readonly timers: Timers
   readonly logger: Logger
   readonly directories: readonly NotingDirectory[]
-  /** The paths of the missing log directories that partitions wait for, by directory id. */
+  /** Returns the paths of the missing log directories that partitions are waiting for, keyed by directory id. */
   readonly missing: () => ReadonlyMap<Uuid, string>
 }
 
@@ -60,10 +60,13 @@ export class DataGenerations implements AsyncDisposable {
     this.#options = options
   }
 
-  /** Resolves when the directories and the store have a new generation. It then increases each minute, until disposed. */
+  /**
+   * Resolves when the directories and the store have a new generation. The generation then increases every minute, until this object is
+   * disposed.
+   */
   async begin(): Promise<void> {
     const begun = this.#rise()
-    // The caller receives an error of the first increase.
+    // If the first increase fails, the caller receives the error.
     this.#running = begun.then(
       () => this.#keepRising(),
       () => undefined,
@@ -82,7 +85,7 @@ export class DataGenerations implements AsyncDisposable {
     try {
       for (;;) {
         await timers.sleep(this.#isNoted ? INTERVAL_MS : RETRY_MS, { signal })
-        // While there is no other broker, no other replica can be newer.
+        // As long as this is the only broker, no other replica can have newer data, so the generation need not increase.
         if (watcher.image.brokers.size > 1 || !this.#isNoted) await this.#rise()
       }
     } catch (error) {
@@ -97,7 +100,10 @@ export class DataGenerations implements AsyncDisposable {
     }
   }
 
-  /** The store's revision exceeds the last generation, because publishing that generation increased it. */
+  /**
+   * Uses the store's revision as the next generation. The revision exceeds the last generation, because publishing that generation
+   * increased the revision.
+   */
   async #rise(): Promise<void> {
     const { revision } = this.#options.watcher.image
     this.#isNoted = await this.#note(revision)

@@ -62,7 +62,7 @@ function refused(why: RegExp): (error: unknown) => boolean {
 
 for (const gone of [[], [7]]) {
   const before = gone.length === 0 ? '' : ', even at the address of a dead broker that did not use SASL'
-  test(`a broker authenticates, and then proves that it is a broker${before}`, async () => {
+  test(`a broker authenticates with SASL, and then proves its cluster membership${before}`, async () => {
     const w = fixture('SASL_PLAINTEXT', LOGIN, { gone })
     const peer = await FakeBroker.start(w.host, w.address.port)
     peer.on(SaslHandshake, () => ({ errorCode: 0, mechanisms: ['PLAIN'] }))
@@ -100,7 +100,7 @@ test('failed authentication is logged once, and retried a second later', async (
   await connecting
 })
 
-test('a broker without credentials for a SASL listener reports that, and leaks no connection', async () => {
+test('a broker without credentials for a SASL listener reports an error, and leaks no connection', async () => {
   const w = fixture('SASL_PLAINTEXT', { problem: 'no user' })
   await FakeBroker.start(w.host, w.address.port)
   const connecting = assert.rejects(w.connecting(), refused(/requires SASL authentication from brokers.*no user/))
@@ -111,8 +111,8 @@ test('a broker without credentials for a SASL listener reports that, and leaks n
 
 /** What a peer does with a new connection, and the error that this broker then reports. */
 const SLOW: readonly (readonly [string, (peer: Connection) => void, RegExp])[] = [
-  ['says nothing', () => {}, /no answer/],
-  ['sends half a response', (peer) => peer.write([Buffer.from([0, 0, 0, 9, 0, 0])]), /no answer/],
+  ['sends nothing', () => {}, /did not respond in time/],
+  ['sends half a response', (peer) => peer.write([Buffer.from([0, 0, 0, 9, 0, 0])]), /did not respond in time/],
   ['sends an oversized response', (peer) => peer.write([Buffer.from([0, 1, 0, 0])]), /too large/],
   ['sends an invalid length', (peer) => peer.write([Buffer.from([255, 255, 255, 255])]), /too large/],
   ['leaves', (peer) => peer.destroy(), /closed the connection/],
@@ -120,7 +120,7 @@ const SLOW: readonly (readonly [string, (peer: Connection) => void, RegExp])[] =
 
 for (const protocol of ['PLAINTEXT', 'SASL_PLAINTEXT'] as const) {
   for (const [what, act, told] of SLOW) {
-    test(`a peer with ${protocol} that ${what} blocks this broker no longer than the timeout`, async () => {
+    test(`connecting over ${protocol} fails within the timeout if the peer ${what}`, async () => {
       const w = fixture(protocol)
       const accept = (peer: Connection): void => {
         peer.handlers = { onData: () => act(peer), onClose: () => {} }

@@ -1,9 +1,9 @@
 /**
  * The network for inter-broker connections. A connection uses TLS and SASL if the peer has registered its listener with them.
  *
- * A broker with an authorizer treats each connection as a client's, until the other side has proved that it is a broker of the cluster
- * (`commands/introduction.ts`). So each new connection to such a broker begins with this proof. No proof is sent to a non-SASL listener of
- * a broker without an authorizer, because earlier versions would not understand it.
+ * A broker with an authorizer treats every connection as a client connection until the other side has proved that it is a broker of the
+ * cluster (`commands/introduction.ts`). Each new connection to such a broker therefore begins with this proof. No proof is sent to a
+ * non-SASL listener of a broker without an authorizer, because earlier versions would not understand it.
  */
 
 import { type Deferred, deferred, type Random } from '@ottla/base'
@@ -40,7 +40,7 @@ export const LOGIN_AGAIN_MS = 1_000
 const NONCE_BYTES = 18
 
 const SIZE_BYTES = 4
-/** The responses contain only a few short strings. */
+/** The size limit for handshake responses, which contain only a few short strings. */
 const OPENING_REPLY_BYTES_MAX = 4096
 
 export interface PeerNetworkOptions {
@@ -64,7 +64,7 @@ interface Peer {
 
 export class PeerNetwork implements Network {
   readonly #options: PeerNetworkOptions
-  /** The last authentication failure, by peer broker id. */
+  /** The last authentication failure, keyed by the peer's broker id. */
   readonly #refused = new Map<number, { readonly error: CredentialsRejected; readonly atMs: number }>()
 
   constructor(options: PeerNetworkOptions) {
@@ -75,7 +75,7 @@ export class PeerNetwork implements Network {
     return this.#options.network.listen(options)
   }
 
-  /** Also rejects with NetworkError if the peer rejects this broker. */
+  /** Rejects with NetworkError if the connection fails, or if the peer rejects this broker. */
   async connect(options: ConnectOptions): Promise<Connection> {
     const peer = this.#peerAt(options)
     if (peer === null) return await this.#options.network.connect(options)
@@ -95,7 +95,7 @@ export class PeerNetwork implements Network {
     }
   }
 
-  /** A dead broker may still be registered with the address. The broker that registered last is the one that listens there. */
+  /** Returns the broker that registered this address last, because a dead broker may still be registered with the same address. */
   #peerAt({ host, port }: ConnectOptions): Peer | null {
     let peer: Peer | null = null
     for (const broker of this.#options.image().brokers.values()) {
@@ -125,7 +125,7 @@ export class PeerNetwork implements Network {
     )
   }
 
-  /** Backs off after a failure, because callers retry immediately, and the peer would log each failure. */
+  /** Authenticates with the peer. Backs off after a failure, because callers retry immediately, and the peer would log each failure. */
   async #logIn(requests: OpeningRequests, { broker: { id } }: Peer, login: BrokerLogin): Promise<void> {
     const { clock, random, logger } = this.#options
     try {
@@ -142,7 +142,7 @@ export class PeerNetwork implements Network {
 
   #proofFor({ broker: { id }, listener }: Peer): Buffer | null {
     const image = this.#options.image()
-    // Every version that has listeners with SASL understands the proof.
+    // Every version that supports SASL listeners also understands the proof.
     if (!controlsAccess(image, id) && !listener.securityProtocol.startsWith('SASL')) return null
     return introduction(image, { from: this.#options.brokerId(), to: id })
   }
@@ -168,7 +168,7 @@ async function logIn(requests: OpeningRequests, login: BrokerLogin, random: Rand
   const { errorCode, mechanisms } = await requests.ask(SaslHandshake, 1, { mechanism })
   if (errorCode !== 0) {
     const accepted = mechanisms.length === 0 ? errorName(errorCode) : `it accepts ${mechanisms.join(', ')}`
-    throw refused(`it does not support the SASL mechanism ${mechanism}, ${accepted}`)
+    throw refused(`it does not support the SASL mechanism ${mechanism} (${accepted})`)
   }
   const ask = async (text: string): Promise<string> => {
     const answer = await requests.ask(SaslAuthenticate, 1, { authBytes: Buffer.from(text) })
@@ -213,7 +213,7 @@ class OpeningRequests implements Disposable {
   constructor(connection: Connection, options: OpeningRequestsOptions) {
     this.#connection = connection
     this.#options = options
-    this.#timer = options.timers.after(options.timeoutMs, () => this.#fail('no answer'))
+    this.#timer = options.timers.after(options.timeoutMs, () => this.#fail('it did not respond in time'))
     options.signal?.addEventListener('abort', this.#abort, { once: true })
     connection.handlers = {
       onData: (bytes) => this.#take(bytes),
@@ -221,13 +221,13 @@ class OpeningRequests implements Disposable {
     }
   }
 
-  /** The error for the caller of `connect`. */
+  /** Creates the error that `connect` rejects with. */
   refusal(reason: string): NetworkError {
     const { host, port } = this.#options
     return new NetworkError(`Broker ${host}:${port} did not accept this broker: ${reason}`, 'EACCES')
   }
 
-  /** Rejects with NetworkError. */
+  /** Sends a request and returns its response. Rejects with NetworkError. */
   async ask<A extends AnyApi>(api: A, version: number, request: RequestInputOf<A>): Promise<ResponseOf<A>> {
     if (this.#failure !== null) throw this.#failure
     this.#reply = deferred()
@@ -236,7 +236,7 @@ class OpeningRequests implements Disposable {
     return decodeResponse(api, version, await this.#reply.promise)
   }
 
-  /** The connection stays open, and its new owner sets the handlers. */
+  /** Disposing leaves the connection open. Its new owner installs its own handlers. */
   [Symbol.dispose](): void {
     this.#timer.cancel()
     this.#options.signal?.removeEventListener('abort', this.#abort)

@@ -18,7 +18,7 @@ import { LeasedSession } from './broker-session.ts'
 import { Registration } from './registration.ts'
 
 const AWAY_MS = 20_000
-/** In the order that `controllerFixture` takes them. */
+/** The lease ids, in the order in which `controllerFixture` acquires the leases. */
 const [CONTROLLER_LEASE, BROKER_LEASE, NEXT_LEASE] = [1, 2, 3]
 
 /** A store that can become unreachable: commits then have an unknown outcome, and reads and leases fail. */
@@ -64,7 +64,7 @@ test('a broker keeps running while the store is unavailable, and gets a new sess
   assert.equal(broker.image().brokers.get(1)?.fenced, false)
 })
 
-test('an expired session redirects clients once other leaders may have been elected, until there is a new session', async () => {
+test('a broker with an expired session redirects clients once other leaders may have been elected, until it has a new session', async () => {
   const store = new AwayStore()
   await using broker = await controllerFixture({ store })
   const [registration] = broker.registrations
@@ -77,7 +77,7 @@ test('an expired session redirects clients once other leaders may have been elec
   await broker.timers.run(600)
   assert.deepEqual(state(), [false, true, 1])
   await broker.timers.run(1000)
-  assert.deepEqual(state(), [false, true, 3], 'notified again, because followers find out later')
+  assert.deepEqual(state(), [false, true, 3], 'the expiry is signalled again, because followers detect it later')
   store.isAway = false
   await broker.timers.run(STORE_RETRY_BACKOFF_MS)
   const toldTimes = broker.expiries.count
@@ -104,7 +104,7 @@ test('a controller keeps its term while the store is unavailable, and fences dea
   assert.equal(broker.image().controllerEpoch, epoch)
 })
 
-test('a session key whose commit has an unknown outcome is written again', async () => {
+test('retries writing the session key if the commit has an unknown outcome', async () => {
   await using broker = await controllerFixture()
   broker.faults.nextCommit = 'unknown, lost'
   broker.store.loseLease(BROKER_LEASE)
@@ -114,7 +114,7 @@ test('a session key whose commit has an unknown outcome is written again', async
   assert.equal(broker.image().brokers.get(1)?.fenced, false)
 })
 
-test('a broker with the address of another is rejected, unless the other has just died', async () => {
+test('rejects a broker that advertises the address of another broker, unless that broker has just died', async () => {
   await using broker = await controllerFixture()
   const { store, watcher, timers, brokerId } = broker
   const taken = plaintext(brokerId).listeners
@@ -143,7 +143,7 @@ test('a broker with the address of another is rejected, unless the other has jus
   assert.ok((await waiting).session.epoch > 0)
 })
 
-test('a process that may be a clone of a live broker does not revoke its session, and is rejected', async () => {
+test('a process that may be a clone of a live broker is rejected, and does not revoke the live broker’s session', async () => {
   const at = (host: string) => ({ ...plaintext(2), listeners: [{ ...plaintext(2).listeners[0]!, host }] })
   const rows = [
     [at('host-2'), { ...at('host-2'), directories: ['another disk'] }],
@@ -174,7 +174,7 @@ test('a process that may be a clone of a live broker does not revoke its session
   }
 })
 
-test('a broker whose registration was removed or replaced reports it, and stops renewing its session', async () => {
+test('a broker whose registration was removed or replaced reports the loss, and stops renewing its session', async () => {
   for (const [successor, message] of [
     [null, /broker 2 was unregistered/],
     ['another', /another process is/],
@@ -211,7 +211,7 @@ test('a broker whose registration was removed or replaced reports it, and stops 
   }
 })
 
-test('a broker can stop while its store is unavailable', async () => {
+test('a broker can shut down while the metadata store is unavailable', async () => {
   const store = new AwayStore()
   await using broker = await controllerFixture({ store })
   store.isAway = true

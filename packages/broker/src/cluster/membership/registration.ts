@@ -1,10 +1,11 @@
 /**
  * Registers this broker, maintains its session key in the metadata store, and performs its controlled shutdown.
  *
- * The broker writes both documents itself, so it can register while there is no controller. The controller reads them: it unfences a broker
- * that has a session, fences a broker that has none, and moves leaderships off a broker that is stopping (liveness-plans.ts).
+ * The broker writes its registration and its session key itself, so it can register while there is no controller. The controller reads both
+ * documents. It unfences a broker that has a session, fences a broker that has none, and moves leaderships off a broker that is stopping
+ * (liveness-plans.ts).
  *
- * The broker keeps running while the store is unreachable. Its session may expire; it writes a new session key when the store is available
+ * The broker keeps running while the store is unreachable. If its session expires, it writes a new session key when the store is available
  * again.
  */
 import { aborted, deferred } from '@ottla/base'
@@ -41,31 +42,34 @@ export interface RegistrationOptions {
   readonly timers: Timers
   readonly logger: Logger
   readonly broker: RegisterBroker
-  /** The inter-broker listener. A broker that advertises another broker's address on it is rejected. */
+  /** The name of the inter-broker listener. Registration fails if another broker advertises the same address on this listener. */
   readonly interBrokerListener: string
-  /** `broker.session.timeout.ms` */
+  /** The value of `broker.session.timeout.ms`. */
   readonly sessionMs: number
   readonly newClusterId: () => Uuid
-  /** Renewed once `serve` is called. The caller disposes it after the registration. */
+  /** The session, which is renewed once `serve` has been called. The caller disposes it after disposing the registration. */
   readonly session: LeasedSession
   /** Called each time the broker acquires a session. */
   readonly onSession: () => void
   /**
-   * Called if the session can no longer be renewed: the store failed, or this process is no longer the registered broker
+   * Called if the session can no longer be renewed, because the store has failed or because this process is no longer the registered broker
    * (DuplicateBrokerError, UnregisteredBrokerError).
    */
   readonly onFailure: (error: unknown) => void
 }
 
-/** Loopback host names, which refer to a different host on each machine. They do not prove that one process has replaced another. */
+/**
+ * Matches loopback host names. They refer to a different host on each machine, so an equal loopback address does not prove that one process
+ * has replaced another.
+ */
 const LOCAL_NAMES = /^(localhost$|127\.|::1$)/i
 
-/** Another process has this broker's id or address. The message says what to do. */
+/** Thrown if another process uses this broker's id or address. The message tells the operator how to fix it. */
 export class DuplicateBrokerError extends Error {
   override readonly name = 'DuplicateBrokerError'
 }
 
-/** The broker was unregistered while it had no session. The message says what to do. */
+/** Thrown if the broker was unregistered while it had no session. The message tells the operator how to fix it. */
 export class UnregisteredBrokerError extends Error {
   override readonly name = 'UnregisteredBrokerError'
 }
@@ -112,8 +116,8 @@ export class Registration implements AsyncDisposable {
   }
 
   /**
-   * Waits up to `timeoutMs` until other brokers have taken over this broker's leaderships, where another replica can lead. The session ends
-   * with `dispose`.
+   * Performs a controlled shutdown. Waits up to `timeoutMs` until other brokers have taken over every leadership for which another replica
+   * can lead. The session ends only when the registration is disposed.
    */
   async leave(timeoutMs: number): Promise<void> {
     const { watcher, timers, broker } = this.#options
@@ -135,13 +139,16 @@ export class Registration implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#stop.abort()
-    // A write in flight could recreate the session key after its removal.
+    // Wait for the renewal to finish, because a write in flight could recreate the session key after it has been removed.
     await this.#renewing
     if (this.#isStopping && this.session.lease !== null) await this.#fenceItself()
     await this.session.lease?.release()
   }
 
-  /** Saves the controller a step. If the commit fails, the controller fences this broker when its session ends. */
+  /**
+   * Fences this broker directly, which saves the controller a commit. If this commit fails, the controller fences the broker when its
+   * session ends.
+   */
   async #fenceItself(): Promise<void> {
     const { store, watcher, broker } = this.#options
     const registered = registrationOf(watcher.image, broker)
@@ -158,8 +165,8 @@ export class Registration implements AsyncDisposable {
   }
 
   /**
-   * Fails the broker when its registration is removed or replaced. The controller never unfences an unregistered broker, and a session key
-   * of this process would make it fence the other process.
+   * Stops the broker with an error when its registration is removed or replaced. The controller never unfences an unregistered broker. If
+   * the registration was replaced, a session key from this process would make the controller fence the new process.
    */
   #endWhenReplaced(): void {
     const { watcher, broker, onFailure } = this.#options
@@ -196,7 +203,7 @@ export class Registration implements AsyncDisposable {
     }
   }
 
-  /** Aborts when the session key is removed while its lease is live: another broker revoked the session. */
+  /** Returns a signal that aborts when another broker revokes the session, which removes the session key while its lease is still live. */
   #revoked(signal: AbortSignal): AbortSignal {
     const revoked = new AbortController()
     const { watcher, broker } = this.#options
@@ -209,7 +216,7 @@ export class Registration implements AsyncDisposable {
     return revoked.signal
   }
 
-  /** Writes the session key, attached to the current lease, or to a new one if that has expired. */
+  /** Writes the session key, and attaches it to the current lease, or to a new lease if the current lease has expired. */
   async #writeSessionKey(): Promise<void> {
     const { watcher, broker } = this.#options
     const key = sessionKey(broker.id)
@@ -252,8 +259,9 @@ export async function settled(
 }
 
 /**
- * Revokes the session of this broker's previous process if it was killed; otherwise the cluster would wait until the session expires. This
- * process holds the locks of the same log directories and has the same address, so the previous one has exited.
+ * Revokes the session of this broker's previous process if that process was killed. Otherwise the cluster would have to wait until the
+ * session expires. The previous process must have exited, because this process holds the locks of the same log directories and has the same
+ * address.
  */
 async function endPredecessor(options: RegistrationOptions): Promise<void> {
   const { watcher, broker, logger } = options
@@ -297,8 +305,8 @@ async function untilIdIsFree(options: RegistrationOptions): Promise<void> {
 }
 
 /**
- * If two brokers advertise the same address, clients and brokers reach only one of them. This happens if brokers on several machines
- * advertise `localhost`.
+ * Waits until no other live broker advertises this broker's address. If two brokers advertise the same address, clients and brokers reach
+ * only one of them. This happens if brokers on several machines advertise `localhost`.
  */
 async function untilAddressIsFree(options: RegistrationOptions): Promise<void> {
   const { watcher, logger } = options
@@ -332,7 +340,7 @@ function holderOfAddress(
   return null
 }
 
-/** Rejects with the given error after two session timeouts: the session of a dead process has expired by then. */
+/** Rejects with the given error after two session timeouts, because the session of a dead process would have expired by then. */
 async function untilSessionEnds(
   { watcher, timers, sessionMs }: RegistrationOptions,
   isFree: (image: MetadataImage) => boolean,

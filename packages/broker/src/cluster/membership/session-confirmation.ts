@@ -10,7 +10,7 @@ export interface SessionConfirmationOptions {
 
 /**
  * Returns true if the broker is registered with the epoch of this process, and its session is live. The image then includes every commit
- * from before the call. Also returns false if the store is unavailable, or the broker is stopping.
+ * from before the call. Returns false otherwise, including when the store is unavailable or the broker is stopping.
  */
 export async function confirmSession(
   brokerId: number,

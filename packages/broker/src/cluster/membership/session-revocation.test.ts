@@ -26,7 +26,7 @@ async function suspect(
   return { fixture, commits, logger, suspicions }
 }
 
-test('a broker that refuses connections loses its session; a live one starts a new session', async () => {
+test('revokes the session of a broker that refuses connections, and the broker starts a new session if it is still alive', async () => {
   const { fixture, commits } = await suspect(2)
   await using one = fixture
   assert.deepEqual(commits[0]!.deletes, ['alive/2'])
@@ -49,7 +49,7 @@ test('logs a warning for a broker that refuses connections, unless either broker
   assert.deepEqual([await warnings(false, false), await warnings(true, false), await warnings(false, true)], [1, 0, 0])
 })
 
-test('a live broker that refuses connections loses its session once, and again after a restart', async () => {
+test('revokes the session of a live broker that refuses connections only once per incarnation', async () => {
   const { fixture, commits, suspicions } = await suspect(2)
   await using one = fixture
   await one.timers.run(1000)
@@ -63,22 +63,22 @@ test('a live broker that refuses connections loses its session once, and again a
   assert.equal(commits.length, 2)
 })
 
-test('a controller that refuses connections loses its term with its session', async () => {
+test('revoking the session of a controller that refuses connections also ends its term', async () => {
   const { fixture, commits } = await suspect(1)
   await using one = fixture
   assert.deepEqual(commits[0]!.deletes.toSorted(), ['alive/1', 'controller'])
   const epoch = commits[0]!.ifRevision.find(({ key }) => key === 'controller')!.revision
   await one.timers.run(20_000)
-  assert.ok(one.controller.isActive && one.image().controllerEpoch > epoch, 'it runs for election again')
+  assert.ok(one.controller.isActive && one.image().controllerEpoch > epoch, 'the broker is elected controller again')
 })
 
-test('a broker without a session is not revoked', async () => {
+test('revokes nothing if the broker has no session', async () => {
   const { fixture, commits, logger } = await suspect(9)
   await using _one = fixture
   assert.deepEqual([commits, logger.lines], [[], []])
 })
 
-test('a session that began meanwhile is not revoked', async () => {
+test('does not revoke a session that began after the connection was refused', async () => {
   let revision = 0
   const { fixture } = await suspect(2, async (one) => {
     const { value } = (await one.store.read('alive/2')).entries[0]!

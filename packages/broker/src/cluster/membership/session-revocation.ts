@@ -1,10 +1,11 @@
 /**
  * Revokes the session, and any controller term, of another broker whose address refuses connections. The controller then elects new leaders
- * immediately, instead of when the session expires. The commit compares the revision of the session key, so it never revokes the session of
- * a later incarnation. A live broker starts a new session; it loses its leaderships, but no data.
+ * immediately, instead of waiting for the session to expire. The commit is conditional on the revision of the session key, so it never
+ * revokes the session of a later incarnation. If the broker is in fact alive, it starts a new session, and loses its leaderships but no
+ * data.
  *
- * Each incarnation is revoked once. If it acquires a session again, it is live, and only the network path to it is broken. A revocation
- * with an unknown outcome is not retried, because the session expires anyway.
+ * Each incarnation is revoked at most once. If it acquires a session again, then it is alive and only the network path to it is broken. A
+ * revocation with an unknown outcome is not retried, because the session of a dead broker expires anyway.
  */
 import type { Logger } from '@ottla/base/logging'
 import {
@@ -27,7 +28,7 @@ export interface SessionRevocationOptions {
 
 export class SessionRevocation {
   readonly #options: SessionRevocationOptions
-  /** The last incarnation whose session was revoked, by broker id. */
+  /** The last incarnation whose session was revoked, keyed by broker id. */
   readonly #revoked = new Map<number, Uuid>()
 
   constructor(options: SessionRevocationOptions) {

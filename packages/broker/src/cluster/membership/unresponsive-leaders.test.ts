@@ -19,7 +19,7 @@ import {
 import { clusterImage } from '../../testing/plan-image.ts'
 import { planUnresponsiveLeader, SilentLeaders } from './unresponsive-leaders.ts'
 
-/** Only pending promise callbacks matter here. */
+/** These tests only need to run pending promise callbacks. */
 const time = new FakeTime()
 
 /** A cluster whose brokers are all live, and their reports about each other. */
@@ -49,15 +49,15 @@ class Fixture {
   }
 }
 
-test('a leader that responds to no follower loses its session, and the reports are removed', () => {
+test('revokes the session of a leader that responds to none of its followers, and removes their reports', () => {
   const fixture = new Fixture()
   fixture.says(2, 1)
-  assert.equal(fixture.deleted, null, 'a single follower may be the isolated one')
+  assert.equal(fixture.deleted, null, 'one report is not enough, because the follower itself may be isolated')
   fixture.says(3, 1)
   assert.deepEqual(fixture.deleted, [sessionKey(1), silentReportKey(1, 2), silentReportKey(1, 3)])
 })
 
-test('a revocation compares the session, the controller epoch and the reports that it is based on', () => {
+test('a revocation is conditional on the session, the controller epoch and the reports that it is based on', () => {
   const fixture = new Fixture()
   fixture.put(CONTROLLER_KEY, encodeController(1))
   fixture.says(2, 1)
@@ -70,10 +70,10 @@ test('a revocation compares the session, the controller epoch and the reports th
     { key: silentReportKey(1, 2), revision: silentReports.get(silentReportKey(1, 2))!.revision },
     { key: silentReportKey(1, 3), revision: silentReports.get(silentReportKey(1, 3))!.revision },
   ])
-  assert.ok(deletes.includes(CONTROLLER_KEY), 'its term as controller ends with it')
+  assert.ok(deletes.includes(CONTROLLER_KEY), 'the controller term ends together with the session')
 })
 
-test('reports from half of the followers are not enough, and other brokers have no vote', () => {
+test('reports from only half of the followers do not revoke a session, and reports from other brokers are ignored', () => {
   const fixture = new Fixture([{}, { replicas: [1, 4, 5, 6], isr: [1, 4, 5] }], [1, 2, 3, 4, 5, 6])
   fixture.says(2, 1)
   fixture.says(3, 1)
@@ -88,7 +88,7 @@ test('reports from half of the followers are not enough, and other brokers have 
   ])
 })
 
-test('if two brokers cannot reach each other, neither revokes the other', () => {
+test('if two brokers cannot reach each other, neither revokes the other’s session', () => {
   const fixture = new Fixture([{ replicas: [1, 2], isr: [1, 2] }], [1, 2])
   fixture.says(2, 1)
   assert.equal(fixture.deleted, null)
@@ -104,7 +104,7 @@ test('a report about an earlier session is ignored', () => {
   assert.equal(fixture.deleted, null)
 })
 
-test('stopping and fenced followers have no vote, and are not counted', () => {
+test('stopping and fenced followers are excluded from the majority, and their reports are ignored', () => {
   const fixture = new Fixture([{ replicas: [1, 2, 3, 4], isr: [1, 2, 3, 4] }], [1, 2, 3, 4])
   fixture.says(2, 1)
   fixture.says(3, 1)
@@ -119,7 +119,7 @@ test('a leader that is alone in the ISR keeps its session, because no other repl
   assert.equal(fixture.deleted, null)
 })
 
-test('a broker that leads nothing keeps its session, regardless of reports', () => {
+test('a broker that leads no partition keeps its session, regardless of reports', () => {
   const fixture = new Fixture([{ leader: 2 }])
   fixture.says(2, 1)
   fixture.says(3, 1)
@@ -179,7 +179,7 @@ test('a report that is committed after the leader has responded is removed, and 
   }
 })
 
-test('a slow store receives each report and each revocation once', () => {
+test('each report and each revocation is sent only once, even if the metadata store is slow', () => {
   const fixture = new Fixture()
   const { silentLeaders, committed } = reports(fixture)
   for (let look = 0; look < 5; look++) silentLeaders.report(1)
@@ -190,7 +190,7 @@ test('a slow store receives each report and each revocation once', () => {
   assert.equal(next.committed.length, 1)
 })
 
-test('a broker without a session writes no report, and none is written about a broker without a session', () => {
+test('no report is written by or about a broker that has no session', () => {
   const fixture = new Fixture()
   const dead = reports(fixture, { isLive: false })
   dead.silentLeaders.report(1)
@@ -199,7 +199,7 @@ test('a broker without a session writes no report, and none is written about a b
   assert.deepEqual([...dead.committed, ...alive.committed], [])
 })
 
-test('a follower that has reported revokes a session once, and retries after a conflict', async () => {
+test('a follower that has reported a leader revokes its session once, and retries after a commit conflict', async () => {
   const fixture = new Fixture()
   fixture.says(2, 1)
   fixture.says(3, 1)

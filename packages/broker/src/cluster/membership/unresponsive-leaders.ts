@@ -1,11 +1,12 @@
 /**
- * Revokes the session of a leader that does not respond to its followers. Such a leader still reaches the store, so its session does not
- * expire, but none of its partitions can be replicated. Each follower that receives no response writes a report. If more than half of the
- * followers have reported, and at least two, one of them revokes the leader's session, and the controller elects other leaders.
+ * Revokes the session of a leader that does not respond to its followers. Such a leader can still reach the store, so its session does not
+ * expire, but none of its partitions can be replicated. Each follower that receives no response writes a report to the store. Once more
+ * than half of the followers, and at least two, have reported the leader, one of them revokes its session, and the controller elects other
+ * leaders.
  *
- * A single report proves nothing, because the follower itself may be partitioned. The removed leader starts a new session immediately, and
- * returns without its leaderships. The commit that revokes the session also removes the reports. A report is attached to its writer's
- * lease, so a dead broker has no vote.
+ * A single report is not enough, because the follower itself may be partitioned from the network. The former leader starts a new session
+ * immediately, and rejoins without its leaderships. The commit that revokes the session also removes the reports. A report is attached to
+ * its writer's lease, so the reports of a dead broker disappear.
  */
 import type { Logger } from '@ottla/base/logging'
 import {
@@ -20,7 +21,7 @@ import {
 } from '@ottla/metadata'
 import { planRevocation } from './session-revocation.ts'
 
-/** If two brokers cannot reach each other, one report does not show which of them is isolated. */
+/** The minimum number of reports. If two brokers cannot reach each other, one report does not show which of them is isolated. */
 const VOTES_MIN = 2
 
 export interface SilentLeadersOptions {
@@ -38,7 +39,7 @@ export class SilentLeaders {
   readonly #silent = new Set<number>()
   /** The leaders whose report is being written or removed. */
   readonly #inFlight = new Set<number>()
-  /** The revision of the session key that this broker last tried to revoke, by leader. */
+  /** The revision of the session key that this broker last tried to revoke, keyed by leader id. */
   readonly #revoked = new Map<number, number>()
 
   constructor(options: SilentLeadersOptions) {
@@ -72,12 +73,13 @@ export class SilentLeaders {
     }
   }
 
-  /** Counts the reports in a new image against the leaders that this broker has reported. */
+  /** Called with each new image. Counts the reports about every leader that this broker has reported. */
   publish(image: MetadataImage): void {
     if (image.silentReports.size === 0) return
     for (const [leaderId, session] of image.sessions) {
       if (!image.silentReports.has(silentReportKey(leaderId, this.#options.brokerId))) continue
-      // The report was written after the leader had recovered. If it stayed, it would be counted with later reports.
+      // The report was written after the leader had recovered. Remove it, because it would otherwise be counted together with later
+      // reports.
       if (!this.#silent.has(leaderId)) {
         this.withdraw(leaderId)
         continue
@@ -98,7 +100,7 @@ export class SilentLeaders {
     }
   }
 
-  /** One write at a time for each leader. Otherwise each call would add a write while the store is slow. */
+  /** Allows only one write in flight per leader. Otherwise each call would add another write while the store is slow. */
   async #write(leaderId: number, request: CommitRequest): Promise<void> {
     if (this.#inFlight.has(leaderId)) return
     this.#inFlight.add(leaderId)
@@ -145,8 +147,8 @@ export function planUnresponsiveLeader(image: MetadataImage, leaderId: number): 
 }
 
 /**
- * The live brokers in the ISR of any partition of this leader. Only they can take over; if there are none, a revocation would only
- * interrupt the partitions.
+ * Returns the live brokers that are in the ISR of any partition of this leader. Only these brokers can take over. If there are none, a
+ * revocation would only make the partitions unavailable.
  */
 function followersOf(image: MetadataImage, leaderId: number): ReadonlySet<number> {
   const followers = new Set<number>()

@@ -116,7 +116,7 @@ test('a value that would prevent a broker from starting cannot be set dynamicall
   assert.deepEqual(await change(broker, [resource(4, '', ...together)]), ['NONE'])
 })
 
-test('a cluster-wide limit of 0 requires overrides that every broker can apply', async () => {
+test('a cluster-wide connection limit of 0 is accepted only with overrides that every broker can apply', async () => {
   await using broker = await controllerFixture({ settings: { 'max.connections.per.ip.overrides': '10.0.0.1:5' } })
   const limit = ['max.connections.per.ip', '0'] as const
   assert.deepEqual(await change(broker, [resource(4, '', limit)]), ['INVALID_REQUEST'])
@@ -132,7 +132,7 @@ test('both entries of a duplicate resource are rejected, and the other resources
   assert.equal(broker.config().text('log.retention.ms'), '5')
 })
 
-test('accepted settings without effect are logged, for brokers and topics', async () => {
+test('logs broker and topic settings that are accepted but have no effect', async () => {
   await using broker = await withTopic()
   const logger = new MemoryLogger()
   const ofAll = resource(4, '', ['num.replica.fetchers', '2'], ['compression.type', 'lz4'])
@@ -154,7 +154,7 @@ test('validateOnly changes nothing', async () => {
   assert.equal(broker.image().revision, revision)
 })
 
-test('a change requires a permission on its resource', async () => {
+test('altering settings requires a permission on their resource', async () => {
   await using broker = await withTopic()
   const denied: Denied = [
     ['alterConfigs', 'topic', 'a'],

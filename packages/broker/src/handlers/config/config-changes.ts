@@ -1,4 +1,4 @@
-/** Shared by AlterConfigs and IncrementalAlterConfigs: validates each resource, then calls the controller once. */
+/** The code that AlterConfigs and IncrementalAlterConfigs share. It validates each resource, and then calls the controller once. */
 import { ProtocolError } from '@ottla/protocol'
 import type { AlterConfig, ConfigChange, ConfigOperation } from '../../cluster/commands/controller-client.ts'
 import { duplicates, type ErrorFields, errorFields } from '../request/admin-replies.ts'
@@ -19,11 +19,11 @@ export interface ResourceReply extends ErrorFields {
   readonly resourceName: string
 }
 
-/** The operations of IncrementalAlterConfigs; the index is the code. */
+/** The operations of IncrementalAlterConfigs, indexed by their protocol code. */
 const OPERATIONS: readonly ConfigOperation[] = ['set', 'delete', 'append', 'subtract']
 export const SET = OPERATIONS.indexOf('set')
 
-/** With `complete`, settings that the request omits are removed. */
+/** If `complete` is set, settings that the request omits are removed. */
 export async function changeConfigs(
   parts: Pick<BrokerParts, 'brokerId' | 'controllerAs' | 'logger'>,
   context: RequestContext,

@@ -1,4 +1,4 @@
-/** The settings of a resource for DescribeConfigs and CreateTopics: value, source, synonyms. */
+/** Builds the config entries of a resource for DescribeConfigs and CreateTopics. Each entry has a value, a source and synonyms. */
 
 import {
   BROKER_DYNAMIC_ONLY_KEYS,
@@ -51,7 +51,7 @@ export function brokerEntries(config: BrokerConfig, image: MetadataImage): Confi
   return [...changing, ...dynamicOnlyEntries(config), ...listenerEntries(config)]
 }
 
-/** The listener-specific settings, as in Kafka. The broker cannot know whether a setting of a Java class is sensitive. */
+/** Returns the listener-specific settings, as Kafka does. The broker cannot know whether a setting for a Java plugin class is sensitive. */
 function listenerEntries(config: BrokerConfig): ConfigEntry[] {
   const unknown = { ...BROKER_KEYS.get('sasl.jaas.config')!, type: 'string' } as const
   return config.listenerSettings.map((name) => {
@@ -77,7 +77,7 @@ function dynamicOnlyEntries(config: BrokerConfig): ConfigEntry[] {
   })
 }
 
-/** The cluster-wide defaults for all brokers: only dynamic values. */
+/** Returns the cluster-wide defaults for all brokers, which consist only of dynamic values. */
 export function clusterEntries(own: Values): ConfigEntry[] {
   return [...own].flatMap(([name, value]) => {
     const key = BROKER_KEYS.get(name) ?? BROKER_DYNAMIC_ONLY_KEYS.get(name)

@@ -26,12 +26,15 @@ export const CONFIG_RESOURCE_TYPES: readonly number[] = Object.keys(KINDS)
   .map(Number)
   .filter((code) => code !== LINK_RESOURCE_TYPE)
 
-/** Returns undefined for a code that Kafka does not define either. */
+/** Returns the resource kind for a type code, or undefined if neither Kafka nor Ottla defines the code. */
 export function resourceKind(code: number): ResourceKind | undefined {
   return KINDS[code]
 }
 
-/** A request may list thousands of resources, and capturing an error's stack trace costs more than all other work per resource. */
+/**
+ * This error is shared, because a request may list thousands of resources, and capturing a stack trace costs more than all other work per
+ * resource.
+ */
 const TOPIC_DENIED = errorWithoutStack('TOPIC_AUTHORIZATION_FAILED')
 const GROUP_DENIED = errorWithoutStack('GROUP_AUTHORIZATION_FAILED')
 const CLUSTER_DENIED = errorWithoutStack('CLUSTER_AUTHORIZATION_FAILED')

@@ -1,4 +1,4 @@
-/** Logs each setting that was accepted but has no effect in Ottla, so that an operator does not expect one. */
+/** Logs each setting that was accepted but has no effect in Ottla, so that the operator does not rely on it. */
 import type { Logger } from '@ottla/base/logging'
 import { ignoredBecause, topicSettingIgnoredBecause } from '@ottla/config'
 

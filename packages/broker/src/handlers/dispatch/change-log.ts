@@ -12,7 +12,7 @@ import type { ClientIdentity } from '../request/client-identity.ts'
 import { RateLimitedLog } from './limited-lines.ts'
 import { fieldsOf } from './rejection-log.ts'
 
-/** One request may change thousands of resources. */
+/** The maximum number of resource names in a log line. One request may change thousands of resources. */
 const NAMES_MAX = 10
 const NAME_LENGTH_MAX = 249
 
@@ -23,10 +23,10 @@ interface Answered {
   readonly reply: Fields
 }
 
-/** Returns the names of what has changed. */
+/** Returns the names of the resources that a request has changed. */
 type Change = (answered: Answered) => readonly string[]
 
-/** For a response with a list of items that each have a name and an error code. */
+/** Extracts the changes from a response with a list of items that each have a name and an error code. */
 const named =
   (list: string, name = 'name'): Change =>
   ({ reply }) =>
@@ -41,7 +41,7 @@ const alteredConfigs: Change = ({ request, reply }) =>
     return `${resourceName === '' ? 'all brokers' : resourceName}: ${settings.join(', ')}`
   })
 
-/** For a response with a list of topics, each with a list of partitions that have an error code. */
+/** Extracts the changes from a response with a list of topics, whose partitions each have an error code. */
 const inPartitions =
   (list: string, { name, partitions }: { readonly name: string; readonly partitions: string }): Change =>
   ({ reply }) =>
@@ -49,13 +49,13 @@ const inPartitions =
       .filter((topic) => done(listIn(topic, partitions)).length > 0)
       .map((topic) => String(topic[name]))
 
-/** For a response with a single error code. */
+/** Extracts the changes from the request, if the response has only a single error code. */
 const asked =
   (namesOf: (request: Fields) => readonly unknown[]): Change =>
   ({ request, reply }) =>
     isDone(reply) ? namesOf(request).map(String) : []
 
-/** For a group request whose response has a list of topics, possibly with partitions. */
+/** Extracts the changes of a group request whose response has a list of topics, possibly with partitions. */
 const groupIn =
   (list: string): Change =>
   ({ request, reply }) => {
@@ -106,7 +106,7 @@ export class ChangeLog {
     this.#lines = new RateLimitedLog(ports, 'changes')
   }
 
-  /** `isChange` must be true for `api`. */
+  /** Logs the changes that a request has made. `isChange` must be true for `api`. */
   note(api: string, client: ClientIdentity, answered: { readonly request: object; readonly reply: object }): void {
     const { request, reply } = answered as Answered
     if (request['validateOnly'] === true) return

@@ -158,7 +158,7 @@ const ORDINARY = new Set([
   ...['StreamsGroupHeartbeat', 'PushTelemetry'],
 ])
 
-test('failures are counted, per API', async () => {
+test('failed requests are counted per API', async () => {
   const { requests, call } = dispatcherWith(never)
   await call(Fetch, 12, fetchRequest())
   const counters = requests.counters.find(({ api }) => api === Fetch)!
@@ -179,7 +179,7 @@ test('unsupported APIs and versions are rejected without a response', () => {
   }
 })
 
-test('an unknown version of ApiVersions receives a version 0 response, whatever else the request contains', async () => {
+test('a request with an unsupported ApiVersions version receives a version 0 response, regardless of its body', async () => {
   const { dispatch } = dispatcherWith(never)
   const [first, last] = ApiVersions.versions
   for (const version of [last + 1, last + 2, 0x7fff, -1]) {
@@ -193,7 +193,7 @@ test('an unknown version of ApiVersions receives a version 0 response, whatever 
   }
 })
 
-test('a frame truncated at any position is rejected, and a frame with extra bytes is served', async () => {
+test('a frame truncated at any position is rejected, and a frame with trailing bytes is served', async () => {
   const { dispatch } = dispatcherWith(() => ({ responses: [] }))
   const whole = requestBytes(Fetch, 12, fetchRequest())
   for (let end = 4; end < whole.length; end++) assert.throws(() => dispatch(whole.subarray(0, end)), `ends at ${end}`)
@@ -228,7 +228,7 @@ test('a request that cannot be served closes only its own connection, with one l
   assert.equal(reply.errorCode, 0)
 })
 
-test('the first request to a lazily loaded API retains its bytes, and later requests on the connection wait', async () => {
+test('the first request to a lazily loaded API keeps its bytes until the handler loads, and later requests wait for it', async () => {
   const renewal = APIS.find(({ api }) => api === RenewDelegationToken)!
   const code = deferred<ServedApi>()
   let loads = 0

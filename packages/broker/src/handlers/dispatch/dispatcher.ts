@@ -2,8 +2,8 @@
  * Dispatches each request: parses the header, checks the version, decodes the body, calls the handler and encodes the response. `served.ts`
  * lists the supported APIs. A request for any other API or version closes the connection, as in Kafka.
  *
- * If a handler fails, the client receives the API's error response: with the code of a ProtocolError, or otherwise with
- * UNKNOWN_SERVER_ERROR, in which case the error is also logged.
+ * If a handler throws a ProtocolError, the client receives the API's error response with that error code. Any other error is logged, and
+ * the client receives UNKNOWN_SERVER_ERROR.
  */
 import { Counter, Histogram } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -46,15 +46,18 @@ export interface EncodedReply {
 }
 
 export interface Dispatched {
-  /** Whether the connection's next request may start before `reply` is known, if it is of the same API (pipelined-requests.ts). */
+  /**
+   * Whether the connection's next request may start before `reply` has resolved, provided that it uses the same API
+   * (pipelined-requests.ts).
+   */
   readonly admitsNext?: boolean
   /** No further request starts until this promise has settled. */
   readonly hold?: Promise<unknown> | null
-  /** Null where Kafka sends no response. Rejects with ConnectionCloseError where Kafka closes the connection. */
+  /** The response, or null if Kafka would send no response. Rejects with ConnectionCloseError if Kafka would close the connection. */
   readonly reply: Promise<EncodedReply | null> | EncodedReply | null
 }
 
-/** The body of one frame: the range [start, end) of the buffer, valid only during the call. */
+/** The body of one frame, which is the range [start, end) of the buffer. The buffer is valid only during the call. */
 export interface Frame {
   readonly buffer: Buffer
   readonly start: number
@@ -74,7 +77,7 @@ export interface RequestCounters {
 }
 
 interface Route extends RequestCounters {
-  /** Whether each successful request is logged. */
+  /** Whether the API changes cluster state, in which case each successful request is logged. */
   readonly isChange: boolean
   readonly pipelining: Pipelining | null
   readonly versions: VersionRange
@@ -96,9 +99,11 @@ interface Call {
   readonly request: RequestOf<AnyApi>
   /** The number of array elements in the request. */
   readonly elements: number
-  /** The monotonic time in ms at which the throttle for the bytes that the client has sent ends. */
+  /** The monotonic time in ms until which the client is throttled for the bytes that it has sent. */
   readonly throttledUntilMs: number
-  /** The event loop time spent until the handler returned, or 0 if no quota was configured then. Null while the handler runs. */
+  /**
+   * The event loop time spent until the handler returned, or 0 if no quota was configured at that time. Null while the handler is running.
+   */
   busyMs: number | null
   /** Whether this request has already been logged. */
   isLogged: boolean
@@ -110,7 +115,7 @@ export interface DispatcherOptions {
   readonly timers: Timers
   readonly logger: Logger
   readonly quotas?: ClientQuotas
-  /** Counts the partitions of the cluster. Called for large requests only. */
+  /** Returns the number of partitions in the cluster. Called only for large requests. */
   readonly clusterPartitions: () => number
   /** Resolves topic ids for the log of rejected requests. */
   readonly topicName?: TopicNameOf
@@ -120,7 +125,7 @@ export class RequestDispatcher {
   readonly #clock: Clock
   readonly #logger: Logger
   readonly #rejections: RejectionLog
-  /** Logs unexpected errors. Rate-limited, because a malformed request may cause one. */
+  /** Logs unexpected errors. The log is rate-limited, because a client can trigger such errors with malformed requests. */
   readonly #errorLog: RateLimitedLog
   readonly #changes: ChangeLog
   /** Null if quotas are not enforced. */
@@ -165,7 +170,9 @@ export class RequestDispatcher {
     return this.#routes.filter((route) => route !== undefined)
   }
 
-  /** Throws where Kafka closes the connection without a response; the message gives the reason. */
+  /**
+   * Handles one request. Throws in the cases where Kafka closes the connection without a response, and the error message gives the reason.
+   */
   handle(client: ClientIdentity, frame: Frame, receivedMs: number): Dispatched {
     const reader = this.#reader
     reader.reset(frame.buffer, frame.start, frame.end)
@@ -216,7 +223,7 @@ export class RequestDispatcher {
     return { reply: { parts: encodeResponse(api, version, correlationId, reply), release: null } }
   }
 
-  /** This is not part of `handle`, because V8 would allocate the variables of the closure for every request. */
+  /** This code is separate from `handle`, because V8 would otherwise allocate the closure's variables for every request. */
   #handleOnceLoaded(
     route: Route,
     { client, frame, receivedMs }: { client: ClientIdentity; frame: Frame; receivedMs: number },
@@ -226,7 +233,7 @@ export class RequestDispatcher {
 
   /** The first request to an API waits for the API's module to load, and so do later requests on its connection. */
   #onceLoaded(route: Route, { buffer, start, end }: Frame, dispatch: (kept: Frame) => Dispatched): Dispatched {
-    // The connection reuses the request buffer as soon as this function has returned.
+    // Copy the request, because the connection reuses the request buffer as soon as this function has returned.
     const kept = { buffer: Buffer.from(buffer.subarray(start, end)), start: 0, end: end - start }
     route.loading ??= this.#load(route)
     const dispatched = route.loading.then(() => dispatch(kept))
@@ -298,7 +305,7 @@ export class RequestDispatcher {
     let reply: Handled<Reply>
     let admitsNext = false
     try {
-      // Null for almost all requests, which are handled in one piece.
+      // The result is null for almost all requests, because they are small enough to be handled in one piece.
       const divided = this.#divided.handle({ served: route.served, context, client, request, elements })
       admitsNext = divided === null && route.pipelining?.admitsNext(request) === true
       reply = divided ?? route.served.handle(context, request)
@@ -314,7 +321,8 @@ export class RequestDispatcher {
         return this.#encode(call, this.#failed(call, error), null)
       },
     )
-    // The response may be encoded much later. That wait is not work for this client, so its quota is charged only for the time until now.
+    // The response may be encoded much later. The broker does no work for the client while it waits, so only the time until now is charged
+    // to the quota.
     call.busyMs = this.#quotas?.areAny ? this.#clock.monotonicMs() - context.receivedMs : 0
     return { admitsNext, hold, reply: encoded }
   }
@@ -323,7 +331,7 @@ export class RequestDispatcher {
     const { route, context, client } = call
     const nowMs = this.#clock.monotonicMs()
     route.latencyMs.record(nowMs - context.receivedMs)
-    // Without a response, the connection releases nothing, so release the memory here.
+    // The connection releases memory only after it sends a response. There is no response, so release the memory here.
     if (reply === null) {
       this.#chargeAnswered(call, { replyBytes: 0, nowMs })
       release?.()

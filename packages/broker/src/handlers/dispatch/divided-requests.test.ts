@@ -15,9 +15,12 @@ import { ClientIdentity } from '../request/client-identity.ts'
 import type { ServedApi } from '../request/served-api.ts'
 import { RequestDispatcher } from './dispatcher.ts'
 
-/** The most that a handler may receive at once: names and partition numbers, in any array. */
+/** The maximum number of items (names and partition numbers, in any array) that a handler may receive in one call. */
 const AT_ONCE_MAX = 4_000
-/** These APIs may receive more at once, because each item takes at most a microsecond, or they require a cluster permission. */
+/**
+ * The handlers of these APIs may receive more items in one call, because each item takes at most a microsecond, or because the API requires
+ * a cluster permission.
+ */
 const CHEAP = new Set([
   'OffsetFetch groups.topics',
   'OffsetFetch groups.topics.partitionIndexes',
@@ -84,7 +87,7 @@ function elementsIn(value: unknown): number {
   return Object.values(value).reduce<number>((sum, field) => sum + elementsIn(field), 0)
 }
 
-test('no handler receives very many items in one event loop turn, whatever the request contains', async () => {
+test('the number of items that a handler receives in one event loop turn is bounded for every request', async () => {
   const { served, turns, ask } = fixture()
   for (const { api, versions } of served) {
     const plain = minimalRequest(api.key, versions[1], { topics: true })
@@ -101,7 +104,7 @@ test('no handler receives very many items in one event loop turn, whatever the r
   }
 })
 
-test('a request that is handled in pieces has the same response as if it were handled whole', async () => {
+test('a request that is split into pieces gets the same response as an unsplit request', async () => {
   const { served, turns, ask } = fixture()
   let divided = 0
   for (const { api, versions, failedReply } of served) {
@@ -122,7 +125,7 @@ test('a request that is handled in pieces has the same response as if it were ha
   assert.ok(divided >= 25, `${divided}`)
 })
 
-test('the size limit of a request grows with the cluster', async () => {
+test('the limit on the number of items in a request grows with the size of the cluster', async () => {
   const topics = Array.from({ length: 150_000 }, (_, i) => ({ name: `t${i}` }))
   assert.throws(() => fixture().send(Metadata, { topics }), /Metadata request: it has more than 100000 array elements/)
   const { turns, ask } = fixture({ partitions: 10_000 })
@@ -137,7 +140,7 @@ test('a group may have more members than the cluster has partitions', async () =
   assert.deepEqual(turns, [50_000])
 })
 
-test('no request is pipelined after a split request, because it would overtake pieces', () => {
+test('no request is pipelined after a split request, because it could overtake the remaining pieces', () => {
   const { send } = fixture()
   const marker = { producerId: 1, producerEpoch: 0, transactionResult: true, coordinatorEpoch: 0, topics: [] }
   const admitsNext = (length: number) =>

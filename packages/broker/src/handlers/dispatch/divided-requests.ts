@@ -1,10 +1,10 @@
 /**
- * Splits requests with very many items into pieces, so that the event loop can serve other clients in between. The handler receives each
- * piece as a separate request, in its own event loop turn, and the client receives one response. Later requests on the connection wait for
- * that response. An item that occurs in two pieces has two results.
+ * Splits requests with a very large number of items into pieces, so that the event loop can serve other clients between the pieces. The
+ * handler receives each piece as a separate request in its own event loop turn, and the client receives one merged response. Later requests
+ * on the connection wait for that response. An item that occurs in two pieces gets two results.
  *
- * Requests that contain records or come from a group member cannot be split. Most of them list existing partitions, so the size of the
- * cluster bounds their size.
+ * Requests that contain records or come from a group member cannot be split. Most of these requests list existing partitions, so their size
+ * is bounded by the size of the cluster.
  */
 import { deferred } from '@ottla/base'
 import { type Clock, SlicedJobs, type Timers } from '@ottla/base/time'
@@ -23,33 +23,33 @@ import type { ServedApi } from '../request/served-api.ts'
 
 /** The approximate number of items in one piece. A handler needs up to 20 µs per item. */
 export const PIECE_MAX = 1000
-/** The piece size for slower items: creating a topic, or handling all settings of a topic. */
+/** The piece size for items that take longer, such as creating a topic or handling all settings of a topic. */
 const SLOW_PIECE_MAX = 100
 /** The maximum total number of array elements in all requests that are being handled in pieces. Each element takes about 100 bytes. */
 const WAITING_ELEMENTS_MAX = 2_000_000
 
 /**
- * The number of array elements that a request may have in any cluster, and the additional allowance per partition of the cluster. A client
- * may create thousands of topics at once, or list topics and groups that no longer exist.
+ * The base limit on the number of array elements in a request that can be split, and the additional allowance per partition of the cluster.
+ * The base limit is generous, because a client may create thousands of topics at once, or list topics and groups that no longer exist.
  */
 const DIVIDED_MAX = 100_000
 const DIVIDED_PER_PARTITION = 8
 /**
- * These requests list the members of a group, or the records that a share consumer holds, which may outnumber the partitions. Each element
- * takes a microsecond.
+ * The APIs whose requests list the members of a group, or the records that a share consumer holds. These may outnumber the partitions, but
+ * each element takes only a microsecond to handle.
  */
 const OF_MEMBERS: ReadonlySet<string> = new Set(['SyncGroup', 'LeaveGroup', 'ShareFetch', 'ShareAcknowledge'])
 /**
- * The same limits for a request that is handled in one event loop turn. A fetch lists each partition at most once to read it and once to
- * forget it.
+ * The base limit and the allowance per partition for a request that is handled in one event loop turn. A fetch lists each partition at most
+ * twice: once to read it and once to forget it.
  */
 export const WHOLE_MAX = 4_000
 const WHOLE_PER_PARTITION = 4
 
 interface Division {
-  /** The arrays of the request that are split, in order. */
+  /** The names of the request's array fields that are split, in order. */
   readonly asked: readonly string[]
-  /** An array within each of their elements that may also be long. */
+  /** The name of a nested array in their elements that may also be long, or null if there is none. */
   readonly inner: string | null
   /** The field of the response that contains the results. */
   readonly answers: string
@@ -57,7 +57,10 @@ interface Division {
   readonly pieceMax: number
 }
 
-/** `topics.partitions` means that the topics are split, and so are the partitions of a topic. */
+/**
+ * How the requests of each API are split. `topics.partitions` means that both the list of topics and the partitions of each topic are
+ * split.
+ */
 const DIVISIONS: { readonly [api: string]: Division } = {
   ListOffsets: division(['topics.partitions'], 'topics.partitions'),
   Metadata: division(['topics'], 'topics'),
@@ -159,7 +162,7 @@ export class DividedRequests {
       for (const piece of pieces) {
         reply = await this.#handlePiece(large, piece)
         join(answers, (reply[division.answers] ?? []) as readonly Struct[], division.innerAnswers)
-        // A top-level error, such as a missing cluster permission, would recur with the next piece.
+        // Stop after a top-level error, such as a missing cluster permission, because the next piece would fail in the same way.
         if (hasFailed(reply) || large.context.closed.aborted) break
       }
       return { ...reply, [division.answers]: answers }

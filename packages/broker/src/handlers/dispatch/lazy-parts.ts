@@ -1,5 +1,5 @@
 /**
- * The parts of a broker that are created on the first request that needs them, because most brokers never need them and their code takes
+ * The broker components that are created on the first request that needs them, because most brokers never need them and their code takes
  * time to load.
  */
 import type { ShareDelivery, ShareDeliveryOptions } from '../../share-partition/share-delivery.ts'
@@ -31,9 +31,9 @@ export class LazyPart<T> {
 }
 
 export interface LazyParts {
-  /** For share consumers. */
+  /** Delivers records to share consumers. */
   readonly shareDelivery: LazyPart<ShareDelivery>
-  /** For clients that push metrics. */
+  /** Receives the metrics that clients push. */
   readonly clientTelemetry: LazyPart<ClientTelemetry>
 }
 

@@ -2,14 +2,14 @@
 import type { LogFields, Logger } from '@ottla/base/logging'
 import type { Clock } from '@ottla/base/time'
 
-/** The burst size, and the sustained rate in lines per second. */
+/** The maximum number of lines in a burst, and the sustained rate in lines per second. */
 export const LINES_MAX = 100
 const LINES_PER_SECOND = 10
 
 export class RateLimitedLog {
   readonly #logger: Logger
   readonly #clock: Clock
-  /** The subject of the lines, for the message that reports the suppressed count. */
+  /** What the lines are about. It is used in the message that reports how many lines were suppressed. */
   readonly #subject: string
   #allowance = LINES_MAX
   #refilledMs: number

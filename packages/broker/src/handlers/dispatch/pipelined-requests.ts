@@ -1,10 +1,10 @@
 /**
- * The exceptions to the sequential handling of a connection's requests. As in Kafka, a request starts only when all earlier requests on its
- * connection have their responses (network/connection.ts), so a later response never shows an older state. Only a request of an API in this
- * table may start while earlier requests are in flight, and only if those are of the same API.
+ * Defines which requests may be pipelined on a connection. As in Kafka, a request normally starts only when all earlier requests on its
+ * connection have their responses (network/connection.ts), so a later response never shows an older state. A request may start while
+ * earlier requests are in flight only if its API is in this table, and only if the earlier requests use the same API.
  *
- * An API belongs here if pipelining saves a wait for an fsync or a long poll, and if the later response contains no state that the receiver
- * could mistake for newer than that of the earlier response. Its handler must apply requests in order, or call `holdNext`.
+ * Add an API here only if pipelining saves a wait for an fsync or a long poll, and if the receiver cannot mistake stale state in the later
+ * response for newer state than in the earlier response. The API's handler must apply requests in order, or call `holdNext`.
  */
 
 import type { AnyApi, RequestOf } from '@ottla/protocol'
@@ -14,7 +14,7 @@ import type { AddPartitionsToTxn } from '@ottla/protocol/apis/24-add-partitions-
 export interface Pipelining<A extends AnyApi = AnyApi> {
   /** Whether the next request of this API may start while this one is in flight. */
   admitsNext(request: RequestOf<A>): boolean
-  /** Whether this request may be pipelined after an earlier one. If not, the connection is closed. */
+  /** Whether this request may be pipelined after an earlier request. If it may not, the connection is closed. */
   mayFollow(request: RequestOf<A>): boolean
 }
 
@@ -31,11 +31,13 @@ const ADD_PARTITIONS_TO_TXN: Pipelining<typeof AddPartitionsToTxn> = {
   mayFollow: always,
 }
 
-/** Keyed by API name. */
+/** The pipelining rules, keyed by API name. */
 export const PIPELINED: { readonly [name: string]: Pipelining | undefined } = {
-  // Batches share an fsync. They are appended in order, so their offsets increase. Clients compare the epochs of leader hints (KIP-951).
+  // Pipelined batches share an fsync. They are appended in order, so their offsets increase. A stale leader hint is harmless, because
+  // clients compare leader epochs (KIP-951).
   Produce: ALWAYS,
-  // A follower adds partitions to its waiting incremental fetch, because producers wait for their fetch offsets. The response is empty.
+  // A follower sends a second request to add partitions to its waiting incremental fetch, because producers are waiting for the follower's
+  // fetch offsets in those partitions. The response to that request is empty.
   Fetch: FETCH,
   // A broker sends the following requests on one connection per API, on behalf of many independent transactions, share-partitions or
   // callers. Each response contains only its own outcome, and the requests share fsyncs and commits.
@@ -46,6 +48,6 @@ export const PIPELINED: { readonly [name: string]: Pipelining | undefined } = {
   WriteShareGroupState: ALWAYS,
   DeleteShareGroupState: ALWAYS,
   ReadShareGroupStateSummary: ALWAYS,
-  // In addition, a slow admin command must not delay an ISR change.
+  // Envelope is also pipelined so that a slow admin command does not delay an ISR change.
   Envelope: ALWAYS,
 }

@@ -14,7 +14,7 @@ const client = new ClientIdentity({
   authorizer: allowAll,
 })
 
-test('errors are found at every level of a response, with the topic or resource that they concern', () => {
+test('finds errors at every nesting level of a response, together with their topic or resource', () => {
   assert.deepEqual(rejectionsIn({ errorCode: 0, topics: [{ name: 'a', errorCode: 0 }] }), [])
   assert.deepEqual(rejectionsIn({ errorCode: 42, apiKeys: [] }), [{ subject: '', code: 42, message: null }])
   const produce = {

@@ -7,7 +7,10 @@ import { errorName } from '@ottla/protocol'
 import { ANONYMOUS, type ClientIdentity } from '../request/client-identity.ts'
 import { RateLimitedLog } from './limited-lines.ts'
 
-/** A request may list thousands of topics, so the search stops after this many errors, or after this many objects of the response. */
+/**
+ * The search of a response stops after this many errors, or after this many visited objects, because a request may list thousands of
+ * topics.
+ */
 const REJECTIONS_MAX = 100
 const PARTS_MAX = 10_000
 /** The maximum logged length of a client-supplied name. Kafka's topic names are never longer. */
@@ -20,7 +23,7 @@ const INDEX_FIELDS = ['index', 'partitionIndex', 'partition'] as const
 const MESSAGE_FIELDS = ['errorMessage', 'message'] as const
 
 export interface Rejection {
-  /** Empty if the whole request was rejected. */
+  /** The topic, group or other resource that the error refers to. Empty if the whole request was rejected. */
   readonly subject: string
   readonly code: number
   readonly message: string | null
@@ -73,7 +76,7 @@ interface Walk {
   readonly rejections: Rejection[]
   /** The number of response objects visited so far. */
   parts: number
-  /** Responses to newer clients contain only topic ids. */
+  /** Resolves topic ids to names, because responses to newer clients contain only topic ids. */
   readonly topicName: TopicNameOf
 }
 
@@ -89,7 +92,7 @@ function collect(walk: Walk, node: Readonly<Record<string, unknown>>, at: { abov
     if (!Array.isArray(value) || value.length === 0) continue
     const below = { above: subjectOf(walk, node, at.above), depth: at.depth + 1 }
     for (const item of value) {
-      // If this element is a primitive, so are the others.
+      // If this array element is a primitive, all other elements are primitives too.
       if (typeof item !== 'object' || item === null || ArrayBuffer.isView(item)) break
       if (walk.rejections.length >= REJECTIONS_MAX || walk.parts >= PARTS_MAX) return
       collect(walk, item, below)

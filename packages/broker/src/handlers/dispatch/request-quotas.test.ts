@@ -40,10 +40,10 @@ function pauseMs(
 const NO_RIGHTS: AccessRules = { allowed: () => 0, allowsSomewhere: () => false }
 
 const OF_BROKERS: readonly (readonly [name: string, key: number, request: object])[] = [
-  ['Fetch of a follower', 1, { replicaId: 2, replicaState: { replicaId: -1 } }],
-  ['ListOffsets of a follower', 2, { replicaId: 2 }],
+  ['Fetch from a follower', 1, { replicaId: 2, replicaState: { replicaId: -1 } }],
+  ['ListOffsets from a follower', 2, { replicaId: 2 }],
   ['ApiVersions', 18, {}],
-  ['AddPartitionsToTxn of the leader of a partition', 24, { transactions: [{}] }],
+  ['AddPartitionsToTxn from a partition leader', 24, { transactions: [{}] }],
   ['WriteTxnMarkers', 27, { markers: [] }],
   ['Envelope', 58, {}],
 ]
@@ -59,17 +59,17 @@ test('ApiVersions before authentication is not charged to a quota', () => {
   assert.equal(pauseMs(18, {}, { rules: NO_RIGHTS, isLoggingIn: true }), 0)
 })
 
-test('clients are throttled for the same requests', () => {
+test('requests to the same APIs are throttled when they come from clients', () => {
   assert.equal(pauseMs(1, { replicaId: -1, replicaState: { replicaId: -1 } }), 1000)
   assert.equal(pauseMs(2, { replicaId: -1 }), 1000)
   assert.equal(pauseMs(24, { transactions: [] }), 1000)
 })
 
-test('the throttle time for request time is at most one window', () => {
+test('the throttle time for the request time quota is at most one quota window', () => {
   assert.equal(pauseMs(3, {}, { windowMs: 3000 }), 3000)
 })
 
-test('the longer throttle time applies: the one known before the response, or the one for the request', () => {
+test('uses the longer of the throttle time that the handler has set and the throttle time of the request quota', () => {
   assert.equal(pauseMs(19, {}, { owedMs: 500 }), 1000)
   assert.equal(pauseMs(19, {}, { owedMs: 7000 }), 7000)
   assert.equal(pauseMs(19, {}, { owedMs: 1e12 }), 2 ** 31 - 1)

@@ -2,8 +2,8 @@
  * Charges each request to its client's quotas, and returns the throttle time. As in Kafka, the request that violates a quota is served, and
  * the client is throttled afterwards.
  *
- * A producer's bytes are charged when the request arrives, because many requests of a connection may wait for the disk together, and those
- * after the one that violates the quota must not be among them. Everything else is charged with the response.
+ * A producer's bytes are charged as soon as the request arrives. Many requests of a connection can wait for the disk together, and no
+ * further request may be accepted after the request that violates the quota. Everything else is charged when the response is sent.
  */
 import type { AnyApi, RequestOf } from '@ottla/protocol'
 import { type ClientQuotas, type QuotaClient, userOf } from '../../quotas/client-quotas.ts'
@@ -21,7 +21,7 @@ export interface AnsweredRequest extends Omit<ArrivedRequest, 'requestBytes'> {
   readonly replyBytes: number
   /** The time that the request took on the event loop. */
   readonly busyMs: number
-  /** The remainder of the throttle time that was known before the response, for sent bytes or for controller mutations. */
+  /** The remaining part of a throttle time that was computed before the response, for produced bytes or for controller mutations. */
   readonly owedMs: number
 }
 
@@ -40,7 +40,7 @@ export class RequestQuotas {
     return this.#quotas.count > 0
   }
 
-  /** Returns how long nothing more may be read from the producer. */
+  /** Charges the bytes of a produce request, and returns how long the broker must stop reading from the producer. */
   chargeSent(client: ClientIdentity, { served, request, requestBytes }: ArrivedRequest, nowMs: number): number {
     if (client.isBroker || client.isLoggingIn || served.bytesQuota?.(request) !== 'producer_byte_rate') return 0
     const pauseMs = this.#quotas.charge('producer_byte_rate', payer(client), { amount: requestBytes, nowMs })
@@ -48,8 +48,9 @@ export class RequestQuotas {
   }
 
   /**
-   * Other brokers are exempt from quotas, and as in Kafka, so are requests before authentication. Without access control, brokers do not
-   * prove their identity, and are recognized by their requests.
+   * Charges a completed request, and returns the throttle time. Other brokers are exempt from quotas, and as in Kafka, so are requests
+   * before authentication. Without access control, brokers do not prove their identity, so they are recognized by the kind of request that
+   * they send.
    */
   charge(client: ClientIdentity, answered: AnsweredRequest, nowMs: number): number {
     const name = answered.served.bytesQuota?.(answered.request)

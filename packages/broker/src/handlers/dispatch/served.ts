@@ -1,9 +1,9 @@
 /**
- * The list of APIs that this broker serves. To add an API, add a file next to the other handlers, and an import and one line here. The new
- * file contains the handler, and the response to a request that failed as a whole.
+ * The list of APIs that this broker serves. To add an API, create a file next to the other handlers, and add an import and one line here.
+ * The new file must contain the handler, and the function that builds the response if the whole request fails.
  *
- * The handlers that producers, consumers and followers need are imported eagerly. The others are loaded on the first request to their API,
- * because most brokers never receive most of them, and each module costs startup time and memory.
+ * The handlers that producers, consumers and followers need are imported eagerly. The other handlers are loaded on the first request to
+ * their API, because most brokers never receive most of these requests, and each module costs startup time and memory.
  */
 import { DescribeGroups } from '@ottla/protocol/apis/15-describe-groups.ts'
 import { ListGroups } from '@ottla/protocol/apis/16-list-groups.ts'
@@ -233,7 +233,7 @@ export function servedApis(parts: PartsAtStart): (ServedApi | LazyApi)[] {
   return served
 }
 
-/** Kafka does not serve an unstable version unless `unstable.api.versions.enable` is set. */
+/** Removes the unstable version of an API, which Kafka serves only if `unstable.api.versions.enable` is set. */
 function withoutUnstable(served: ServedApi | LazyApi): ServedApi | LazyApi {
   const [first, last] = served.versions
   return served.api.unstableLast ? { ...served, versions: [first, last - 1] } : served

@@ -45,7 +45,7 @@ function indexesOf(start: SessionStart): number[] {
   return partitionsOf(start).map(({ asked }) => asked.partition)
 }
 
-/** In the order in which they are served. */
+/** The partitions are listed in the order in which they are served. */
 function partitionsOf(start: SessionStart) {
   return started(start).partitions.due()
 }
@@ -60,7 +60,7 @@ test('a full request creates a session, whose first incremental epoch is 1', () 
   assert.equal(sessions.count, 1)
 })
 
-test('a request with the final epoch creates no session, and closes the one whose id it carries', () => {
+test('a request with the final epoch creates no session, and closes the session with the given id', () => {
   const { sessions, start, begin } = fixture()
   assert.equal(started(start(0, -1, { partitions: [partition(0)] })).sessionId, 0)
   assert.equal(sessions.count, 0)
@@ -80,7 +80,7 @@ test('a full request with a session id closes that session and creates another',
   assert.equal(rejection(start(sessionId, 1)), 'FETCH_SESSION_ID_NOT_FOUND')
 })
 
-test('an unknown session, the previous epoch, a later epoch and a switch between topic names and ids are rejected', () => {
+test('rejects an unknown session id, a previous or future epoch, and a switch between topic names and topic ids', () => {
   const { start, begin } = fixture()
   assert.equal(rejection(start(12_345, 1)), 'FETCH_SESSION_ID_NOT_FOUND')
   assert.equal(rejection(start(0, 1)), 'FETCH_SESSION_ID_NOT_FOUND')
@@ -94,7 +94,7 @@ test('an unknown session, the previous epoch, a later epoch and a switch between
   started(start(sessionId, 2))
 })
 
-test('the largest epoch wraps to 1', () => {
+test('the session epoch wraps to 1 after its maximum value', () => {
   assert.deepEqual([0, 1, INT32_MAX - 1, INT32_MAX].map(epochAfter), [1, 2, INT32_MAX, 1])
 })
 
@@ -111,7 +111,7 @@ test('an incremental request adds, changes and forgets partitions, and keeps the
   assert.deepEqual(indexesOf(start(sessionId, 3, { forgotten: [partition(9), partition(55)] })), [1, 2])
 })
 
-test('the last response for a partition is retained if it is updated, but not if it is removed and added again', () => {
+test('a partition keeps its cached response state when it is updated, but not when it is removed and added again', () => {
   const { start, begin } = fixture()
   const session = begin(0, 1)
   partitionsOf(session)[0]!.highWatermark = 10
@@ -154,10 +154,10 @@ test('a partition that was removed from the session during a read does not reapp
   assert.deepEqual(indexesOf(start(session.sessionId, 2)), [1])
 })
 
-test('without a free slot, no session is created while all others are young, and later the least recently used one is evicted', () => {
+test('a full cache creates no session while all sessions are recent, and later evicts the least recently used session', () => {
   const { time, sessions, start, begin } = fixture(2)
   const [first, second] = [begin(0), begin(0)]
-  assert.equal(begin(0, 1, 2).sessionId, 0, 'a young session is not evicted')
+  assert.equal(begin(0, 1, 2).sessionId, 0, 'a recently created session is not evicted')
   time.advance(100_000)
   started(start(first.sessionId, 1))
   time.advance(20_001)
@@ -168,7 +168,7 @@ test('without a free slot, no session is created while all others are young, and
   started(start(first.sessionId, 2))
 })
 
-test('a used session is evicted for a larger one once it is old, but not for an equal one', () => {
+test('an old session that is still in use is evicted for a larger session, but not for a session of equal size', () => {
   const { time, start, begin } = fixture(2)
   const small = begin(0)
   const large = begin(0, 1, 2)
@@ -183,7 +183,7 @@ test('a used session is evicted for a larger one once it is old, but not for an 
   started(start(large.sessionId, 4))
 })
 
-test('a follower’s session immediately evicts the smallest consumer session, and is evicted only for followers', () => {
+test('a new follower session immediately evicts the smallest consumer session, and only followers can evict it', () => {
   const { time, start, begin } = fixture(3)
   const follow = (...indexes: number[]) =>
     started(start(0, 0, { isFollower: true, partitions: indexes.map((index) => partition(index)) }))
@@ -195,7 +195,7 @@ test('a follower’s session immediately evicts the smallest consumer session, a
   assert.equal(rejection(start(middle.sessionId, 1)), 'FETCH_SESSION_ID_NOT_FOUND')
   const third = follow(0, 1, 2)
   assert.equal(rejection(start(large.sessionId, 1)), 'FETCH_SESSION_ID_NOT_FOUND')
-  // A follower does not evict another follower's young session; it exceeds the slot limit instead.
+  // A follower does not evict another follower's recently created session. It exceeds the slot limit instead.
   start(follow(0, 1, 2, 3).sessionId, -1)
   for (const epoch of [1, 2]) {
     time.advance(70_000)
@@ -205,16 +205,16 @@ test('a follower’s session immediately evicts the smallest consumer session, a
   assert.ok(follow(0, 1).sessionId > 0)
   assert.equal(rejection(start(first.sessionId, 3)), 'FETCH_SESSION_ID_NOT_FOUND')
   time.advance(120_001)
-  assert.ok(begin(0).sessionId > 0, 'one of the sessions has been idle for long')
+  assert.ok(begin(0).sessionId > 0, 'one of the sessions has been idle for a long time')
 })
 
-test('no session is created with zero slots', () => {
+test('no session is created if the cache has zero slots', () => {
   const { sessions, begin } = fixture(0)
   assert.equal(begin(0).sessionId, 0)
   assert.equal(sessions.count, 0)
 })
 
-test('a session cannot grow beyond what a client needs in this cluster', () => {
+test('the number of partitions in a session is limited according to the size of the cluster', () => {
   const { sessions, start } = fixture()
   const some = (from: number, count: number) => Array.from({ length: count }, (_, i) => partition(from + i))
   const { sessionId } = started(start(0, 0, { partitions: some(0, 3_000) }))

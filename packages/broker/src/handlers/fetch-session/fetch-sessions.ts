@@ -1,8 +1,8 @@
 /**
  * Fetch sessions (KIP-227). The broker caches the partitions that a client fetches, so that subsequent requests and responses contain only
- * what has changed. This file holds the sessions and their epochs. It reads no records.
+ * what has changed. This file manages the sessions and their epochs, and does not read any records.
  *
- * Losing a session is harmless: the client receives FETCH_SESSION_ID_NOT_FOUND and creates a new one.
+ * Losing a session is harmless, because the client receives FETCH_SESSION_ID_NOT_FOUND and creates a new session.
  */
 import { assert, type Random } from '@ottla/base'
 import type { Clock } from '@ottla/base/time'
@@ -11,9 +11,9 @@ import { SessionCapacity } from '../../quotas/session-capacity.ts'
 import { type FetchPartition, type FetchPartitionName, SessionPartitions } from './session-partitions.ts'
 
 const INT32_MAX = 0x7fff_ffff
-/** A request with this epoch creates a session, and closes the session whose id it carries. */
+/** A request with this epoch creates a new session, and closes the existing session if it has a session id. */
 const INITIAL_EPOCH = 0
-/** A request with this epoch uses no session, and closes the session whose id it carries. */
+/** A request with this epoch is sessionless, and closes the existing session if it has a session id. */
 const FINAL_EPOCH = -1
 
 export interface FetchSessionRequest {
@@ -30,26 +30,29 @@ export type SessionStart =
   | { readonly kind: 'refused'; readonly error: ErrorName }
   | {
       readonly kind: 'started'
-      /** 0 if there is no session. */
+      /** The session id, or 0 if there is no session. */
       readonly sessionId: number
       /** Whether the response omits partitions that have not changed. */
       readonly incremental: boolean
       readonly partitions: SessionPartitions
     }
 
-/** Kafka's MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS: a session younger than this is not evicted for one of the same kind. */
+/**
+ * Kafka's MIN_INCREMENTAL_FETCH_SESSION_EVICTION_MS. A session younger than this is not evicted for another session of the same kind
+ * (consumer or follower).
+ */
 const EVICTION_MS = 120_000
 
 /**
- * A follower is granted a session beyond the configured slots while there are fewer sessions than this, because a coordinator without a
- * broker session confirms its leadership from the order of the fetches in its followers' sessions.
+ * As long as there are fewer sessions than this, a follower gets a session even if the configured slots are full. Followers need sessions
+ * because a coordinator without a broker session uses the order of their fetches to confirm that it is still the leader.
  */
 const FOLLOWER_SLOTS_MIN = 100
 
 export interface FetchSessionsOptions {
   readonly clock: Clock
   readonly random: Random
-  /** `max.incremental.fetch.session.cache.slots` */
+  /** The value of `max.incremental.fetch.session.cache.slots`. */
   readonly slotsMax: number
   /** Returns the number of partitions in the cluster. */
   readonly clusterPartitions: () => number
@@ -67,7 +70,7 @@ interface Session {
 
 export class FetchSessions {
   readonly #options: FetchSessionsOptions
-  /** Least recently used first. */
+  /** The sessions, ordered from least to most recently used. */
   readonly #sessions = new Map<number, Session>()
   readonly #capacity: SessionCapacity
 
@@ -108,7 +111,10 @@ export class FetchSessions {
       epoch: 1,
     }
     for (const partition of request.partitions) session.partitions.ask(partition)
-    assert(this.#sessions.size < Math.max(this.#options.slotsMax, FOLLOWER_SLOTS_MIN), 'A session slot is free')
+    assert(
+      this.#sessions.size < Math.max(this.#options.slotsMax, FOLLOWER_SLOTS_MIN),
+      'A new fetch session requires a free slot',
+    )
     this.#capacity.change(session.partitions.count)
     this.#sessions.set(session.id, session)
     return session
@@ -148,9 +154,9 @@ export class FetchSessions {
   }
 
   /**
-   * Evicts sessions while all slots are taken or the sessions hold too many partitions. It evicts the least recently used session if that
-   * has been idle for long, and otherwise the lowest-priority session if the new one has a higher priority. Returns false if no session can
-   * be evicted.
+   * Evicts sessions while all slots are taken or the sessions hold too many partitions. The least recently used session is evicted if it
+   * has been idle for a long time. Otherwise the session with the lowest priority is evicted, if the new session has a higher priority.
+   * Returns false if no session can be evicted.
    */
   #evictFor(request: FetchSessionRequest): boolean {
     while (!this.#hasCapacityFor(request, this.#options.slotsMax)) {
@@ -168,8 +174,9 @@ export class FetchSessions {
   }
 
   /**
-   * A follower's session evicts a consumer's session immediately, and is never evicted for a consumer. Between two sessions of the same
-   * kind, the one with more partitions has priority, and a young session is not evicted.
+   * Returns the session to evict for the new session, or null. A follower's session evicts a consumer's session immediately, and is never
+   * evicted for a consumer. Among sessions of the same kind, the session with more partitions has priority, and a recently created session
+   * is not evicted.
    */
   #leastImportantFor({ isFollower, partitions }: FetchSessionRequest): Session | null {
     let least: Session | null = null

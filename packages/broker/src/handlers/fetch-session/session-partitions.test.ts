@@ -65,7 +65,7 @@ test('an idle partition is read again after a change or a new request, and wakes
   assert.deepEqual([partitions.due().length, fetching.wakes], [3, 3])
 })
 
-test('a change without new records makes an idle partition due, and wakes no fetch', async () => {
+test('a change without new records marks an idle partition for the next read, but does not wake a waiting fetch', async () => {
   const { partition, begin, fetching, look } = await fixture()
   const { partitions } = begin(0)
   look(partitions)
@@ -73,7 +73,7 @@ test('a change without new records makes an idle partition due, and wakes no fet
   assert.deepEqual([partitions.due().length, fetching.wakes], [1, 0])
 })
 
-test('a session that has ended leaves no waiters at its partitions, nor does a request without a session', async () => {
+test('neither a closed session nor a sessionless request leaves waiters registered at its partitions', async () => {
   const w = await fixture()
   const first = w.begin(0, 1)
   w.fetch(first.partitions)
@@ -92,7 +92,7 @@ test('a session that has ended leaves no waiters at its partitions, nor does a r
   assert.equal(w.partition.waiters.count, 0, 'the session has ended, and the last request is sessionless')
 })
 
-test('a fetch whose session ends meanwhile is still woken, and leaves no waiters', async () => {
+test('a waiting fetch is still woken after its session has been closed, and leaves no waiters registered', async () => {
   const { partition, start, begin, fetching, look } = await fixture()
   const { sessionId, partitions } = begin(0)
   look(partitions)
@@ -117,14 +117,14 @@ test('a partition that is removed from the session during a read leaves no waite
   assert.equal(partition.waiters.count, 0)
 })
 
-test('a partition notifies the session of a departed client only once', async () => {
+test('a partition notifies a session only once if its client has stopped fetching', async () => {
   const { partition, begin, fetch } = await fixture()
   fetch(begin(0, 1).partitions)
   partition.resign()
   assert.equal(partition.waiters.count, 0)
 })
 
-test('each fetch of the session confirms that an idle follower is caught up, until the partition changes', async () => {
+test('every fetch in a session marks the follower as caught up on idle partitions, until a partition changes', async () => {
   const { partition, time, begin, fetch } = await fixture()
   const { partitions } = begin(0)
   const [one] = partitions.due()
@@ -140,7 +140,7 @@ test('each fetch of the session confirms that an idle follower is caught up, unt
   assert.equal(one!.caughtUpMs, movedMs)
 })
 
-test('a different reader in the same session receives everything that is new to it', async () => {
+test('a different reader that uses the same session receives all partition state that it has not seen yet', async () => {
   const { begin, fetch, fetching } = await fixture()
   const { partitions } = begin(0, 1)
   fetch(partitions)

@@ -1,12 +1,12 @@
 /**
- * The partitions of one fetch session, or of one sessionless request: the order in which they are served, and which of them the next fetch
- * has to read. This file reads no records.
+ * Tracks the partitions of one fetch session, or of one sessionless request: the order in which they are served, and which of them the next
+ * fetch has to read. This file does not read any records.
  *
  * A partition is idle while its reader is caught up and knows the current offsets. Fetches skip an idle partition until it reports a
  * change, so the cost of a fetch depends on what has changed, not on the number of partitions in the session.
  *
- * An idle partition, like one whose fetch is waiting, listens for only one change, because the next fetch then reads it anyway. The session
- * of a departed client therefore costs each of its partitions one more notification, and then nothing.
+ * An idle partition, like a partition whose fetch is waiting, listens only for the first change, because the next fetch then reads it
+ * anyway. The session of a client that has gone away therefore receives at most one more notification from each of its partitions.
  */
 import { assert } from '@ottla/base'
 import type { StandingClaim } from '../../partition/leader/leader-epoch-state.ts'
@@ -15,19 +15,19 @@ import type { Partition } from '../../partition/partition.ts'
 
 /** A partition as the client last requested it. */
 export interface FetchPartition {
-  /** The zero UUID below version 13. */
+  /** The topic id. It is the zero UUID below Fetch version 13. */
   readonly topicId: string
-  /** Empty from version 13 on. */
+  /** The topic name. It is empty from Fetch version 13 on. */
   readonly topicName: string
   readonly partition: number
   readonly fetchOffset: number
   readonly maxBytes: number
   readonly currentLeaderEpoch: number
   readonly lastFetchedEpoch: number
-  /** For followers: their log start offset, and the high watermark that they know; −1 if the request omits the value. */
+  /** A follower's log start offset, and the high watermark that the follower knows. Each is −1 if the request omits it. */
   readonly logStartOffset: number
   readonly knownHighWatermark: number
-  /** For followers: see `FetchPosition`. */
+  /** Set only by followers. See `FetchPosition`. */
   readonly cleanOffset: number
   readonly firstOpenOffset?: number
 }
@@ -37,7 +37,7 @@ export type FetchPartitionName = Pick<FetchPartition, 'topicId' | 'topicName' | 
 
 /** The properties of the reader that determine which changes it has to see. */
 export interface FetchReader {
-  /** Null for a consumer. */
+  /** The follower that sends the fetch, or null for a consumer. */
   readonly follower: { readonly replicaId: number; readonly brokerEpoch: number } | null
   /** Whether a consumer may fetch from followers. */
   readonly mayReadFollowers: boolean
@@ -52,15 +52,17 @@ interface Fetching {
 
 export class SessionPartition implements PartitionListener, StandingClaim {
   asked: FetchPartition
-  /** The values in the last response. An incremental response includes the partition again only if one of them has changed. */
+  /**
+   * The values that were sent in the last response. An incremental response includes the partition again only if one of them has changed.
+   */
   highWatermark = -1
   logStartOffset = -1
-  /** The partition with the lowest number is served first. */
+  /** The position in the serving order. The partition with the lowest number is served first. */
   turn: number
   /** The number of bytes that a fetch has found in this partition while it waits for more. */
   foundBytes = 0
   readonly #session: SessionPartitions
-  /** The partition that the last fetch has read; null after it has reported a change. */
+  /** The partition that the last fetch has read, or null once that partition has reported a change. */
   #partition: Partition | null = null
   #isListening = false
   #isIdle = false
@@ -79,7 +81,7 @@ export class SessionPartition implements PartitionListener, StandingClaim {
     return this.#session.isFollower
   }
 
-  /** While the partition is idle, each fetch of the session confirms that the reader is caught up. */
+  /** The last time at which the reader was caught up. While the partition is idle, each fetch of the session confirms that it still is. */
   get caughtUpMs(): number {
     return this.#isIdle ? this.#session.lastFetchMs : this.#caughtUpMs
   }
@@ -89,8 +91,8 @@ export class SessionPartition implements PartitionListener, StandingClaim {
   }
 
   /**
-   * A follower ignores a response that arrives after it has moved to another leader epoch, so after such a change the response must include
-   * all values again.
+   * Updates the requested values. If the leader epoch has changed, the next response must include all values again, because a follower
+   * ignores a response that arrives after it has moved to another epoch.
    */
   askAgain(asked: FetchPartition): void {
     if (asked.currentLeaderEpoch !== this.asked.currentLeaderEpoch) {
@@ -135,7 +137,7 @@ export class SessionPartition implements PartitionListener, StandingClaim {
     this.#isForgotten = true
   }
 
-  /** Returns false if the partition has changed since it was read. */
+  /** Marks the partition as idle. Returns false if the partition has changed since it was read. */
   markIdle(): boolean {
     this.listen()
     this.#isIdle = this.#isListening
@@ -149,19 +151,19 @@ export class SessionPartition implements PartitionListener, StandingClaim {
   }
 
   verify({ isDue }: { readonly isDue: boolean }): void {
-    assert(this.#isIdle !== isDue, 'A partition is due if and only if it is not idle')
-    assert(!this.#isIdle || this.#isListening, 'An idle partition listens for changes')
+    assert(this.#isIdle !== isDue, 'A partition must be due for a read if and only if it is not idle')
+    assert(!this.#isIdle || this.#isListening, 'An idle partition must listen for changes')
   }
 }
 
 export class SessionPartitions {
-  /** The partitions of a session, by name. */
+  /** The partitions of a session, keyed by name. */
   readonly #byName = new Map<string, SessionPartition>()
-  /** The partitions of a sessionless request, in request order; the request may list one twice. Null if there is a session. */
+  /** The partitions of a sessionless request in request order, which may contain duplicates. Null if there is a session. */
   readonly #ofRequest: readonly SessionPartition[] | null
-  /** The partitions that are not idle; null if none is idle. */
+  /** The partitions that are not idle, or null if no partition is idle. */
   #due: Set<SessionPartition> | null = null
-  /** For a sessionless request: the partitions that have changed since the last `takeMoved`. */
+  /** The partitions of a sessionless request that have changed since the last call of `takeMoved`. */
   readonly #moved = new Set<SessionPartition>()
   /** The fetches in flight. There is almost always at most one, because clients wait for the response. */
   readonly #fetching: Fetching[] = []
@@ -171,8 +173,8 @@ export class SessionPartitions {
   #lastTurn = 0
   lastFetchMs = Number.NEGATIVE_INFINITY
   /**
-   * When the fetch before the latest one ended. A follower continues a session only after it has received the previous response, so it
-   * sent the latest fetch after this time.
+   * The time at which the second-to-last fetch ended. A follower continues a session only after it has received the previous response, so
+   * it must have sent the latest fetch after this time.
    */
   sentAfterMs = Number.NEGATIVE_INFINITY
   #endedMs = Number.NEGATIVE_INFINITY
@@ -236,7 +238,7 @@ export class SessionPartitions {
   end(fetch: Fetching, nowMs: number): void {
     this.#endedMs = nowMs
     const index = this.#fetching.indexOf(fetch)
-    assert(index >= 0, 'A fetch ends once')
+    assert(index >= 0, 'A fetch must end only once')
     this.#fetching.splice(index, 1)
     this.#leaveOnceOver()
   }
@@ -283,7 +285,8 @@ export class SessionPartitions {
   }
 
   /**
-   * Returns the partitions that have changed since the last call. Returns null for a session, whose `due` already omits idle partitions.
+   * Returns the partitions that have changed since the last call. Returns null for a session, because `due` already omits its idle
+   * partitions.
    */
   takeMoved(): readonly SessionPartition[] | null {
     if (this.#ofRequest === null) return null
@@ -292,7 +295,7 @@ export class SessionPartitions {
     return moved
   }
 
-  /** For tests: asserts that no change can be missed. O(partitions). */
+  /** Asserts that no change can be missed. Used only in tests, because it takes O(partitions) time. */
   verify(): void {
     for (const partition of this.#all()) partition.verify({ isDue: this.#due?.has(partition) ?? true })
   }

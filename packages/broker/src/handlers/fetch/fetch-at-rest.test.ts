@@ -1,4 +1,4 @@
-/** Fetch sessions with idle partitions: fetches skip them, but still report every change to them. */
+/** Tests fetch sessions with idle partitions. A fetch skips those partitions, but must still report every change to them. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { PartitionImage } from '@ottla/metadata'
@@ -48,7 +48,7 @@ test('a fetch reads only partitions that have changed, for consumers and followe
   }
 })
 
-test('a fetch that confirms new records reads its partition once, and then waits', async () => {
+test('a follower fetch that acknowledges new records reads the partition once, and then waits', async () => {
   const fixture = await FetchFixture.open({ image: REPLICATED })
   const { next, fetch } = await atRest(fixture, FOLLOWER)
   await fixture.append(10)
@@ -59,7 +59,7 @@ test('a fetch that confirms new records reads its partition once, and then waits
   assert.deepEqual([waiting.response, fixture.looks, fixture.partition.highWatermark], [undefined, 1, 1])
 })
 
-test('a follower in a new epoch receives all values again, because it may have ignored the last response', async () => {
+test('a follower in a new leader epoch receives all partition offsets again, because it may have ignored the last response', async () => {
   const fixture = await FetchFixture.open({ image: REPLICATED })
   await fixture.append(10, 2)
   await fixture.fetch({ ...FOLLOWER, offset: 2 })
@@ -72,7 +72,7 @@ test('a follower in a new epoch receives all values again, because it may have i
   assert.equal(await fetch(fresh), undefined)
 })
 
-test('every change to an idle partition is in the next response', async () => {
+test('every change to an idle partition is reported in the next response', async () => {
   const rows: [
     what: string,
     image: PartitionImage,
@@ -146,7 +146,7 @@ test('a consumer that reads outside its rack is redirected once the replica in i
   assert.equal((await fetch())?.preferredReadReplica, 2)
 })
 
-test('a follower of an idle partition is not lagging at the next append, unless it has stopped fetching', async () => {
+test('a follower of an idle partition is not considered lagging at the next append, unless it has stopped fetching', async () => {
   for (const [fetchesOn, inSync] of [
     [true, [1, 2]],
     [false, [1]],

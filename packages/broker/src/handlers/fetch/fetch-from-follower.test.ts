@@ -43,7 +43,7 @@ test('a consumer in a follower’s rack is redirected immediately, and receives 
   assert.equal(partition.abortedTransactions, null)
 })
 
-test('a consumer stays with the leader if it has no rack, the leader’s rack, an unknown rack, or an old version', async () => {
+test('a consumer is not redirected if it has no rack, is in the leader’s rack or an unknown rack, or uses an old version', async () => {
   const { fixture, sentTo } = await leader([broker(1, 'a'), broker(2, 'b'), broker(3, 'c')])
   for (const rack of ['', 'a', 'd']) assert.equal(await sentTo({ rack }), 'true records', rack)
   assert.equal(await sentTo({ rack: 'b', version: 10 }), 'true records')
@@ -51,7 +51,7 @@ test('a consumer stays with the leader if it has no rack, the leader’s rack, a
   assert.equal(await fixture.errorOf({ rack: 'b', currentLeaderEpoch: 1 }), 'UNKNOWN_LEADER_EPOCH')
 })
 
-test('without a replica selector consumers stay at the leader', async () => {
+test('consumers are not redirected if no replica selector is configured', async () => {
   const { sentTo } = await leader([broker(1, 'a'), broker(2, 'b')], {})
   assert.equal(await sentTo({ rack: 'b' }), 'true records')
 })
@@ -70,7 +70,7 @@ test('the most caught-up of several replicas in a rack is chosen', async () => {
   assert.equal(await sentTo({ rack: 'b' }), 2)
 })
 
-test('a waiting consumer is redirected to its rack as soon as there are records for it', async () => {
+test('a waiting consumer is redirected to the replica in its rack as soon as there are records to read', async () => {
   const { fixture } = await leader([broker(1, 'a'), broker(2, 'b'), broker(3, 'c')])
   const running = fixture.begin({ rack: 'c', offset: 3, maxWaitMs: 1000 })
   await fixture.log.time.settle()
@@ -98,7 +98,7 @@ test('a follower serves consumers up to the high watermark that it knows', async
   assert.equal(await fixture.errorOf({ currentLeaderEpoch: 1 }), 'UNKNOWN_LEADER_EPOCH')
 })
 
-test('a follower that has replicated a compacted log serves consumers that have read an epoch without records', async () => {
+test('a follower of a compacted log serves a consumer whose last fetched epoch has no records left in the log', async () => {
   const fixture = await FetchFixture.open({ image: LED_ELSEWHERE })
   await fixture.follow(2, 2)
   await fixture.publish({ ...LED_ELSEWHERE, leaderEpoch: 2, partitionEpoch: 2 })
@@ -112,7 +112,7 @@ test('a follower that has replicated a compacted log serves consumers that have 
   )
 })
 
-test('a consumer that waits at a follower is woken when the follower learns that more is committed', async () => {
+test('a fetch that waits at a follower is woken when the follower’s high watermark advances', async () => {
   const fixture = await FetchFixture.open({ image: LED_ELSEWHERE })
   await fixture.follow(2, 1)
   const running = fixture.begin({ offset: 1, maxWaitMs: 1000, currentLeaderEpoch: 0 })
@@ -135,7 +135,7 @@ test('a waiting follower receives a new high watermark immediately if consumers 
   ] as const) {
     const { fixture } = await leader(brokers, settings)
     const asked = { version: 18, follower: 2, offset: 4, highWatermark: 2n, maxWaitMs: 1000 }
-    // The follower already received 2 when this session began.
+    // The follower already received the high watermark 2 when this session began.
     const began = await fixture.fetch({ ...asked, maxWaitMs: 0, sessionEpoch: 0 })
     const session = { sessionId: began.response!.sessionId!, sessionEpoch: 1 }
     const running = fixture.begin({ ...asked, ...session })

@@ -16,7 +16,7 @@ test('the memory of a response is charged to the budget until it is released', a
   assert.equal(fixture.share.usedBytes, 0)
 })
 
-test('a fetch takes at most a quarter of the free budget, so that some is left for the next', async () => {
+test('a fetch takes at most a quarter of the free memory budget, so that memory remains for other fetches', async () => {
   const fixture = await Fixture.open()
   await fixture.append(100_000, 60)
   const first = await fixture.fetch()
@@ -28,7 +28,7 @@ test('a fetch takes at most a quarter of the free budget, so that some is left f
   assert.equal(fixture.share.usedBytes, 0)
 })
 
-test('one batch is still served when the budget is exhausted', async () => {
+test('a fetch still returns one batch when the memory budget is exhausted', async () => {
   const fixture = await Fixture.open()
   await fixture.append(100_000, 3)
   fixture.share.add(SHARE_BYTES + 5)
@@ -45,7 +45,7 @@ async function answerAll(fixture: Fixture, running: readonly ReturnType<Fixture[
   while (waiting.size > 0) {
     await fixture.log.time.settle()
     const answered = [...waiting].filter(({ response }) => response !== undefined)
-    assert.ok(answered.length > 0, `${waiting.size} fetches wait for each other`)
+    assert.ok(answered.length > 0, `${waiting.size} fetches are deadlocked`)
     atOnceMax = Math.max(atOnceMax, answered.length)
     for (const fetch of answered) {
       assert.ok(answerOf(fetch)!.records!.length > 0)
@@ -86,7 +86,7 @@ test('a follower does not wait for consumers that hold the whole response budget
   await answerAll(fixture, [consumer])
 })
 
-test('a waiting fetch holds none of the budget', async () => {
+test('a waiting fetch holds no memory from the budget', async () => {
   const fixture = await Fixture.open()
   await fixture.append(1000)
   const running = fixture.begin({ minBytes: 100_000, maxWaitMs: 1000 })
@@ -117,8 +117,8 @@ test('the response for a disconnected client is dropped, and its memory released
   await fixture.log.time.settle()
   fixture.close()
   await fixture.log.time.settle()
-  // While the broker is shutting down and the connection is still open, a missing response would let the client mistake the next one for
-  // it.
+  // The broker is shutting down but the connection is still open. If this response were omitted, the client would mistake the next response
+  // for it.
   assert.ok(running.error instanceof ConnectionCloseError)
   // Release the memory, as the dispatcher does when there is no response.
   running.release()
@@ -155,7 +155,7 @@ test('a fetch does not wait if its partition has changed during a file read', as
   running.release()
 })
 
-test('records that were read from a file during a leader change are not sent, because they may be the new leader’s', async () => {
+test('records read from a file during a leader change are not sent, because they may come from the new leader', async () => {
   const fixture = await Fixture.open({ tailBytesMax: 200_000, image: { ...LEADER, replicas: [1, 2] } })
   for (let i = 0; i < 2; i++) await fixture.append(10_000, 30)
   const running = fixture.begin({ follower: 2, version: 17, currentLeaderEpoch: 0 })
@@ -184,7 +184,7 @@ test('records that are deleted while they are read from a file, or while the fet
   }
 })
 
-test('an older leader epoch is fenced, and a diverging reader receives the end of the shared history', async () => {
+test('an older leader epoch is fenced, and a fetcher with a diverged log receives the diverging epoch', async () => {
   const fixture = await Fixture.open()
   await fixture.append(10, 4)
   fixture.partition.update({ ...LEADER, leaderEpoch: 3, partitionEpoch: 1 })
@@ -218,7 +218,11 @@ test('several changes of the high watermark in one event loop turn wake a fetch 
   const running = fixture.begin({ maxWaitMs: 1000 })
   await fixture.log.time.settle()
   await fixture.append(10, 20)
-  assert.equal((running.response!.responses[0]!.partitions[0]!.records as Buffer[]).length, 1, 'all twenty in one read')
+  assert.equal(
+    (running.response!.responses[0]!.partitions[0]!.records as Buffer[]).length,
+    1,
+    'all twenty batches are returned by one read',
+  )
   running.release()
   assert.equal(fixture.log.time.pendingTimers, 0)
 })

@@ -1,12 +1,12 @@
 /**
- * One fetch, from the first read to the response. The operation reads its partitions in order, within the byte limits (partition-read.ts
- * reads a single partition). If there is too little data for a response, it waits for these partitions to change. It is woken at most once
- * per event loop turn, and has one timer.
+ * Runs one fetch, from the first read to the response. The operation reads its partitions in order, within the byte limits
+ * (partition-read.ts reads a single partition). If there is too little data for a response, it waits for these partitions to change. It is
+ * woken at most once per event loop turn, and uses a single timer.
  *
- * Until its response is sent, the operation holds leases on the records that it read. These are charged to the broker's response budget, so
- * a client that fetches but does not read its socket holds a bounded part of that budget. Memory for records from files is reserved from
- * the budget before it is allocated. If none is free, the operation waits for memory, but only while it holds none itself; otherwise
- * operations could deadlock.
+ * Until its response is sent, the operation holds leases on the records that it has read. The leases are charged to the broker's response
+ * budget, so a client that fetches but does not read its socket holds a bounded part of that budget. Memory for records from files is
+ * reserved from the budget before it is allocated. If no memory is free, the operation waits for it, but only while it holds no memory
+ * itself, because operations could otherwise deadlock.
  */
 import { assert, deferred } from '@ottla/base'
 import type { Timer } from '@ottla/base/time'
@@ -47,9 +47,12 @@ import { SendingThrottle } from './sending-throttle.ts'
 
 type Parts = Pick<BrokerParts, 'image' | 'partitions' | 'replyBytes' | 'timers' | 'clock' | 'config'>
 
-/** A fetch takes at most a quarter of the free bytes, so that some are left for the next fetch. */
+/** A fetch takes at most a quarter of the free response budget, so that memory remains for other fetches. */
 const GRANT_DIVISOR = 4
-/** No further oversized batch is tried after this time: each read from an unavailable object store takes `remote.fetch.max.wait.ms`. */
+/**
+ * After this much time, the fetch stops retrying partitions for an oversized first batch, because each read from an unavailable object
+ * store takes `remote.fetch.max.wait.ms`.
+ */
 const OVERSIZED_READS_MS_MAX = 250
 /** The first version in which the response contains the leader's endpoint (KIP-951). */
 const ENDPOINTS_FROM = 16
@@ -63,29 +66,29 @@ export class FetchOperation implements PartitionFetch {
   #limitBytes = 0
   #readBytes = 0
   /**
-   * The part of the bytes read that marks the end of mirrors. These bytes do not end a wait, because KafkaJS does not advance past an empty
-   * batch, and would fetch in a tight loop.
+   * How many of the bytes read belong to the empty batches that mark the end of a mirrored log. These bytes do not end a wait, because
+   * KafkaJS does not advance past an empty batch, and would fetch in a tight loop.
    */
   #mirrorEndBytes = 0
-  /** The part of the bytes read that was already in memory. Only this part is charged to the budget here. */
+  /** How many of the bytes read were already in memory. This class charges only these bytes to the budget. */
   #lentBytes = 0
   #countedBytes = 0
   /** The number of bytes that the operation has found while it waits for more. */
   #foundBytes = 0
   /** Whether some records were skipped because no memory was free. */
   #hasSkipped = false
-  /** Whether a read from the object store has not finished in time. The client fetches again, and receives those records from memory. */
+  /** Whether a read from the object store has timed out. The client then fetches again, and receives those records from memory. */
   #isLate = false
   /** The maximum number of bytes that the file reads in flight may return. */
   #readingBytes = 0
   #released = false
-  /** A request reports the follower's progress once, however often its partitions are read. */
+  /** Whether the follower's progress has been reported. Each request reports it only once, however often its partitions are read. */
   isObserved = false
   isEmpty = true
   whenFull: WhenFull
   /** Whether a partition has changed since this round of reads began. */
   #hasMoved = false
-  /** Set while the operation waits. */
+  /** Ends the current wait. Null unless the operation is waiting. */
   #wakeUp: (() => void) | null = null
   #wakeAsked = false
 
@@ -111,7 +114,7 @@ export class FetchOperation implements PartitionFetch {
     } finally {
       session.partitions.end(this, this.parts.clock.monotonicMs())
     }
-    // The connection cannot continue without this response, because the client would mistake the next response for it.
+    // Close the connection rather than omit this response, because the client would mistake the next response for this one.
     if (context.closed.aborted) throw new ConnectionCloseError('The connection is closing')
     return this.#respond()
   }
@@ -138,8 +141,8 @@ export class FetchOperation implements PartitionFetch {
   }
 
   /**
-   * Whether the changes since the last call may be enough for a response. Checks only the partitions that have changed, and retains no
-   * records. Otherwise, a fetch of a thousand partitions that waits for many bytes would read all of them after each append.
+   * Whether the changes since the last call may be enough for a response. This checks only the partitions that have changed, and retains no
+   * records. Without this check, a fetch of a thousand partitions that waits for many bytes would read all of them after each append.
    */
   async #isPromising(): Promise<boolean> {
     const moved = this.request.session.partitions.takeMoved()
@@ -180,9 +183,9 @@ export class FetchOperation implements PartitionFetch {
     this.#wakeUp = resolve
     const timer: Timer = this.parts.timers.after(remainingMs, resolve)
     closed.addEventListener('abort', this.#onClosed, { once: true })
-    // A partition may have changed after it was read.
+    // Do not wait if a partition has changed since it was read.
     if (this.#hasMoved) resolve()
-    // The records are read again after the wait, so a waiting operation holds none.
+    // Release the records, so that a waiting operation holds no memory. They are read again after the wait.
     this.#dropResults()
     await promise
     this.#wakeUp = null
@@ -198,10 +201,10 @@ export class FetchOperation implements PartitionFetch {
   #isSatisfied(): boolean {
     const recordBytes = this.#readBytes - this.#mirrorEndBytes
     if (this.#released || recordBytes >= Math.min(this.request.minBytes, this.#limitBytes)) return true
-    // Waiting for a change would not produce the missing records.
+    // Respond now, because waiting for a partition to change would not produce the skipped or timed-out records.
     if (this.#hasSkipped || this.#isLate) return true
-    // As in Kafka, the error of a partition that is not on this broker waits for the other partitions. Otherwise the client would fetch in
-    // a tight loop.
+    // As in Kafka, an error for a partition that is not on this broker does not end the wait for the other partitions. Otherwise the client
+    // would fetch in a tight loop.
     const found = this.#results.filter(isFound)
     const isAnyIdle = this.#results.length < this.request.session.partitions.count
     if (found.length === 0 && !isAnyIdle) return true
@@ -214,8 +217,8 @@ export class FetchOperation implements PartitionFetch {
   }
 
   /**
-   * Whether the partition has more records than one read returns, as at the end of a segment, or than fit into the response. Waiting would
-   * not add any of them.
+   * Whether the partition has more records than this fetch can return, because a read stops at the end of a segment or the response is
+   * full. Waiting would not add any of those records to the response.
    */
   #hasMore({ target, partition, response, lease }: PartitionResult): boolean {
     if (lease.bytes === 0) {
@@ -228,9 +231,9 @@ export class FetchOperation implements PartitionFetch {
   }
 
   /**
-   * Whether a follower receives a new high watermark immediately instead of with the next records. This applies where consumers fetch from
-   * followers, because a consumer sees committed records only once its follower knows that they are committed. Each high watermark triggers
-   * an immediate response only once. Otherwise, a follower that cannot reach it would fetch in a tight loop.
+   * Whether the follower must receive a new high watermark immediately, rather than with the next records. This applies if consumers fetch
+   * from followers, because a consumer sees committed records only once its follower knows that they are committed. Each high watermark
+   * triggers an immediate response only once, because a follower that cannot reach it would otherwise fetch in a tight loop.
    */
   #owesHighWatermark({ target, response }: PartitionResult): boolean {
     if (!this.isFollower || target.asked.knownHighWatermark < 0 || !this.selectsNearestReplica) return false
@@ -241,7 +244,10 @@ export class FetchOperation implements PartitionFetch {
     return this.parts.config().selectsNearestReplica
   }
 
-  /** Reads all due partitions, and returns whether the response can be sent. If not, the partitions notify the operation of changes. */
+  /**
+   * Reads all due partitions, and returns whether the response can be sent. If it cannot, the partitions notify the operation when they
+   * change.
+   */
   async #readAll(): Promise<boolean> {
     const { partitions, incremental } = this.request.session
     partitions.takeMoved()
@@ -270,7 +276,7 @@ export class FetchOperation implements PartitionFetch {
     if (firstFileRead !== null) await this.#readOversized(firstFileRead)
     if (this.#readBytes > this.#limitBytes) this.#dropExcess()
     if (this.#hasSkipped) await this.#readSkipped()
-    // Only an incremental response may omit partitions, so only there can a partition be skipped.
+    // Only an incremental response may omit partitions, so only an incremental fetch can mark partitions as idle.
     const idle = incremental ? this.#results.filter((result) => isIdle(this, result)) : []
     for (const { target } of idle) partitions.markIdle(target)
     this.#count(this.#lentBytes)
@@ -294,8 +300,8 @@ export class FetchOperation implements PartitionFetch {
   }
 
   /**
-   * Waits for the reads and stores their results in request order. If a read fails, the leases of the others are stored too, so that they
-   * are released.
+   * Waits for the reads and stores their results in request order. If one read fails, the results of the other reads are still stored, so
+   * that their leases are released.
    */
   async #finish(reading: readonly Reading[], due: readonly SessionPartition[]): Promise<void> {
     for (const target of due) target.listen()
@@ -325,16 +331,16 @@ export class FetchOperation implements PartitionFetch {
     this.whenFull = 'skip'
     target.listen()
     results[index] = await reading
-    // Assigned only now, so that a `release` during the wait finds no gap in the results.
+    // Assign the results only now, so that a call of `release` during the wait does not see an incomplete array.
     this.#results = results
     this.#add(results[index])
     this.#hasSkipped = true
   }
 
   /**
-   * Only the first partition with records may exceed its limit, and a file read is assumed to be that partition until the read ends. If it
-   * has returned nothing, the following partitions are read again until one has records. Otherwise a corrupt log or a slow object store
-   * would starve the partitions whose batches are larger than their limit.
+   * Only the first partition with records may exceed its byte limit. While a file read is in flight, its partition is assumed to be that
+   * first partition. If the read returns nothing, this method reads the following partitions again until one of them has records. Otherwise
+   * a corrupt log or a slow object store would starve the partitions whose batches are larger than their limit.
    */
   async #readOversized(firstFileRead: number): Promise<void> {
     const { clock } = this.parts
@@ -356,7 +362,10 @@ export class FetchOperation implements PartitionFetch {
     }
   }
 
-  /** The first batch may be larger than what was reserved for it. Drops the records of later partitions that no longer fit. */
+  /**
+   * Drops the records of later partitions that no longer fit, because the first batch may be larger than the space that was reserved for
+   * it.
+   */
   #dropExcess(): void {
     let bytes = 0
     for (const [index, result] of this.#results.entries()) {
@@ -380,7 +389,7 @@ export class FetchOperation implements PartitionFetch {
     if (!lease.isCounted) this.#lentBytes += bytes
   }
 
-  /** While less than a large block can be granted, all fetches use small blocks. */
+  /** Returns the byte limit for a round of reads. While the budget cannot grant a large block, all fetches use small blocks. */
   #limit(): number {
     const quarter = Math.floor(this.parts.replyBytes.freeBytes / GRANT_DIVISOR)
     return Math.max(0, Math.min(this.request.maxBytes, quarter < LARGE_BLOCK_BYTES ? SMALL_BLOCK_BYTES : quarter))
@@ -388,7 +397,7 @@ export class FetchOperation implements PartitionFetch {
 
   /** Sets how many bytes of the budget this operation holds. */
   #count(bytes: number): void {
-    assert(bytes >= 0, 'The number of bytes that a fetch holds is not negative')
+    assert(bytes >= 0, 'A fetch must not hold a negative number of bytes')
     const more = bytes - this.#countedBytes
     this.#countedBytes = bytes
     if (more > 0) this.parts.replyBytes.add(more)
@@ -418,7 +427,8 @@ export class FetchOperation implements PartitionFetch {
     if (this.isFollower) response.isExtensible = true
     this.#hintLeaders(included, response)
     for (const { target, partition: from, response: partition, lease } of included) {
-      // −1 (unknown) after an error, or if the reader has to truncate its log first. The next response then includes the value again.
+      // Store −1 (unknown) after an error, or if the reader has to truncate its log first, so that the next response includes the value
+      // again.
       target.highWatermark = partition.divergingEpoch ? -1 : partition.highWatermark
       target.logStartOffset = partition.logStartOffset ?? -1
       if (lease.bytes === 0) continue

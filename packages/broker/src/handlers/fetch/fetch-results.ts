@@ -1,4 +1,6 @@
-/** The result of a fetch for one partition, and whether the client has to see it. This file reads no records. */
+/**
+ * Defines the result of a fetch for one partition, and decides whether the response must include it. This file does not read any records.
+ */
 
 import { type ErrorName, errorCode, type ResponseInputOf } from '@ottla/protocol'
 import type { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
@@ -31,7 +33,7 @@ export function isUrgent({ response }: PartitionResult): boolean {
   return errorCode !== 0 || divergingEpoch !== undefined || preferredReadReplica !== undefined
 }
 
-/** Also returns true if the records were skipped for lack of memory. */
+/** Whether the result has records. Also true if the records were skipped because no memory was free. */
 export function hasRecords({ lease }: PartitionResult): boolean {
   return lease.bytes > 0 || lease === SKIPPED_LEASE
 }
@@ -59,14 +61,14 @@ export function failedResult(
     highWatermark: -1,
     lastStableOffset: -1,
     logStartOffset: -1,
-    // As in Kafka: null if the partition was found, even if the rest of the request has an error.
+    // As in Kafka, this field is null if the partition was found, even if the result is an error.
     abortedTransactions: partition === null ? [] : null,
     records: [],
   }
   return { target, partition, response, lease: EMPTY_LEASE }
 }
 
-/** The caller releases the lease. */
+/** Returns the result without its records. The caller must release the lease. */
 export function withoutRecords(result: PartitionResult): PartitionResult {
   if (result.lease.bytes === 0) return result
   return { ...result, response: { ...result.response, records: [] }, lease: SKIPPED_LEASE }

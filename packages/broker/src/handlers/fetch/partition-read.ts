@@ -1,8 +1,8 @@
 /**
- * The part of a fetch that handles one partition: finds the partition, checks that the reader may read it on this broker, and reads up to
- * its limits. The operation (fetch-operation.ts) decides how much may be read, and whether that is enough.
+ * Handles one partition of a fetch: finds the partition, checks that the reader may read it on this broker, and reads records up to the
+ * limits. The fetch operation (fetch-operation.ts) decides how much may be read, and whether the result is enough for a response.
  *
- * These functions take the operation itself, so that a fetch allocates no additional object per partition.
+ * These functions take the operation itself as an argument, so that a fetch allocates no additional object per partition.
  */
 
 import type { MetadataImage } from '@ottla/metadata'
@@ -42,7 +42,7 @@ export interface PartitionFetch {
   readonly parts: Pick<BrokerParts, 'image' | 'partitions'>
   readonly request: FetchRequest
   readonly isFollower: boolean
-  /** Null for a consumer. */
+  /** The replication throttle of a follower fetch, or null for a consumer. */
   readonly throttle: SendingThrottle | null
   /** Whether `replica.selector.class` directs consumers to their nearest replica. */
   readonly selectsNearestReplica: boolean
@@ -53,7 +53,7 @@ export interface PartitionFetch {
   readonly whenFull: WhenFull
 }
 
-/** A promise if the records come from a file. */
+/** The result of a partition read. It is a promise if the records must be read from a file. */
 export type Reading = PartitionResult | Promise<PartitionResult>
 
 export function readPartition(fetch: PartitionFetch, target: SessionPartition, bytesLeft: number): Reading {
@@ -62,12 +62,12 @@ export function readPartition(fetch: PartitionFetch, target: SessionPartition, b
   const found = find(fetch, target.asked)
   if (typeof found === 'string') return failedResult(target, null, found, target.asked)
   const reading = (fetch.isFollower ? readForFollower : readFound)(fetch, found, target, bytesLeft)
-  // A throttled partition would needlessly wake the fetch on each append. `maxWaitMs` ends that wait instead.
+  // Do not listen to a throttled partition, because each append would needlessly wake the fetch. The fetch waits for `maxWaitMs` instead.
   if (fetch.throttle?.hasHeldBack(found) !== true) target.found(found)
   return reading
 }
 
-/** Adds what the follower must know about this log, as it was before the read: see `LeaderMarks`. */
+/** Reads for a follower, and adds the state of the leader's log from before the read, which the follower needs. See `LeaderMarks`. */
 function readForFollower(
   fetch: PartitionFetch,
   found: Partition,
@@ -99,21 +99,23 @@ function readFound(fetch: PartitionFetch, found: Partition, target: SessionParti
   return readRecords(fetch, found, target, bytesLeft)
 }
 
-/** Returns the result for a reader that may not read from this replica, or from this offset. Returns null if it may read. */
+/**
+ * Returns a result without records if the reader may not read from this replica or from this offset. Returns null if the read may proceed.
+ */
 function answerWithoutRead(fetch: PartitionFetch, found: Partition, target: SessionPartition): PartitionResult | null {
   const { asked } = target
   const rejection = check(fetch, found, asked)
   if (rejection) return failedResult(target, found, rejection, asked)
   const nearer = preferredReplica(fetch, found, asked)
   if (nearer !== null) return redirected(fetch, nearer, target, found)
-  // There may already be a new leader. Only that leader knows what follows the records that are committed here.
+  // There may already be a new leader, and only the new leader knows which records follow those that are committed on this broker.
   const mayHaveNewLeader = !fetch.isFollower && found.leaderRole?.mayHaveNewLeader === true
   if (mayHaveNewLeader && !isServedWithoutSession(found, asked))
     return failedResult(target, found, 'NOT_LEADER_OR_FOLLOWER', asked)
   const diverging = divergence(found, asked)
   if (diverging && found.isLeader) return resultOf(fetch, target, found, EMPTY_LEASE, { divergingEpoch: diverging })
-  // A follower that has replicated a compacted log does not know epochs without records. It still has everything that the consumer has
-  // read.
+  // A follower that has replicated a compacted log does not know the epochs that have no records left. That is not a divergence, because
+  // the follower still has everything that the consumer has read.
   const lacksRead = diverging !== null && diverging.endOffset < asked.fetchOffset
   if (lacksRead || isOutOfRange(found, asked)) return failedResult(target, found, rangeError(found), asked)
   // A follower replicates only its leader's local log.
@@ -122,8 +124,8 @@ function answerWithoutRead(fetch: PartitionFetch, found: Partition, target: Sess
 }
 
 /**
- * A follower has fsynced everything below its fetch offset. This reports that offset to the leader before the read, which may advance the
- * high watermark. It is reported once per request, however often the partition is read.
+ * Reports the follower's fetch offset to the leader, which may advance the high watermark, because a follower has fsynced everything below
+ * that offset. This happens before the read, and only once per request, however often the partition is read.
  */
 function confirmSynced(fetch: PartitionFetch, found: Partition, target: SessionPartition): void {
   const { follower } = fetch.request
@@ -135,8 +137,8 @@ function confirmSynced(fetch: PartitionFetch, found: Partition, target: SessionP
 }
 
 /**
- * Adds a partition that the follower has fsynced to its waiting fetch. The offset is reported to the leader here, so that producers need
- * not wait for the next fetch.
+ * Adds a partition to the follower's waiting fetch after the follower has fsynced it. The fetch offset is reported to the leader
+ * immediately, so that producers need not wait for the next fetch.
  */
 export function extendFetch(fetch: PartitionFetch, target: SessionPartition): void {
   const found = find(fetch, target.asked)
@@ -170,9 +172,9 @@ function readLog(fetch: PartitionFetch, target: SessionPartition, partition: Par
 }
 
 /**
- * Checks the partition again after a file read, which takes time. Another leader may have been elected and the log truncated in the
- * meantime; the records read may then be the new leader's, which do not continue the reader's records (KAFKA-18723). Or DeleteRecords may
- * have completed, after which the deleted records must not be returned.
+ * Validates the partition again after a file read, because the partition may have changed during the read. If another leader was elected
+ * and the log was truncated, the records read may come from the new leader and not continue the reader's records (KAFKA-18723). If a
+ * DeleteRecords request has completed, the deleted records must not be returned.
  */
 function checkedAgain(
   fetch: PartitionFetch,
@@ -191,9 +193,10 @@ function rejectionNow(fetch: PartitionFetch, partition: Partition, asked: FetchP
 }
 
 /**
- * Only the leader knows which offsets exist. A follower may be lagging, and its consumer may mistake it for the leader, because a leader
- * whose session has expired advertises it as the leader (partitions/topic-partitions.ts). The consumer is therefore sent back to the
- * leader. Kafka returns OFFSET_OUT_OF_RANGE instead.
+ * Returns the error for an offset that is out of range on this replica. Only the leader knows which offsets exist, because a follower may
+ * be lagging. A consumer may also mistake a follower for the leader, because a leader whose session has expired advertises that follower as
+ * the leader (partitions/topic-partitions.ts). A follower therefore redirects the consumer to the leader, whereas Kafka returns
+ * OFFSET_OUT_OF_RANGE.
  */
 function rangeError({ isLeader }: Partition): ErrorName {
   return isLeader ? 'OFFSET_OUT_OF_RANGE' : 'NOT_LEADER_OR_FOLLOWER'
@@ -244,7 +247,7 @@ function withAborted(
   }
 }
 
-/** Checks again, like `checkedAgain`, because the aborted transaction index was read from a file. */
+/** Validates the partition again, as `checkedAgain` does, because the aborted transaction index was read from a file. */
 function withAbortedOf(
   fetch: PartitionFetch,
   target: SessionPartition,
@@ -299,7 +302,7 @@ function check(fetch: PartitionFetch, partition: Partition, asked: FetchPartitio
   const mayRead = partition.isLeader || (!fetch.isFollower && fetch.request.mayReadFollowers)
   if (!mayRead || isNoFollower(fetch, partition)) return 'NOT_LEADER_OR_FOLLOWER'
   if (partition.isOffline) return storageError(fetch)
-  // This replica was elected while truncating its log. Its epochs and offsets are not valid until the truncation has finished.
+  // This replica was elected while it was truncating its log. Its epochs and offsets are not valid until the truncation has finished.
   if (!partition.log.isUsable || partition.logStart.isUnknown) return 'NOT_LEADER_OR_FOLLOWER'
   const { follower } = fetch.request
   if (follower === null) return awaitsComparison(partition, asked) ? 'NOT_LEADER_OR_FOLLOWER' : null
@@ -307,8 +310,10 @@ function check(fetch: PartitionFetch, partition: Partition, asked: FetchPartitio
 }
 
 /**
- * Every response has the high watermark, and the records of the object store may replace the last ones of this log. An empty log waits for
- * a whole outage, though. Its consumers at offset 0 have no position to lose, and would retry an error without a pause.
+ * Whether the fetch must be rejected until the leader has compared its log with the object store. Every response contains the high
+ * watermark, and records from the object store may replace the last records of this log. Consumers at offset 0 of an empty log are exempt.
+ * Such a log waits for the comparison throughout an object store outage, and those consumers have no position to lose, and would retry an
+ * error without backoff.
  */
 function awaitsComparison(partition: Partition, { fetchOffset }: FetchPartition): boolean {
   return partition.isEndUnknown && (partition.isComparing || partition.logEndOffset > 0 || fetchOffset > 0)
@@ -363,8 +368,8 @@ function resultOf(
 }
 
 /**
- * Whether the session's next fetches can skip the partition until it reports a change: its reader is caught up, and neither time nor
- * another broker can change the result.
+ * Whether the session's next fetches can skip the partition until it reports a change. This requires that the reader is caught up, and that
+ * neither the passing of time nor another broker can change the result.
  */
 export function isIdle(fetch: PartitionFetch, result: PartitionResult): boolean {
   const { partition, target } = result
@@ -406,8 +411,8 @@ function endOfEmptied({ parts }: ReadLease): number | null {
 }
 
 /**
- * Whether a leader whose session has expired may serve this consumer: the next record is committed here and continues what the consumer has
- * read. At the high watermark, the consumer may wait as long as all in-sync followers still fetch.
+ * Whether a leader whose session has expired may serve this consumer. It may if the next record is committed on this broker and continues
+ * what the consumer has read. A consumer at the high watermark may wait here as long as all in-sync followers still fetch.
  */
 function isServedWithoutSession(partition: Partition, asked: FetchPartition): boolean {
   const { highWatermark, leaderRole } = partition
@@ -437,7 +442,7 @@ function nearerReplica(
   return holders.find((id) => rackOf(id) === rack && isOnline(image, id, listener)) ?? null
 }
 
-/** An epoch that the log does not know is out of range too, because the point of divergence cannot be found. */
+/** An epoch that the log does not know is also treated as out of range, because the point of divergence cannot be found. */
 function isOutOfRange(partition: Partition, asked: FetchPartition): boolean {
   const { lastFetchedEpoch, fetchOffset } = asked
   if (fetchOffset < partition.logStartOffset || fetchOffset > partition.logEndOffset) return true

@@ -11,7 +11,7 @@ type Parts = Pick<BrokerParts, 'partitions' | 'clock'>
 export class SendingThrottle {
   readonly #followerId: number
   readonly #parts: Parts
-  /** Bytes that were granted since `begin`. */
+  /** The number of bytes that have been granted since `begin`. */
   #grantedBytes = 0
   /** The partitions that were granted no bytes; null if there are none. */
   #heldBack: Set<Partition> | null = null
@@ -27,7 +27,7 @@ export class SendingThrottle {
     this.#heldBack = null
   }
 
-  /** How many of `wantedBytes` the fetch may read from the partition; 0 for none. */
+  /** Returns how many of `wantedBytes` the fetch may read from the partition, which may be 0. */
   grant(partition: Partition, wantedBytes: number): number {
     if (!isSendingThrottled(partition, this.#followerId)) return wantedBytes
     const { partitions, clock } = this.#parts

@@ -44,7 +44,7 @@ test('a producer at the wrong broker receives the leader and its address on the 
   assert.deepEqual(await (await produceAt(fixture, 9))(), ['NOT_LEADER_OR_FOLLOWER', NO_HINT, []])
 })
 
-test('a producer also receives the leader if this broker has no replica, or has just lost it', async () => {
+test('a producer also receives the leader hint if this broker has no replica of the partition, or has just lost its replica', async () => {
   const fixture = await FetchFixture.open({ image: LED_HERE, brokers: [broker(1), broker(2)] })
   const waiting = await produceAt(fixture, 13)
   await fixture.publish(LED_ELSEWHERE)
@@ -63,7 +63,7 @@ test('a producer receives the leader that was elected while its diskless batch w
   assert.deepEqual(await waiting(), ['NOT_LEADER_OR_FOLLOWER', HINT, [ENDPOINT]])
 })
 
-test('a leader without an address on the client’s listener is still reported, and a fenced leader has no address', async () => {
+test('a leader without an address on the client’s listener is still reported, and no address is returned for a fenced leader', async () => {
   const other = { name: 'OTHER', host: 'x', port: 1, securityProtocol: 'PLAINTEXT' } as const
   for (const fields of [{ listeners: [other] }, { fenced: true }]) {
     const fixture = await FetchFixture.open({ image: LED_ELSEWHERE, brokers: [broker(1), broker(2, fields)] })
@@ -71,7 +71,7 @@ test('a leader without an address on the client’s listener is still reported, 
   }
 })
 
-test('a consumer immediately receives the leader with NOT_LEADER_OR_FOLLOWER and FENCED_LEADER_EPOCH', async () => {
+test('a consumer immediately receives the leader hint with NOT_LEADER_OR_FOLLOWER and FENCED_LEADER_EPOCH', async () => {
   const fixture = await FetchFixture.open({ image: LED_ELSEWHERE, brokers: [broker(1), broker(2)] })
   const fenced = await fixture.fetch({ version: 16, currentLeaderEpoch: 4, maxWaitMs: 1000 })
   assert.deepEqual(
@@ -99,7 +99,7 @@ async function offsetOf(fixture: FetchFixture, timestamp: number, { version = 10
   return errorCode === 0 ? offset : errorName(errorCode)
 }
 
-test('a new leader does not return an end offset that may move backwards (KIP-207)', async () => {
+test('a new leader does not return an end offset that could be lower than that of the previous leader (KIP-207)', async () => {
   const [LATEST, EARLIEST, MAX_TIMESTAMP] = [-1, -2, -3]
   const fixture = await FetchFixture.open({ image: LED_ELSEWHERE })
   await fixture.follow(3, 1)

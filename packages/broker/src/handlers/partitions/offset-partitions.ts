@@ -1,6 +1,6 @@
 /**
- * The partitions of OffsetCommit and OffsetDelete. Some are rejected here, and the others are passed to the group coordinator. The response
- * contains all of them, in request order.
+ * Validates the partitions of OffsetCommit and OffsetDelete requests. Invalid partitions are rejected here, and the others are passed to
+ * the group coordinator. The response contains all partitions, in request order.
  */
 
 import type { MetadataImage, TopicImage, Uuid } from '@ottla/metadata'
@@ -16,15 +16,17 @@ interface AskedTopic {
 
 export interface CheckedTopic<Topic extends AskedTopic> {
   readonly asked: Topic
-  /** Empty if no topic has the id. */
+  /** The topic name, or an empty string if no topic has the requested id. */
   readonly name: string
-  /** Undefined if there is no such topic. */
+  /** The topic id, or undefined if the topic does not exist. */
   readonly topicId: Uuid | undefined
   /** One entry per partition of the request; null if the partition is passed to the coordinator. */
   readonly errors: readonly (ErrorName | null)[]
 }
 
-/** With `byId`, the request identifies topics by id. Kafka checks in this order: id, authorization, existence. */
+/**
+ * If `byId` is set, the request identifies topics by id. As in Kafka, the topic id is checked first, then authorization, then existence.
+ */
 export function checkTopics<Topic extends AskedTopic>(
   { image, context, byId }: { image: MetadataImage; context: RequestContext; byId: boolean },
   topics: readonly Topic[],
@@ -51,8 +53,8 @@ function partitionError(topic: TopicImage | undefined, index: number): ErrorName
 }
 
 /**
- * The partitions to pass to the coordinator, with the names and ids of their topics. The id distinguishes the offsets of a deleted topic
- * from those of a later topic with the same name. Topics without such partitions are omitted.
+ * Returns the partitions to pass to the coordinator, with the names and ids of their topics. The id distinguishes the offsets of a deleted
+ * topic from those of a recreated topic with the same name. Topics that have no permitted partitions are omitted.
  */
 export function permitted<Topic extends AskedTopic>(
   checked: readonly CheckedTopic<Topic>[],

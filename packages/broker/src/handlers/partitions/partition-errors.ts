@@ -8,8 +8,8 @@ import type { Partition } from '../../partition/partition.ts'
 import type { Partitions } from '../../partition/partitions.ts'
 
 /**
- * Returns the partition if its log is open, even if the log has since failed. If another broker hosts the partition, or it is still being
- * opened, the client receives NOT_LEADER_OR_FOLLOWER and refreshes its metadata.
+ * Returns the partition if its log has been opened, even if the log has since failed. If another broker hosts the partition, or its log is
+ * still being opened, the client receives NOT_LEADER_OR_FOLLOWER and refreshes its metadata.
  */
 export function findPartition(
   partitions: Pick<Partitions, 'find' | 'isOffline'>,

@@ -1,5 +1,6 @@
 /**
- * The partitions in Metadata and DescribeTopicPartitions responses: their leader and offline replicas, as seen from the client's listener.
+ * Computes the leader and the offline replicas of partitions for Metadata and DescribeTopicPartitions responses, as seen from the client's
+ * listener.
  */
 import {
   aliveBrokers,
@@ -13,8 +14,8 @@ import {
 import type { Partitions } from '../../partition/partitions.ts'
 
 /**
- * A partition as this broker sees it. The image may still list this broker as the leader although its log is offline, or its session has
- * expired and another replica may lead. In that case another leader is reported, or none.
+ * A partition as this broker reports it. The image may still list this broker as the leader although its log is offline, or although its
+ * session has expired and another replica may lead. In these cases the broker reports another leader, or no leader.
  */
 export interface SeenPartition extends PartitionImage {
   /** This broker's id if its replica of the partition is offline. */
@@ -36,8 +37,9 @@ export function seenHere(
 }
 
 /**
- * The replica that the controller elects first when this broker's session has expired. That replica is the leader by now, or knows the
- * leader. If the response had no leader, some clients, such as kafkajs, would retry against this broker until their retries are exhausted.
+ * Returns the replica that the controller elects first when this broker's session has expired. That replica is either the leader by now, or
+ * knows the leader. If the response named no leader, some clients, such as KafkaJS, would retry against this broker until their retries are
+ * exhausted.
  */
 function successor({ replicas, isr }: PartitionImage, brokerId: number): number {
   return replicas.find((id) => id !== brokerId && isr.includes(id)) ?? NO_LEADER
@@ -62,8 +64,8 @@ export function isOnline(image: MetadataImage, brokerId: number, listener: strin
 }
 
 /**
- * The broker that is reported to clients as the controller. Every broker accepts controller requests, so this is the current broker, unless
- * it is fenced. Clients look up the id among the listed brokers, and some fail if it is missing.
+ * Returns the broker that is reported to clients as the controller. Every broker accepts controller requests, so this broker reports itself
+ * unless it is fenced. A fenced broker is not in the broker list, and some clients fail if they cannot find the controller id there.
  */
 export function controllerFor(image: MetadataImage, brokerId: number, listener: string): number {
   if (isOnline(image, brokerId, listener)) return brokerId

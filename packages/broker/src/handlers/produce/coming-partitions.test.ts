@@ -20,7 +20,7 @@ function producing(parts: FetchFixture['parts'], name = 't') {
   return outcome
 }
 
-test('a record waits at most a second for the log of its partition to open', async () => {
+test('a produce waits at most one second for the log of its partition to open', async () => {
   const fixture = await FetchFixture.open()
   const { time } = fixture.log
   fixture.isHere = false
@@ -36,7 +36,7 @@ test('a record waits at most a second for the log of its partition to open', asy
   assert.equal(never.error, 'NOT_LEADER_OR_FOLLOWER')
 })
 
-test('a record does not wait for a partition that another broker leads', async () => {
+test('a produce does not wait for a partition that another broker leads', async () => {
   const image = { ...LEADER, replicas: [1, 2], isr: [1, 2], leader: 2 }
   const fixture = await FetchFixture.open({ image, brokers: [broker(1), broker(2)] })
   fixture.isHere = false
@@ -70,7 +70,7 @@ test('an unknown topic is looked up in the metadata store, because another broke
   await time.run(1)
 })
 
-test('waiting batches hold a bounded number of bytes, and wait at most a second for the store', async () => {
+test('batches that wait for the metadata store use bounded memory, and wait at most one second', async () => {
   const fixture = await FetchFixture.open({ brokers: [broker(1), broker(2)] })
   const { time } = fixture.log
   const coming = new ComingPartitions({ ...fixture.parts, newestImage: () => new Promise(() => {}) })
@@ -83,7 +83,7 @@ test('waiting batches hold a bounded number of bytes, and wait at most a second 
   assert.notEqual(coming.arrivalOf(asked, 1_000_000), null)
 })
 
-test('a batch that fails while another batch of its request waits for its partition has its own error', async () => {
+test('a failed batch keeps its own error while another batch of the same request waits for its partition', async () => {
   const fixture = await FetchFixture.open()
   const { time, disk } = fixture.log
   const image = fixture.parts.image()

@@ -1,11 +1,12 @@
 /**
  * Delays batches for partitions that are about to become usable on this broker. Another broker may advertise a new topic to a client before
- * the topic is in this broker's image, or before its log is open. The first batches then wait briefly, because an error costs a producer
- * with `acks=0` its records, and every other client a round trip and a backoff. This file bounds how much may wait, and for how long.
+ * the topic is in this broker's image, or before its log is open. The first batches then wait briefly, because an error would make a
+ * producer with `acks=0` lose its records, and would cost any other producer a round trip and a backoff. This file limits how many bytes
+ * may wait, and for how long.
  *
- * Batches also wait for a new leader that is comparing its log with the object store. Otherwise the leader would reject a producer's first
- * batch in flight and accept the next one, which would then overtake it, or fail with a sequence error that is fatal for librdkafka before
- * 2.3.
+ * Batches also wait for a new leader that is comparing its log with the object store. Otherwise the leader could reject a producer's first
+ * in-flight batch and accept the second. The second batch would then overtake the first, or fail with a sequence error that is fatal for
+ * librdkafka before 2.3.
  */
 import { deferred } from '@ottla/base'
 import type { MetadataImage, TopicImage } from '@ottla/metadata'
@@ -31,7 +32,7 @@ const WAITING_BYTES_MAX = 33_554_432
 export class ComingPartitions {
   readonly #parts: Parts
   #waitingBytes = 0
-  /** The metadata store query in flight, and the next one, which all later calls share. */
+  /** The metadata store query in flight, and the next query, which all calls that arrive in the meantime share. */
   #query: Promise<unknown> | null = null
   #nextQuery: Promise<unknown> | null = null
   /** The delay until the image is checked again. All batches share it, because a new topic may have many partitions. */
@@ -42,8 +43,9 @@ export class ComingPartitions {
   }
 
   /**
-   * Waits on behalf of a batch of `bytes` whose partition is not usable. Resolves when the partition is on this broker or is known not to
-   * be coming, and after at most a second unless it `isComparing`. Returns null if the batch should not wait.
+   * Lets a batch of size `bytes` wait for a partition that is not usable yet. The promise resolves when the partition is available on this
+   * broker, or when it is clear that it will not be. The wait lasts at most a second, unless the partition `isComparing`. Returns null if
+   * the batch should not wait.
    */
   arrivalOf(asked: AskedPartition, bytes: number): Promise<void> | null {
     if (this.#waitingBytes + bytes > WAITING_BYTES_MAX) return null
@@ -110,7 +112,7 @@ export class ComingPartitions {
   }
 }
 
-/** Only another broker can have advertised a topic that this broker does not know yet. */
+/** Whether the cluster has other brokers. Only another broker can have advertised a topic that this broker does not know yet. */
 function hasOthers({ brokers }: MetadataImage): boolean {
   return brokers.size > 1
 }

@@ -18,12 +18,12 @@ import type { Draft, RequestContext } from '../request/context.ts'
 type ProduceReply = Draft<ResponseInputOf<typeof Produce>>
 export type Row = Draft<ProduceReply['responses'][number]['partitionResponses'][number]>
 
-/** The first versions in which the response contains the current leader, and in which the request identifies topics by id. */
+/** The first versions in which the response contains the current leader, and in which the request identifies topics by id, respectively. */
 const HINTS_FROM = 10
 export const TOPIC_IDS_FROM = 13
 const NOT_LEADER = errorCode('NOT_LEADER_OR_FOLLOWER')
 
-/** Errors for which Kafka sends no log start offset. It sends one with all other append errors. */
+/** The errors for which Kafka omits the log start offset. It includes the offset with all other append errors. */
 const OMITS_LOG_START: ReadonlySet<ErrorName> = new Set([
   ...(['NOT_LEADER_OR_FOLLOWER', 'KAFKA_STORAGE_ERROR', 'CORRUPT_MESSAGE'] as const),
   ...(['MESSAGE_TOO_LARGE', 'RECORD_LIST_TOO_LARGE'] as const),
@@ -59,15 +59,18 @@ interface LateFailure {
 }
 
 /**
- * The response to one request. Counts the batches that are not yet as durable as `acks` requires, so the request needs only one promise. A
- * batch that fails after the append, because of a timeout or a disk error, fails only its own partition.
+ * The response to one Produce request. It counts the batches that are not yet as durable as `acks` requires, so that the request needs only
+ * one promise. If a batch fails after the append because of a timeout or a disk error, only its partition gets an error.
  */
 export class PendingReply {
   readonly reply: ProduceReply = { responses: [] }
   readonly #parts: HintParts
   readonly #context: RequestContext
   #pendingCount = 0
-  /** They are applied last, because a batch of a diskless topic may fail before its entry is filled in. */
+  /**
+   * The failures that occurred after the append. They are applied last, because a batch of a diskless topic may fail before its entry is
+   * filled in.
+   */
   #failures: LateFailure[] | null = null
   /** Null until all batches of the request are appended. */
   #done: Deferred<ProduceReply> | null = null
@@ -77,7 +80,7 @@ export class PendingReply {
     this.#context = context
   }
 
-  /** The response waits for one more call of `settle`. */
+  /** Makes the response wait for one more call of `settle`. */
   expect(): void {
     this.#pendingCount++
   }
@@ -90,7 +93,7 @@ export class PendingReply {
     if (--this.#pendingCount === 0) this.#done?.resolve(this.#complete())
   }
 
-  /** Called once, when each batch has its entry. */
+  /** Returns the response once all batches are durable or have failed. Called once, after every batch has its entry. */
   whenSafe(): ProduceReply | Promise<ProduceReply> {
     if (this.#pendingCount === 0) return this.#complete()
     this.#done = deferred()
@@ -102,7 +105,8 @@ export class PendingReply {
   }
 
   async #withFailures(failures: readonly LateFailure[]): Promise<ProduceReply> {
-    // A leader fails its batches while the image with its successor is being published. The hints need that image.
+    // Yield first. A leader fails its batches while the image that names its successor is still being published, and the leader hints need
+    // that image.
     await undefined
     for (const { batch, error } of failures) {
       Object.assign(batch.row!, failedRow(batch.partition.index, lateError(batch.partition, error)))
@@ -117,7 +121,7 @@ export class PendingReply {
   }
 }
 
-/** Connects a batch in a partition with its entry in the response. */
+/** Links a batch that was appended to a partition to its entry in the response. */
 export class PendingBatch implements BatchWaiter {
   readonly partition: Partition
   /** Null until the partition has returned the result of the append. */

@@ -1,6 +1,6 @@
 /**
- * The batches of a Produce request that may begin a transaction in their partition. They are appended once the transaction coordinator has
- * confirmed the partition; all other batches are appended immediately.
+ * Handles the batches of a Produce request that may begin a transaction in their partition. They are appended once the transaction
+ * coordinator has verified that the partition is part of the transaction. All other batches are appended immediately.
  */
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import {
@@ -18,7 +18,10 @@ import type {
 import type { TransactionGuard } from '../../partition/leader/transaction-guards.ts'
 import type { Partition } from '../../partition/partition.ts'
 
-/** The first versions in which a producer supports TRANSACTION_ABORTABLE, and in which it relies on leaders to add partitions. */
+/**
+ * The first versions in which a producer supports TRANSACTION_ABORTABLE, and in which it relies on leaders to add partitions to the
+ * transaction, respectively.
+ */
 const ABORTABLE_FROM = 11
 const BY_LEADER_FROM = 12
 
@@ -30,9 +33,9 @@ export interface ProducedBatch {
 
 /** A batch that waits for the coordinator. */
 export interface AskingBatch {
-  /** A copy, which belongs to the caller. */
+  /** A copy of the batch, which the caller owns. */
   readonly kept: ProducedBatch
-  /** Resolves with the guard that admits the batch, or with the error that rejects it. */
+  /** Resolves with the verification guard that allows the append, or with the error that rejects the batch. */
   readonly agreement: Promise<TransactionGuard | 'none needed' | { readonly error: ErrorName }>
 }
 
@@ -49,7 +52,7 @@ export interface FirstBatch {
   readonly apiVersion: number
 }
 
-/** Returns the guard that admits the batch now, or null if a request to the coordinator is needed. */
+/** Returns the verification guard if the batch can be appended now, or null if a request to the coordinator is needed. */
 export function guardAtOnce(
   transactions: LeaderTransactions,
   partition: Partition,
@@ -58,13 +61,15 @@ export function guardAtOnce(
   try {
     return transactions.enlistAtOnce(partition, writeOf(first))
   } catch (error) {
-    // `askForTransaction` runs into the same error, and reports it.
+    // The error is ignored here, because `askForTransaction` encounters the same error and reports it.
     if (error instanceof ProtocolError) return null
     throw error
   }
 }
 
-/** Acquires the guard and queries the coordinator immediately, so that any later end of the transaction is detected. */
+/**
+ * Acquires the verification guard and queries the coordinator immediately, so that the guard detects if the transaction ends afterwards.
+ */
 export function askForTransaction(
   transactions: LeaderTransactions,
   partition: Partition,
@@ -77,7 +82,7 @@ export function askForTransaction(
     if (error instanceof ProtocolError) return { error: forProducer(error.error, apiVersion) }
     throw error
   })
-  // The connection reuses the request buffer as soon as the handler has returned.
+  // Copy the batch, because the connection reuses the request buffer as soon as the handler has returned.
   const copy = Buffer.from(buffer.subarray(at, end))
   return { kept: { buffer: copy, at: 0, end: copy.length }, agreement }
 }
@@ -97,7 +102,7 @@ function protocolOf(apiVersion: number): ClientProtocol {
   return apiVersion >= ABORTABLE_FROM ? 'added, abortable' : 'added'
 }
 
-/** Producers retry NOT_ENOUGH_REPLICAS, and do not expect coordinator errors from Produce. */
+/** Maps coordinator errors, which producers do not expect from Produce, to NOT_ENOUGH_REPLICAS, which they retry. */
 function forProducer(error: ErrorName, apiVersion: number): ErrorName {
   switch (error) {
     case 'CONCURRENT_TRANSACTIONS':

@@ -1,6 +1,7 @@
 /**
- * Shared by the ACL APIs (29 to 31): their authorization, and the conversion of ACLs and filters to and from Kafka's codes. As in Kafka,
- * they return SECURITY_DISABLED if there is no authorizer, so that tools that sync ACLs as a side task, such as MirrorMaker, continue.
+ * The code that the ACL APIs (29 to 31) share: authorization, and the conversion of ACLs and filters to and from Kafka's protocol codes. As
+ * in Kafka, these APIs return SECURITY_DISABLED if there is no authorizer, so that tools that also sync ACLs, such as MirrorMaker, keep
+ * running.
  */
 import {
   ACL_OPERATIONS,
@@ -24,7 +25,7 @@ const FILTER_PATTERNS = { ...ANY, ...MATCH, ...ACL_PATTERN_TYPES }
 const FILTER_OPERATIONS = { ...ANY, ...ACL_OPERATIONS }
 const FILTER_PERMISSIONS = { ...ANY, ...ACL_PERMISSIONS }
 
-/** The codes of an ACL or of a filter. */
+/** The numeric protocol codes of an ACL or an ACL filter. */
 export interface AclCodes {
   readonly resourceType: number
   readonly patternType: number
@@ -54,7 +55,7 @@ export function checkAclRequest(
   }
 }
 
-/** Kafka closes the connection of a client that sends the code 0 (unknown). */
+/** Like Kafka, closes the connection if the client sends the code 0 (UNKNOWN). */
 export function rejectUnknown(all: readonly AclCodes[]): void {
   const hasUnknown = all.some(({ resourceType, patternType, operation, permissionType }) =>
     [resourceType, patternType, operation, permissionType].includes(0),
@@ -72,7 +73,7 @@ export function filterCodes(filter: FilterFields): AclCodes {
   }
 }
 
-/** Returns null if a code is not recognized, in which case nothing matches. */
+/** Returns null if a code is not recognized, in which case the filter matches nothing. */
 export function filterOf(fields: FilterFields): AclFilter | null {
   const resourceType = nameOfCode(FILTER_TYPES, fields.resourceTypeFilter)
   const patternType = nameOfCode(FILTER_PATTERNS, fields.patternTypeFilter)

@@ -8,7 +8,7 @@ export interface ErrorFields {
   readonly errorMessage: string | null
 }
 
-/** Kafka leaves the message null on success. */
+/** Returns the error code and message for an outcome. As in Kafka, the message is null on success. */
 export function errorFields(outcome: unknown): ErrorFields {
   if (!(outcome instanceof ProtocolError)) return { errorCode: errorCode('NONE'), errorMessage: null }
   return { errorCode: outcome.code, errorMessage: outcome.message }

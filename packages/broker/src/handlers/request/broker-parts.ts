@@ -1,4 +1,4 @@
-/** The parts of a broker that handlers call. Each handler picks the few that it needs; `broker.ts` creates them all. */
+/** The broker components that handlers use. `broker.ts` creates all of them, and each handler picks the few that it needs. */
 import type { ByteBudget, Random } from '@ottla/base'
 import type { Logger, TaskHealth } from '@ottla/base/logging'
 import type { Clock, Timers } from '@ottla/base/time'
@@ -36,7 +36,10 @@ export interface BrokerParts {
   readonly deletedTopics: DeletedTopics
   /** The feature levels that this version of the broker supports. */
   readonly features: readonly SupportedFeature[]
-  /** A client of the cluster's controller, on this broker or another, that acts on behalf of this request's client. */
+  /**
+   * Returns a client for the cluster's controller, which may be on this broker or on another. The client acts on behalf of the sender of
+   * this request.
+   */
   controllerAs(context: Pick<RequestContext, 'principal' | 'clientAddress'>): ControllerClient
   /** The controller on this broker. It rejects commands while another broker is the active controller. */
   readonly localController: ControllerClient
@@ -68,6 +71,6 @@ export interface BrokerParts {
   readonly random: Random
   /** Resolves a host name to its first address. Rejects if the host is unknown. */
   readonly addressOf: (host: string) => Promise<string>
-  /** For events that no response reports. */
+  /** Logs events that are not reported in any response. */
   readonly logger: Logger
 }

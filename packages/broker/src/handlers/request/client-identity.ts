@@ -15,8 +15,8 @@ const UNCOUNTED: RequestBytes = { takeNow: () => {}, give: () => {} }
 /** What a connection knows about its client. The software name and version come from ApiVersions. */
 export class ClientIdentity {
   /**
-   * In the form `type:name`. A listener that authenticates its clients sets this before the dispatcher receives any request other than
-   * ApiVersions.
+   * The principal, in the form `type:name`. A listener that authenticates its clients sets it before the dispatcher receives any request
+   * other than ApiVersions.
    */
   principal = ANONYMOUS
   readonly listener: string
@@ -41,7 +41,7 @@ export class ClientIdentity {
   uncountedMs = 0
   /** Stops reading requests from the client for this many ms. Set by the connection. */
   pause: ((ms: number) => void) | null = null
-  /** The client's part of the request memory budget. Set by the connection. */
+  /** The client's share of the request memory budget. Set by the connection. */
   memory: RequestBytes = UNCOUNTED
   #closing: AbortController | null = null
   #isClosed = false
@@ -61,7 +61,7 @@ export class ClientIdentity {
     this.#rights = new AuthorizationCache(options.authorizer)
   }
 
-  /** Created lazily, because most connections never wait. */
+  /** A signal that aborts when the connection closes. It is created lazily, because most connections never have a waiting request. */
   get closed(): AbortSignal {
     this.#closing ??= new AbortController()
     if (this.#isClosed) this.#closing.abort()

@@ -1,6 +1,6 @@
 /**
- * A handler's inputs and outputs: the contract between `network/connection`, `handlers/dispatch/dispatcher` and the file of each API.
- * Contains only types.
+ * The types of a handler's inputs and outputs. They form the contract between `network/connection`, `handlers/dispatch/dispatcher` and the
+ * handler of each API.
  */
 import type { ByteBudget } from '@ottla/base'
 import type { AclOperation, ResourceType } from '../../security/authorizer.ts'
@@ -9,28 +9,28 @@ import type { ForwardedPrincipal } from './forwarded-principal.ts'
 export type RequestBytes = Pick<ByteBudget, 'takeNow' | 'give'>
 
 export interface RequestContext {
-  /** `User:ANONYMOUS` if the listener does not authenticate. */
+  /** The client's principal, which is `User:ANONYMOUS` if the listener does not authenticate. */
   readonly principal: string
   /** Whether the client authenticated with a delegation token. */
   readonly isTokenAuthenticated: boolean
   /** The name of the listener that the client connected to, for example `PLAINTEXT`. Responses contain this listener's addresses. */
   readonly listener: string
   readonly clientAddress: string
-  /** 0 if unknown. */
+  /** The client's port, or 0 if it is unknown. */
   readonly clientPort: number
   readonly clientId: string
-  /** Set by ApiVersions v3 and later; `unknown` until then. */
+  /** The client software name from ApiVersions v3 or later. It is `unknown` until the client has sent one. */
   readonly clientSoftwareName: string
   readonly clientSoftwareVersion: string
   readonly apiVersion: number
   readonly connectionId: number
-  /** Monotonic milliseconds at which the request's last byte was read. */
+  /** The monotonic time in ms at which the request's last byte was read. */
   readonly receivedMs: number
   /** Aborts when the client's connection closes, which cancels any wait on behalf of this client. */
   readonly closed: AbortSignal
   /** Records the client software name and version, which ApiVersions v3 and later contain. */
   identify(softwareName: string, softwareVersion: string): void
-  /** Records that the client is a broker's service that connects on behalf of this caller. */
+  /** Records that the client is a service inside a broker, and that it connects on behalf of `caller`. */
   speakFor(caller: ForwardedPrincipal): void
   /** Throttles the client: no further request is read for this many ms after the response, which reports the throttle time. */
   pauseFor(ms: number): void
@@ -43,21 +43,24 @@ export interface RequestContext {
   releaseAfterSend(release: () => void): void
   /** Charges the time in ms that another thread has worked on this request to the client's request quota. */
   charge(ms: number): void
-  /** The client's part of the request memory budget. A handler charges to it any request data that it copies and retains for long. */
+  /**
+   * The client's share of the request memory budget. A handler must charge this budget for request data that it copies and retains for a
+   * long time.
+   */
   readonly memory: RequestBytes
   /** The id of the broker, if the client has proven to be a broker of this cluster; otherwise null. */
   readonly brokerId: number | null
   /** Records that the client has proven to be this broker of the cluster. From then on it is authorized for all operations. */
   acceptBroker(brokerId: number): void
-  /** Decided synchronously, from the metadata image. */
+  /** Whether the client may perform the operation on the resource. The decision is made synchronously from the metadata image. */
   authorize(operation: AclOperation, type: ResourceType, name: string): boolean
   /** Whether the client may perform the operation on any existing or future resource of this type. */
   authorizeSomewhere(operation: AclOperation, type: ResourceType): boolean
 }
 
 /**
- * The response's fields, or a promise of them; null where Kafka sends no response (Produce with acks=0). The connection's next request
- * starts once they are known, except for the APIs in dispatch/pipelined-requests.ts.
+ * A handler's result: the response's fields, or a promise for them, or null if Kafka would send no response (Produce with acks=0). The
+ * connection's next request starts once the result is available, except for the APIs in dispatch/pipelined-requests.ts.
  */
 export type Handled<Response> = Response | Promise<Response | null> | null
 

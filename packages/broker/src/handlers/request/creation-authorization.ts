@@ -1,5 +1,5 @@
 /**
- * Authorizes topic creation. Checked by the broker that receives the client's request, and again by the controller if the request is
+ * Authorizes topic creation. The broker that receives the client's request runs this check, and the controller repeats it if the request is
  * forwarded.
  */
 
@@ -12,8 +12,9 @@ export function mayCreateTopic(
   access: Pick<RequestContext, 'authorize'>,
   { name, configs }: Pick<CreateTopic, 'name' | 'configs'>,
 ): boolean {
-  // A mirror topic exposes any records that its link's credentials can read in the other cluster, even if the link mirrors other topics. An
-  // attached topic exposes the records in whichever object store folder it specifies.
+  // Mirror topics and attached topics need an extra permission. A mirror topic can expose any records that its link's credentials can read
+  // in the other cluster, even if the link mirrors other topics. An attached topic exposes the records in whichever object store folder it
+  // specifies.
   const hasRecords = configs.some((setting) => setting.name === 'mirror.link' || setting.name === ATTACHMENT)
   if (hasRecords && !access.authorize('alterConfigs', 'cluster', CLUSTER_RESOURCE_NAME)) return false
   return access.authorize('create', 'cluster', CLUSTER_RESOURCE_NAME) || access.authorize('create', 'topic', name)

@@ -1,4 +1,4 @@
-/** Shared by ConsumerGroupDescribe and ShareGroupDescribe. */
+/** The code that ConsumerGroupDescribe and ShareGroupDescribe share. */
 import { errorCode, ProtocolError } from '@ottla/protocol'
 import { undescribedGroup } from '../../coordinator/group/group-admin.ts'
 import { authorizedOperations } from './admin-replies.ts'

@@ -9,7 +9,7 @@ function imageWith(incarnation: string): Pick<MetadataImage, 'brokers'> {
 
 const CALLER = { address: '10.0.0.7', principal: null }
 
-test('a broker of the cluster can forward the principal of its console’s caller', () => {
+test('a broker of the cluster can forward the principal of a console user', () => {
   const image = imageWith('one')
   assert.deepEqual(verifyPrincipal(image, signPrincipal(image, 1, CALLER)!), CALLER)
   const named = { address: '::1', principal: 'User:CN=ann' }
@@ -17,7 +17,7 @@ test('a broker of the cluster can forward the principal of its console’s calle
   assert.equal(signPrincipal(image, 2, CALLER), null)
 })
 
-test('a caller cannot be forged without access to the metadata store', () => {
+test('a forwarded principal cannot be forged without access to the metadata store', () => {
   const image = imageWith('one')
   const told = JSON.parse(signPrincipal(image, 1, CALLER)!.toString())
   const changes = [

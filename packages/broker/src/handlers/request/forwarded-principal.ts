@@ -1,10 +1,12 @@
 /**
- * The caller on whose behalf a service connects. A service has a client for each of its callers, and ACLs and the log must see the caller's
- * address and certificate, not those of the service. The client therefore forwards them in an Ottla-specific field of ApiVersions:
+ * Forwards the identity of the caller on whose behalf a service connects. A service has one client per caller. ACLs and the log must see
+ * the caller's address and certificate, not those of the service, so the client forwards them in an Ottla-specific field of ApiVersions:
  *
- *   { v, broker, address, principal, proof }   principal: null if the caller authenticates with SASL, or not at all
- *                                              proof: HMAC-SHA256 in base64url over address and principal, keyed with the incarnation
- *                                              of `broker`. Only the metadata store has the key, so clients cannot forge a caller.
+ *   { v, broker, address, principal, proof }
+ *
+ * - `principal` is null if the caller authenticates with SASL, or does not authenticate.
+ * - `proof` is the HMAC-SHA256 of the address and the principal in base64url, keyed with the incarnation id of `broker`. That id is stored
+ *   only in the metadata store, so clients cannot forge a caller.
  *
  * A service that acts on its own behalf sends its own principal in the same way (security/service-principal.ts).
  */
@@ -13,7 +15,10 @@ import type { MetadataImage } from '@ottla/metadata'
 import { fieldsOf, isProof } from '../../cluster/commands/introduction.ts'
 
 const VERSION = 1
-/** The size limit of the field. A principal can be as long as a certificate subject, and unauthenticated clients can send anything. */
+/**
+ * The size limit of the field. It must allow a principal as long as a certificate subject, and is needed because unauthenticated clients
+ * can send arbitrary data.
+ */
 const BYTES_MAX = 8192
 
 export interface ForwardedPrincipal {

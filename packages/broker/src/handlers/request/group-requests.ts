@@ -1,4 +1,4 @@
-/** Shared by the handlers of group APIs: the calling member, and the results for several groups. */
+/** The code that the handlers of group APIs share. It checks the calling member, and collects the results for several groups. */
 import { type ErrorName, errorWithoutStack, ProtocolError } from '@ottla/protocol'
 import type { Caller } from '../../coordinator/group/group.ts'
 import type { AclOperation } from '../../security/authorizer.ts'
@@ -7,7 +7,10 @@ import type { RequestContext } from './context.ts'
 /** The result for one group of a request. Other groups of the same request may have other results. */
 export type GroupOutcome<Reply> = { readonly groupId: string; readonly outcome: Reply | ProtocolError }
 
-/** A request may list thousands of groups, and capturing an error's stack trace costs more than all other work per group. */
+/**
+ * This error is shared, because a request may list thousands of groups, and capturing a stack trace costs more than all other work per
+ * group.
+ */
 const DENIED = errorWithoutStack('GROUP_AUTHORIZATION_FAILED')
 
 export function callerOf(context: RequestContext): Caller {
@@ -21,7 +24,10 @@ export function callerOf(context: RequestContext): Caller {
   }
 }
 
-/** Returns the error for a request from a current or prospective member that must not reach the group, or null. */
+/**
+ * Returns the error with which a request from a current or prospective member is rejected before it reaches the group, or null if the
+ * request may proceed.
+ */
 export function memberRejection(context: RequestContext, groupId: string): ErrorName | null {
   if (!context.authorize('read', 'group', groupId)) return 'GROUP_AUTHORIZATION_FAILED'
   return groupId === '' ? 'INVALID_GROUP_ID' : null

@@ -1,6 +1,6 @@
 /**
- * What an API's file provides to the list of served APIs (dispatch/served.ts): its table, its handler, and its response to a request that
- * failed as a whole.
+ * The types that an API's file provides to the list of served APIs (dispatch/served.ts): the API's schema, its handler, and the function
+ * that builds the response if the whole request fails.
  */
 import type { AnyApi, RequestOf, ResponseInputOf, VersionRange } from '@ottla/protocol'
 import type { Handled, Handler, RequestContext } from './context.ts'
@@ -31,7 +31,7 @@ export interface ServedApi<A extends AnyApi = AnyApi> {
   mayHaveRejections(reply: ResponseInputOf<A>): boolean
 }
 
-/** An API whose table is loaded at startup, and whose handler is loaded on the first request. */
+/** An API whose schema is loaded at startup, and whose handler is loaded on the first request. */
 export interface LazyApi<A extends AnyApi = AnyApi> {
   readonly api: A
   readonly versions: VersionRange
@@ -52,8 +52,8 @@ export function serve<A extends AnyApi>(
 }
 
 /**
- * For APIs whose errors are part of normal operation, such as a deleted offset, an expired session or a loading coordinator. These errors
- * are not logged, but authorization failures always are.
+ * Disables rejection logging for APIs whose errors are part of normal operation, such as a deleted offset, an expired session or a loading
+ * coordinator. Authorization failures are still logged.
  */
 export function neverLogged(): boolean {
   return false

@@ -1,9 +1,9 @@
-/** Shared by the inter-broker APIs of the share coordinator: their authorization, and the response when a request fails as a whole. */
+/** The code that the inter-broker APIs of the share coordinator share: authorization, and the response if a whole request fails. */
 import { type AnyApi, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { CLUSTER_RESOURCE_NAME } from '../../security/authorizer.ts'
 import { type ServedApi, serve } from './served-api.ts'
 
-/** `none` contains the fields of a failed result. */
+/** `none` contains the placeholder values for the fields of a failed result. */
 export function serveBrokers<A extends AnyApi>(
   api: A,
   answer: (request: RequestOf<A>) => Promise<ResponseInputOf<A>>,

@@ -1,4 +1,4 @@
-/** Shared by the delegation token APIs (38 to 41). */
+/** The code that the delegation token APIs (38 to 41) share. */
 import { timingSafeEqual } from 'node:crypto'
 import type { BrokerConfig } from '@ottla/config'
 import type { MetadataImage, TokenImage } from '@ottla/metadata'
@@ -9,7 +9,10 @@ import type { BrokerParts } from './broker-parts.ts'
 import { ANONYMOUS } from './client-identity.ts'
 import type { RequestContext } from './context.ts'
 
-/** Errors that the receiving broker returns itself. Their responses contain different timestamps than the controller's. */
+/**
+ * The errors that the receiving broker returns without calling the controller. Their responses contain different placeholder timestamps
+ * than the controller's errors.
+ */
 const ERRORS_OF_BROKERS: ReadonlySet<number> = new Set(
   (
     [
@@ -25,7 +28,7 @@ export function timeOfFailure(code: number): number {
   return ERRORS_OF_BROKERS.has(code) ? -1 : 0
 }
 
-/** A client may manage tokens only if it has authenticated, and not with a token. Throws DELEGATION_TOKEN_REQUEST_NOT_ALLOWED. */
+/** Throws DELEGATION_TOKEN_REQUEST_NOT_ALLOWED unless the client has authenticated, with credentials other than a delegation token. */
 export function checkTokenClient(context: RequestContext, config: BrokerConfig): void {
   const listener = config.listeners.find(({ name }) => name === context.listener)
   const isAnonymous = listener?.securityProtocol === 'SSL' && context.principal === ANONYMOUS
@@ -34,7 +37,7 @@ export function checkTokenClient(context: RequestContext, config: BrokerConfig):
   }
 }
 
-/** Throws DELEGATION_TOKEN_AUTH_DISABLED. */
+/** Returns the secret key for delegation tokens. Throws DELEGATION_TOKEN_AUTH_DISABLED if it is not configured. */
 export function secretKeyOf(config: BrokerConfig): string {
   const secretKey = tokenSecretKey(config)
   if (secretKey === null) {
@@ -43,7 +46,10 @@ export function secretKeyOf(config: BrokerConfig): string {
   return secretKey
 }
 
-/** A cache of token HMACs, the secrets that token owners hold. Each takes about 10 µs to compute, and there may be thousands of tokens. */
+/**
+ * Caches the token HMACs, which are the secrets that token owners hold. Each HMAC takes about 10 µs to compute, and there may be thousands
+ * of tokens.
+ */
 export class TokenHmacs {
   readonly #known = new WeakMap<TokenImage, Buffer>()
 
@@ -67,7 +73,7 @@ export async function alterToken(
   const secretKey = secretKeyOf(parts.config())
   const idIn = ({ tokens }: MetadataImage): string | undefined =>
     tokens.values().find((token) => isSame(hmacs.of(token, secretKey), hmac))?.id
-  // The token may just have been created through another broker.
+  // Fall back to the latest image, because the token may just have been created through another broker.
   const id = idIn(parts.image()) ?? idIn(await parts.newestImage())
   if (id === undefined) throw new ProtocolError('DELEGATION_TOKEN_NOT_FOUND')
   const outcome = await parts.controllerAs(context).alterToken({ id, requester: context.principal, ...change })

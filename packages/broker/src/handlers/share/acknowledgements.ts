@@ -27,7 +27,7 @@ export interface AcknowledgeResult {
   readonly topicId: string
   readonly partitionIndex: number
   readonly errorCode: number
-  /** As in Kafka, set only for errors from the share-partition. */
+  /** The error message. As in Kafka, it is set only for errors that come from the share-partition. */
   readonly errorMessage: string | null
 }
 
@@ -58,7 +58,7 @@ interface AcknowledgedPartition {
   readonly batches: readonly AcknowledgedBatch[]
 }
 
-/** The checks run in Kafka's order. */
+/** The checks run in the same order as in Kafka. */
 function rejectionOf(
   { image }: Parts,
   asked: Acknowledging,

@@ -1,4 +1,4 @@
-/** Shared by ShareFetch and ShareAcknowledge: authorization, and leader hints for partitions that this broker does not lead. */
+/** The code that ShareFetch and ShareAcknowledge share: authorization, and leader hints for partitions that this broker does not lead. */
 
 import type { MetadataImage } from '@ottla/metadata'
 import { type ErrorName, errorCode } from '@ottla/protocol'
@@ -13,8 +13,8 @@ const LED_ELSEWHERE = new Set([errorCode('NOT_LEADER_OR_FOLLOWER'), errorCode('F
 /** The leader field of a partition without an error. Clients read this field only after an error. */
 export const NO_LEADER = { leaderId: 0, leaderEpoch: 0 }
 /**
- * The leader field for an error that does not redirect to another leader. Kafka sends 0 here too, but 0 can be a broker id: franz-go treats
- * it as the leader, and never fetches the partition again.
+ * The leader field for an error that does not redirect to another leader. Kafka sends 0 here too, but 0 can be a broker id, so franz-go
+ * treats that broker as the leader and never fetches the partition again.
  */
 const UNKNOWN_LEADER = { leaderId: -1, leaderEpoch: -1 }
 
@@ -36,7 +36,10 @@ export function rejectionOf(
   return isMember && !namesTooMany(image(), topics) ? null : 'INVALID_REQUEST'
 }
 
-/** Whether most of the requested partitions cannot exist. A request may list very many, and each takes time to handle. */
+/**
+ * Whether the request lists so many partitions that most of them cannot exist. Such a request is rejected, because each partition takes
+ * time to handle.
+ */
 function namesTooMany({ topicsById }: MetadataImage, topics: ShareRequest['topics']): boolean {
   let [named, known] = [0, 0]
   for (const { topicId, partitions } of topics) {

@@ -1,10 +1,10 @@
 /**
- * Users for SCRAM as text, in the form of `kafka-storage.sh format --add-scram`:
+ * Parses SCRAM user definitions in the format of `kafka-storage.sh format --add-scram`:
  *
  *   SCRAM-SHA-256=[name=alice,password=alice-secret]
  *   SCRAM-SHA-512=[name=alice,iterations=8192,salt="N3E=",saltedpassword="YCE="]
  *
- * The rules are Kafka's. In addition, a value between double quotes may have commas.
+ * The syntax is the same as in Kafka, except that a value in double quotes may contain commas.
  */
 import type { Random } from '@ottla/base'
 import { ConfigError } from '@ottla/config'

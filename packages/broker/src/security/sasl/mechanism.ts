@@ -1,6 +1,6 @@
 /** The interface between a SASL mechanism and network/sasl-authenticator.ts, which drives the exchange with the client. */
 
-/** Some mechanisms must be disposed. */
+/** A SASL mechanism. The owner must dispose it if it is disposable. */
 export interface SaslMechanism extends Partial<Disposable> {
   /** The name that clients request, for example SCRAM-SHA-256. */
   readonly name: string
@@ -8,13 +8,13 @@ export interface SaslMechanism extends Partial<Disposable> {
 }
 
 export interface SaslExchange {
-  /** Throws LoginError. */
+  /** Processes the client's next token. Throws LoginError if authentication fails. */
   next(token: Buffer): SaslStep
 }
 
 export interface SaslStep {
   readonly answer: Buffer
-  /** The name of the user, when the exchange is complete. */
+  /** The name of the authenticated user, or null until the exchange is complete. */
   readonly user: string | null
   /** Wall-clock expiry of the user's credential. Absent if the credential does not expire. */
   readonly endMs?: number
@@ -24,12 +24,12 @@ export interface SaslStep {
   readonly refusal?: LoginError
 }
 
-/** The message is sent to the client, so it must not reveal whether a user exists. */
+/** An authentication failure. The message is sent to the client, so it must not reveal whether a user exists. */
 export class LoginError extends Error {
   override readonly name = 'LoginError'
   /** The user name that the client claims. Null if the client has not sent one. */
   readonly user: string | null
-  /** For the log only. */
+  /** The detailed reason, which is logged but not sent to the client. */
   readonly reason: string | null
   constructor(message: string, user: string | null, reason: string | null = null) {
     super(message)

@@ -85,7 +85,7 @@ for (const [settings, told] of [
     /jwks\.endpoint\.url cannot be used: plaintext http to provider is insecure/,
   ],
 ] as const) {
-  test(`a listener with ${JSON.stringify(settings)} does not open`, async () => {
+  test(`a listener with ${JSON.stringify(settings)} fails to open`, async () => {
     await assert.rejects(
       () => mechanismsOf(settings),
       (error) => error instanceof ConfigError && told.test(error.message) && !error.message.includes('secret'),

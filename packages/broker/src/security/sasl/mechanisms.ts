@@ -1,4 +1,4 @@
-/** The mechanisms of a listener, from Kafka's settings. */
+/** Creates the SASL mechanisms of a listener from Kafka's settings. */
 
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { parseJaas, type Random } from '@ottla/base'
@@ -22,7 +22,7 @@ export interface SaslOptions extends Omit<OauthSources, 'setting' | 'handlerClas
 const USER = 'user_'
 const OAUTH = 'OAUTHBEARER'
 
-/** The caller disposes them. Rejects with ConfigError. */
+/** The caller must dispose the returned mechanisms. Rejects with ConfigError if the settings are invalid. */
 export async function saslMechanisms(options: SaslOptions): Promise<ReadonlyMap<string, SaslMechanism>> {
   const { name: listener, config } = options
   const names = items(config().listenerText(listener, 'sasl.enabled.mechanisms')!)
@@ -32,11 +32,11 @@ export async function saslMechanisms(options: SaslOptions): Promise<ReadonlyMap<
     throw unusable(listener, 'connections.max.reauth.ms must be an integer number of milliseconds')
   }
   const made = new Map(names.filter((name) => name !== OAUTH).map((name) => [name, mechanism(name, options)]))
-  // Created last, because it starts loading keys.
+  // OAUTHBEARER is created last, because it starts loading keys immediately.
   return names.includes(OAUTH) ? made.set(OAUTH, await oauth(options)) : made
 }
 
-/** Loaded lazily, because most brokers have no identity provider. */
+/** The OAUTHBEARER code is loaded lazily, because most brokers have no identity provider. */
 async function oauth(options: SaslOptions): Promise<SaslMechanism> {
   const { configuredOauth, HANDLER_CLASS, OauthSettingsError } = await import('./oauth/configured-oauth.ts')
   const { name: listener, config } = options
@@ -114,7 +114,7 @@ function userOf(token: Buffer, passwords: ReadonlyMap<string, string>): string {
   if (user === '') fail('username not specified')
   if (password === '') fail('password not specified')
   const known = passwords.get(user)
-  // An unknown user takes as long as a wrong password.
+  // Compare even for an unknown user, so that the response time does not reveal whether the user exists.
   const isRight = isSame(password, known ?? '')
   if (known === undefined || !isRight) fail('Invalid username or password')
   if (authorizationId !== '' && authorizationId !== user) {
@@ -123,7 +123,7 @@ function userOf(token: Buffer, passwords: ReadonlyMap<string, string>): string {
   return user
 }
 
-/** Constant-time comparison: the duration depends only on the lengths. */
+/** Compares two strings in constant time, so that the duration depends only on their lengths. */
 function isSame(one: string, other: string): boolean {
   const [a, b] = [one, other].map((text) => createHash('sha256').update(text).digest())
   return timingSafeEqual(a!, b!)

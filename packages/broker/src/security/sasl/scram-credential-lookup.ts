@@ -38,7 +38,7 @@ export class TokenLogins {
   readonly #config: () => BrokerConfig
   readonly #tokens: () => ReadonlyMap<string, TokenImage>
   readonly #random: Random
-  /** Cached, because deriving a credential takes milliseconds. */
+  /** The credentials of tokens are cached, because deriving a credential takes milliseconds. */
   readonly #credentials = new WeakMap<TokenImage, ScramCredential>()
 
   constructor(

@@ -7,14 +7,16 @@ import type { TokenLogin } from './scram-credential-lookup.ts'
 export interface ScramOptions {
   readonly random: Random
   readonly credentialOf: (user: string) => ScramCredential | undefined
-  /** For the log: explains why a known user has no credential for this mechanism. Null if the user is unknown. */
+  /** Returns the explanation to log if a known user has no credential for this mechanism, or null if the user is unknown. */
   readonly absenceOf?: (user: string) => string | null
   /** Looks up a delegation token by ID. Absent if tokens are not supported. */
   readonly tokenOf?: (id: string) => TokenLogin | undefined
 }
 
 const NONCE_BYTES = 18
-/** Header, optional authorization id and reserved field, user, nonce and extensions. */
+/**
+ * Matches the client-first message: the header, an optional authorization id and reserved field, the user, the nonce and the extensions.
+ */
 const CLIENT_FIRST =
   /^n,(?:a=((?:[^=,\0\P{ASCII}]|=2C|=3D)+))?,((?:m=[^,\0\P{ASCII}]+,)?n=((?:[^=,\0\P{ASCII}]|=2C|=3D)+),r=([!-+\--~]+)((?:,[A-Za-z]+=[^,\0\P{ASCII}]+)*))$/u
 const CLIENT_FINAL = /^(c=[A-Za-z0-9+/=]*,r=([!-+\--~]+)(?:,[A-Za-z]+=[^,]*)*),p=([A-Za-z0-9+/=]+)$/
@@ -23,7 +25,7 @@ export function scram(name: ScramMechanism, options: ScramOptions): SaslMechanis
   return { name, begin: () => new ScramExchange(name, options) }
 }
 
-/** The only extension that is not ignored: the name is the id of a delegation token. */
+/** Matches the `tokenauth` extension, which means that the user name is the id of a delegation token. All other extensions are ignored. */
 const BY_TOKEN = /,tokenauth=[Tt][Rr][Uu][Ee](?:,|$)/
 
 /** The state after the server-first message. */
@@ -31,7 +33,7 @@ interface Offer {
   /** The identity that is authenticated if the exchange succeeds. */
   readonly login: Pick<SaslStep, 'user' | 'endMs' | 'isTokenAuthenticated'>
   readonly credential: ScramCredential
-  /** The first messages of both sides. The proof covers them. */
+  /** The client-first and server-first messages, which the client's proof covers. */
   readonly messages: string
   /** The client nonce followed by the server nonce. */
   readonly nonce: string
@@ -76,7 +78,7 @@ class ScramExchange implements SaslExchange {
     return { credential, login: { user } }
   }
 
-  /** The client names a delegation token in place of a user. */
+  /** Looks up the credential if the client has sent a delegation token id instead of a user name. */
   #ofToken(id: string): Pick<Offer, 'credential' | 'login'> {
     const token = this.#options.tokenOf?.(id)
     if (token === undefined) throw this.#failed()
@@ -87,7 +89,7 @@ class ScramExchange implements SaslExchange {
   #final(message: string, { login, credential, messages, nonce }: Offer): SaslStep {
     const [, withoutProof, saidNonce, proof = ''] = CLIENT_FINAL.exec(message) ?? []
     const whole = { messages: `${messages},${withoutProof}`, proof: Buffer.from(proof, 'base64') }
-    // librdkafka 2.0 sends its own nonce twice. The proof covers the server nonce in any case.
+    // Check only the suffix of the nonce, because librdkafka 2.0 sends its own nonce twice. The proof still covers the server nonce.
     if (saidNonce?.endsWith(nonce) !== true || !isProof(this.#mechanism, credential.storedKey, whole))
       throw this.#failed()
     const signature = hmac(this.#mechanism, credential.serverKey, whole.messages)

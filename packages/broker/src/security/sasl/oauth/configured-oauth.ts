@@ -14,7 +14,7 @@ import { KeyEndpoint, KeyFile, type ProviderKeys } from './keys.ts'
 import { oauthBearer } from './oauthbearer.ts'
 
 export interface OauthSources {
-  /** The value for this mechanism on this listener. Null if there is neither a value nor a default. */
+  /** Returns the value of a setting for this mechanism on this listener, or null if there is neither a value nor a default. */
   readonly setting: (name: string) => string | null
   /** The Java class that validates tokens, if one is configured for this mechanism. */
   readonly handlerClass: string | null
@@ -24,17 +24,17 @@ export interface OauthSources {
   readonly logger: Logger
 }
 
-/** The message names the setting and says what to do. */
+/** Thrown for an invalid OAUTHBEARER setting. The message names the setting and explains how to fix it. */
 export class OauthSettingsError extends Error {
   override readonly name = 'OauthSettingsError'
 }
 
 export const HANDLER_CLASS = 'sasl.server.callback.handler.class'
 const URL_SETTING = 'sasl.oauthbearer.jwks.endpoint.url'
-/** The Java classes whose behaviour this module implements. Without one, Kafka accepts unsigned tokens. */
+/** The Java classes whose behaviour this module implements. If none of them is configured, Kafka accepts unsigned tokens. */
 const CLASSES: readonly string[] = ['OAuthBearerValidatorCallbackHandler', 'DefaultJwtValidator', 'BrokerJwtValidator']
 
-/** Throws OauthSettingsError. */
+/** Throws OauthSettingsError if a setting is invalid. */
 export function configuredOauth(sources: OauthSources): SaslMechanism & Disposable {
   const { setting, handlerClass, clock } = sources
   const validator = 'sasl.oauthbearer.jwt.validator.class'

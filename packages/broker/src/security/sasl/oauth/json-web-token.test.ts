@@ -23,7 +23,7 @@ test('accepts a token signed with the provider’s key, for each algorithm', () 
   }
 })
 
-test('a token cannot select an algorithm without a public-key signature', () => {
+test('rejects a token whose algorithm does not use a public-key signature', () => {
   const provider = new TestProvider('one', 'RS256')
   const [key] = readKeySet(provider.keySet())
   const text = (alg: string) => `${base64({ alg, kid: 'one' })}.${base64({ sub: 'ann' })}`
@@ -53,7 +53,7 @@ for (const text of [
   test(`rejects the malformed token ${JSON.stringify(text)}`, () => assert.throws(() => readToken(text), TokenError))
 }
 
-test('uses only the public signing keys of a key set that are long enough', () => {
+test('uses only those keys of a key set that are public signing keys of sufficient length', () => {
   const provider = new TestProvider('good')
   const weak = generateKeyPairSync('rsa', { modulusLength: 1024 }).publicKey.export({ format: 'jwk' })
   const others = [

@@ -1,9 +1,9 @@
 /**
- * JSON Web Tokens (RFC 7519) and the JSON Web Keys (RFC 7517) that verify them, using `node:crypto`. Only public-key signatures are
+ * Parses and verifies JSON Web Tokens (RFC 7519) with JSON Web Keys (RFC 7517), using `node:crypto`. Only public-key signatures are
  * accepted, never `none` or a shared secret. The key, not the token, determines the allowed algorithms.
  *
- * `jose` is not used: it rejects Ed448 keys, its claim rules differ from Kafka's (`token-rules.ts`), and it verifies only asynchronously,
- * while each step of a SASL exchange is synchronous.
+ * The `jose` library is not used, because it rejects Ed448 keys, its claim rules differ from Kafka's (`token-rules.ts`), and it verifies
+ * only asynchronously, whereas each step of a SASL exchange is synchronous.
  */
 import { constants, createPublicKey, type JsonWebKeyInput, type KeyObject, verify } from 'node:crypto'
 
@@ -22,12 +22,12 @@ export interface VerifyingKey {
   readonly key: KeyObject
 }
 
-/** The token is rejected. The message is for the log; the client learns only that the token is invalid. */
+/** Thrown if a token is rejected. The message is only logged, and the client learns only that the token is invalid. */
 export class TokenError extends Error {
   override readonly name = 'TokenError'
 }
 
-/** The text is not an RFC 7517 key set with a usable key. */
+/** Thrown if the text is not an RFC 7517 key set with at least one usable key. */
 export class KeySetError extends Error {
   override readonly name = 'KeySetError'
 }

@@ -59,14 +59,14 @@ test('an unknown key ID triggers a refresh, but at a limited rate', async () => 
   assert.equal(provider.asked, 2)
 })
 
-test('rejects a token with an unknown key only after a refresh', async () => {
+test('refreshes the keys before it rejects a token with an unknown key', async () => {
   const { time, provider, keys } = endpoint()
   using _ = keys
   await time.settle()
   await time.run(1)
   assert.throws(() => keys.keysNamed('wrong'), KeysPendingError)
   provider.text = new TestProvider('two').keySet()
-  // Shortly after a refresh, which another token may have triggered.
+  // This token arrives shortly after a refresh, which another token may have triggered.
   assert.throws(() => keys.keysNamed('two'), KeysPendingError)
   await time.run(UNKNOWN_KEY_MS)
   assert.throws(() => keys.keysNamed('two'), KeysPendingError)

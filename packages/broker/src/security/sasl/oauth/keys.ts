@@ -1,6 +1,6 @@
 /**
- * Sources of an identity provider's keys: a file, which is reloaded after a change, or a JWKS endpoint, which is refreshed periodically and
- * when a token names an unknown key.
+ * The two sources of an identity provider's keys. A file is reloaded after it changes. A JWKS endpoint is refreshed periodically, and when
+ * a token refers to an unknown key.
  */
 
 import { getOrInsert } from '@ottla/base'
@@ -15,7 +15,7 @@ export interface ProviderKeys extends Disposable {
   keysNamed(id: string | null): readonly VerifyingKey[]
 }
 
-/** The token cannot be verified yet. The client should retry shortly. */
+/** Thrown if the token cannot be verified until the keys are loaded. The client should retry shortly. */
 export class KeysPendingError extends Error {
   override readonly name = 'KeysPendingError'
 }
@@ -31,7 +31,7 @@ export class KeyFile implements ProviderKeys {
   #changedAt: bigint | undefined
   #keys: readonly VerifyingKey[]
 
-  /** Throws DiskError or KeySetError. */
+  /** Throws DiskError if the file cannot be read, and KeySetError if it contains no usable key set. */
   constructor(
     path: string,
     options: { files: Pick<Disk, 'readFile' | 'stat'>; logger: Pick<Logger, 'warn' | 'info'> },
@@ -82,7 +82,7 @@ export class KeyFile implements ProviderKeys {
 }
 
 export interface KeyEndpointOptions {
-  /** Used in log and error messages. */
+  /** The address of the endpoint, for log and error messages. */
   readonly address: string
   /** Fetches the key set. Rejects with NetworkError. */
   readonly load: () => Promise<string>
@@ -165,7 +165,7 @@ export class KeyEndpoint implements ProviderKeys {
     this.#timer = timers.after(nextMs, () => void this.#refresh())
   }
 
-  /** Retries until the keys are loaded or the timeout expires. Resolves with the last error. */
+  /** Retries until the keys are loaded or the timeout expires. Resolves with null on success, and otherwise with the last error. */
   async #load(): Promise<Error | null> {
     const { load, clock, timers, retryBackoffMs, retryMsMax } = this.#options
     const { signal } = this.#disposing

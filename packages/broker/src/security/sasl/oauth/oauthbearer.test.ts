@@ -32,7 +32,7 @@ test('authenticates the owner of a token until the token expires', () => {
   }
 })
 
-test('a rejected token gets a status and then an error, and only the log has the reason', () => {
+test('a rejected token gets an error status and then an authentication failure, and the reason appears only in the log', () => {
   const next = begin()
   const refused = '{"status":"invalid_token"}'
   const expired = provider.token({ ...CLAIMS, iat: 1, exp: 2 })

@@ -22,8 +22,8 @@ const PAIR = /^([A-Za-z]+)=([\x21-\x7e \t\r\n]+)$/
 const AUTHORIZATION = /^(\w+) +([-_~+/.a-zA-Z0-9]+=*)$/
 const REFUSAL = '{"status":"invalid_token"}'
 /**
- * Limit on key-value pairs: the token and all extensions. An unauthenticated client could send hundreds of thousands, and parsing them
- * would block other clients.
+ * The maximum number of key-value pairs, which are the token and all extensions. An unauthenticated client could otherwise send hundreds of
+ * thousands of pairs, and parsing them would block other clients.
  */
 export const PAIRS_MAX = 100
 
@@ -70,7 +70,7 @@ class OauthBearerExchange implements SaslExchange {
     return typeof name === 'string' ? name : null
   }
 
-  /** Throws TokenError or KeysPendingError. */
+  /** Verifies the token, and returns its user and expiry time. Throws TokenError or KeysPendingError. */
   #owner(token: SignedToken): { user: string; endMs: number } {
     const { keys, rules, clock } = this.#options
     if (!keys.keysNamed(token.keyId).some((key) => isSignedBy(token, key))) {
@@ -80,9 +80,9 @@ class OauthBearerExchange implements SaslExchange {
   }
 }
 
-/** Throws LoginError. The broker ignores extensions. */
+/** Parses the client's first message, and ignores any extensions. Throws LoginError if the message is malformed. */
 function read(text: string): { authorizationId: string; token: string } {
-  // Two empty parts follow the pairs.
+  // A valid message ends with two separators, which yield two empty parts after the pairs.
   const [begin, ...pairs] = text.split(SEPARATOR, PAIRS_MAX + 4)
   const begun = BEGIN.exec(begin!)
   const isEnded = pairs.length <= PAIRS_MAX + 2 && pairs.pop() === '' && pairs.pop() === ''

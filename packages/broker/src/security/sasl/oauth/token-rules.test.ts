@@ -16,7 +16,7 @@ const CLAIMS = { sub: 'ann', iat: NOW_SECONDS - 60, exp: NOW_SECONDS + 60 }
 const check = (claims: object, rules: Partial<TokenRules> = {}) =>
   ownerOf({ ...CLAIMS, ...claims }, { ...RULES, ...rules }, NOW_SECONDS * 1000 + 999)
 
-test('a token determines the user and the session expiry', () => {
+test('the user name and the session expiry are taken from the token’s claims', () => {
   assert.deepEqual(check({}), { user: 'ann', endMs: (NOW_SECONDS + 60) * 1000 })
   assert.equal(check({ sub: ' ann ', scope: 'a b' }).user, 'ann')
   assert.equal(check({ mail: 'a@b', sub: undefined }, { subjectClaim: 'mail' }).user, 'a@b')

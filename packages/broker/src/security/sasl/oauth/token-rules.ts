@@ -1,13 +1,16 @@
-/** The claims that a token needs in order to authenticate. The rules are those of Kafka and of the JWT library that Kafka uses. */
+/**
+ * Validates the claims that a token needs in order to authenticate. The rules are the same as those of Kafka and of the JWT library that
+ * Kafka uses.
+ */
 import { formatIsoTime } from '@ottla/base/time'
 import { TokenError } from './json-web-token.ts'
 
 export interface TokenRules {
-  /** The token's audience must include one of these. */
+  /** The expected audiences. The token's audience must include one of them. */
   readonly audiences: readonly string[]
   /** Whether a token may have an audience if none is expected. */
   readonly allowsAnyAudience: boolean
-  /** Null accepts any issuer. */
+  /** The expected issuer, or null to accept any issuer. */
   readonly issuer: string | null
   readonly clockSkewSeconds: number
   readonly subjectClaim: string
