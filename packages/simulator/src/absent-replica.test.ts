@@ -23,8 +23,8 @@ function beginsAnew(cluster: SimulatedCluster, id: number): boolean {
 }
 
 for (const [name, awayDays] of [
-  ['a replica that misses a deletion for less than three days gets it when it is back', 2],
-  ['a replica that misses a deletion for longer copies the partition again', 4],
+  ['a replica that is offline for less than three days replicates the tombstone that it missed', 2],
+  ['a replica that misses a tombstone for more than three days fetches the partition again from the start', 4],
 ] as const) {
   test(name, async () => {
     const settings = { 'log.cleaner.backoff.ms': '5000' }
@@ -45,7 +45,7 @@ for (const [name, awayDays] of [
     await cluster.stopBroker(2)
     await put('forgotten', null)
     await compact()
-    // Until then the replica may be catching up.
+    // Until this point the replica may still be catching up.
     await cluster.time.run(HOUR_MS)
     cluster.time.jumpWall(awayDays * DAY_MS)
     await compact()
@@ -82,7 +82,7 @@ test('replication continues after a leader change and after a restart of the new
   await cluster.time.until(alterPartitionReassignments(client, [copied]))
   for (const id of [1, 3, 2]) {
     await cluster.time.run(3000)
-    assert.ok(!partition().isr.includes(3), 'the copy is not complete yet')
+    assert.ok(!partition().isr.includes(3), 'the new replica has not caught up yet')
     await cluster.stopBroker(id)
     await cluster.startBroker(id)
     await cluster.time.untilTrue(() => partition().isr.length === 2)
@@ -92,7 +92,7 @@ test('replication continues after a leader change and after a restart of the new
   await cluster.time.until(producer[Symbol.asyncDispose]())
 })
 
-test('a replica whose copy was interrupted inside a transaction restarts it if the marker is removed meanwhile', async () => {
+test('a new replica interrupted inside a transaction refetches the log if compaction has removed the marker', async () => {
   const settings = { 'log.cleaner.backoff.ms': '5000' }
   const brokerSettings = [{}, {}, { 'replica.fetch.max.bytes': '100', 'replica.fetch.response.max.bytes': '100' }]
   await using cluster = await SimulatedCluster.start({ seed: 'marker', settings, brokerSettings })
@@ -123,7 +123,7 @@ test('a replica whose copy was interrupted inside a transaction restarts it if t
   await compact()
   await time.run(HOUR_MS)
   time.jumpWall(5 * DAY_MS)
-  // The last batch of a producer stays until the producer expires.
+  // Compaction retains the last batch of a producer until the producer id expires.
   await time.run(HOUR_MS / 5)
   await compact()
   await cluster.startBroker(3)
@@ -133,7 +133,7 @@ test('a replica whose copy was interrupted inside a transaction restarts it if t
   for (const producer of [plain, transactional]) await time.until(producer[Symbol.asyncDispose]())
 })
 
-test('a replica that was offline while another one caught up does not replicate from it', async () => {
+test('a returning replica does not replicate from a replica that caught up while it was offline', async () => {
   await using cluster = await SimulatedCluster.start({ seed: 'joined' })
   const client = await cluster.client()
   await cluster.time.until(createTopics(client, [{ name: TOPIC, assignments: [[1, 2, 3]], configs: COMPACTED }]))

@@ -8,29 +8,31 @@ import type { Trial } from './search/trial.ts'
 
 /** The options from which the runs of a scenario choose. */
 export interface Repertoire {
-  /** Every run has these loads. */
+  /** The workloads that every run includes. */
   readonly always?: readonly LoadName[]
-  /** A run has some of these. */
+  /** The workloads from which each run picks a random subset. */
   readonly loads: readonly LoadName[]
   readonly loadCounts: readonly number[]
-  /** Default: 3, sometimes 4. */
+  /** The number of brokers. Default: 3, sometimes 4. */
   readonly brokers?: 1
-  /** Default: some brokers enable the journal in some of their incarnations. */
+  /** Whether the journal is always enabled. By default, only some brokers enable it, in some of their incarnations. */
   readonly hasJournal?: true
 }
 
 export interface Cast {
   readonly brokers: number
   readonly loads: ReadonlySet<LoadName>
-  /** With Kafka's default of 1, acknowledged records can be lost with a disk. */
+  /** The value of `min.insync.replicas`. With Kafka's default of 1, the loss of a disk can lose acknowledged records. */
   readonly minInSyncReplicas: 1 | 2
   /** Whether the run survives the loss of one broker's data. */
   readonly losesDisks: boolean
   /** The broker in another region; null if there is none. */
   readonly farBroker: number | null
-  /** Whether the partitions of transactions have one replica each, so that one can be unavailable while others are not. */
+  /**
+   * Whether the partitions that transactions write to have one replica each, so that one partition can be offline while others are online.
+   */
   readonly hasLonePartitions: boolean
-  /** Whether one broker leads everything at first, as after a rolling restart. */
+  /** Whether one broker initially leads all partitions, as after a rolling restart. */
   readonly hasOneLeader: boolean
   /** Brokers with two log directories. */
   readonly twoDirectories: readonly number[]
@@ -52,7 +54,7 @@ const LONE_ONE_IN = 4
 const SMALL_INDEXES_ONE_IN = 2
 const SMALL_FETCHES_ONE_IN = 3
 const FLUSH_ONE_IN = 6
-/** The first is longer than a run. */
+/** The merge intervals to choose from. The first interval is longer than a run. */
 const DISKLESS_MERGES_MS = [600_000, 4_000, 1_500] as const
 /** Each run picks a random value for each of these settings. */
 const SETTINGS: { readonly [name: string]: readonly [number, ...number[]] } = {
@@ -74,7 +76,7 @@ export function castOf(trial: Trial, repertoire: Repertoire): Cast {
   // With write.caching a power failure loses records too, so the disk of the last intact replica must survive.
   const needsAllDisks = [...loads].some((name) => LOADS[name].needsAllDisks)
   const losesDisks = minInSyncReplicas > 1 && !hasLonePartitions && !needsAllDisks
-  // Where no replica loses acknowledged records, an election after the timeout must not lose any either.
+  // If no replica can lose acknowledged records, an election after the unclean recovery timeout must not lose any either.
   const hasShortRecovery = !losesDisks && !needsAllDisks && trial.has('short-unclean-recovery', 2)
   return {
     brokers,
@@ -100,7 +102,7 @@ function loadsOf(trial: Trial, { always = [], loads, loadCounts }: Repertoire): 
   const count = loadCounts[trial.random('load count').below(loadCounts.length)]!
   const byFeature = new Map(loads.map((name) => [`load:${name}`, name]))
   const chosen = [...always, ...trial.some([...byFeature.keys()], count).map((feature) => byFeature.get(feature)!)]
-  // A final phase needs exclusive use of the cluster.
+  // A workload with a final phase needs exclusive use of the cluster during that phase.
   const finale = chosen.find((name) => LOADS[name].isFinale)
   const kept = chosen.filter((name) => !LOADS[name].isFinale || name === finale)
   const all = new Set(kept.flatMap((name) => [...(LOADS[name].needs ?? []), name]))

@@ -38,8 +38,8 @@ export class ClientHosts {
   }
 
   /**
-   * Starts another client, which retries until it connects or the signal aborts. The first client runs on the host `client-1`. A steady
-   * client is exempt from faults.
+   * Starts another client, which retries until it connects or the signal aborts. The first client runs on the host `client-1`. With
+   * `isSteady`, no faults are injected into the client.
    */
   open(options: { signal?: AbortSignal; isSteady?: boolean } = {}): {
     readonly host: string

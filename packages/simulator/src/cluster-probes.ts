@@ -13,15 +13,15 @@ export const PROBE_TABLES: readonly ProbeTable[] = [CORE_PROBES, REMOTE_PROBES, 
 
 /** Two states form a pair if one broker reaches both within this time. */
 const PAIR_MS = 250
-/** A branch is enabled in one of this many runs. */
+/** Each rare branch is enabled in one out of this many runs. */
 const BRANCH_ONE_IN = 3
-/** How often an enabled branch is taken. */
+/** An enabled branch is taken once in N times. A run picks N from these values. */
 const TAKEN_ONE_IN = [2, 4, 16] as const
 
 export class ClusterProbes {
   /** Rare branches are taken only during fault injection, so that the cluster can quiesce. */
   isBuggifying = false
-  /** Called inside the broker's code, so it must only schedule work. */
+  /** Called when a broker reaches a probed state. The call happens inside the broker's code, so the callback must only schedule work. */
   onReached: ((state: StateName, brokerId: number) => void) | null = null
   readonly #trial: Trial
   readonly #clock: Clock
@@ -33,7 +33,7 @@ export class ClusterProbes {
     this.#clock = clock
   }
 
-  /** The port of one process. Promise reactions of a killed process still run, and are ignored. */
+  /** Returns the probes for one broker process. The promise callbacks of a killed process still run, so its probe calls are ignored. */
   of(brokerId: number, isAlive: () => boolean): Probes {
     const reachedMs = new Map<StateName, number>()
     return {

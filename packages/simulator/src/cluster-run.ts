@@ -46,9 +46,9 @@ export interface ClusterRunOptions extends Repertoire, Pick<FaultScheduleOptions
   readonly topicConfigs?: { readonly [name: string]: string }
 }
 
-/** More than enough for coordinators to send the last markers again, and to store that their transactions are complete. */
+/** Ample time for coordinators to resend the last markers and to persist the completion of their transactions. */
 const STORED_MS = 2_500
-/** More than enough for sessions to expire, producers to time out and followers to catch up. */
+/** The deadline for quiescence. It leaves ample time for sessions to expire, producers to time out and followers to catch up. */
 const REST_MS_MAX = 60_000
 const STEP_MS = 20
 /** The longest time until brokers that are down at the end of the faults serve again. */
@@ -59,7 +59,7 @@ const FETCH_WAITS_MS = [2_000, 500, 5_000] as const
 /** A single broker restarts within milliseconds, so it can fail more often. */
 const ALONE_FAULT_PAUSE_MS_MAX = 300
 
-/** Resolves with the anomalies. */
+/** Runs one simulation and returns the anomalies that the checkers found. */
 export async function clusterRun(trial: Trial, options: ClusterRunOptions): Promise<readonly string[]> {
   return await new ClusterRun(trial, options).run()
 }
@@ -170,7 +170,7 @@ class ClusterRun {
     if (this.#watch.anomalies.length > 0) return
     faults.heal()
     for (const workload of this.#workloads) workload.calmDown()
-    // Records still arrive during the recovery. A follower that could join only between two records would never do so.
+    // Producers keep writing during the recovery. This exposes a follower that can rejoin the ISR only while the partition is idle.
     const recoveredMs = time.monotonicMs() + RECOVERY_MS_MAX + RESTART_MS_MAX
     do await this.#step()
     while (!this.#watch.isWhole && time.monotonicMs() < recoveredMs)

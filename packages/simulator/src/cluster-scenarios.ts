@@ -122,7 +122,7 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
     ...SINGLE_BROKER,
   }),
   scenario('mixed', {
-    summary: 'loads of all areas together, with any kinds of faults',
+    summary: 'workloads of all areas together, with all kinds of faults',
     loads: Object.keys(LOADS) as LoadName[],
     loadCounts: [2, 3, 4],
   }),

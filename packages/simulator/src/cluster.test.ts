@@ -17,7 +17,7 @@ interface Fixture extends AsyncDisposable {
   contents(): Promise<string[]>
 }
 
-/** Three brokers and a topic of one partition on all of them, led by broker 1. */
+/** Starts three brokers and creates a topic with one partition, which is replicated to all of them and led by broker 1. */
 async function fixture(options: { seed: string; configs?: { [key: string]: string } }): Promise<Fixture> {
   const cluster = await SimulatedCluster.start({ seed: options.seed })
   const client = await cluster.client()
@@ -46,7 +46,7 @@ async function fixture(options: { seed: string; configs?: { [key: string]: strin
   }
 }
 
-test('records acknowledged with acks=all are on every replica, regardless of the leader', async () => {
+test('records acknowledged with acks=all are stored on every replica, whichever broker leads', async () => {
   await using w = await fixture({ seed: 'any leader', configs: { 'min.insync.replicas': '1' } })
   await w.produce('a', 'b')
   assert.deepEqual(await w.state(), { leader: 1, isr: [1, 2, 3], leaderEpoch: 0 })
@@ -72,7 +72,7 @@ test('after a leader loses power, an in-sync replica is elected, no acknowledged
   assert.deepEqual(await w.contents(), ['a', 'b', 'c', 'd'])
 })
 
-test('producers continue within three seconds of a kill, even if the leader was the controller', async () => {
+test('producers resume within three seconds after the leader is killed, even if it was the controller', async () => {
   await using w = await fixture({ seed: 'quick' })
   await w.produce('a')
   const startMs = w.cluster.time.monotonicMs()
@@ -81,7 +81,7 @@ test('producers continue within three seconds of a kill, even if the leader was 
   assert.ok(w.cluster.time.monotonicMs() - startMs <= 3000, `${w.cluster.time.monotonicMs() - startMs} ms`)
 })
 
-test('a returning leader truncates records that only it had', async () => {
+test('a former leader truncates its unreplicated records when it returns', async () => {
   await using w = await fixture({ seed: 'divergence' })
   await w.produce('a')
   w.cluster.network.cut('broker-1', 'broker-2')
@@ -104,7 +104,7 @@ test('a returning leader truncates records that only it had', async () => {
   await w.cluster.time.until(early[Symbol.asyncDispose]())
 })
 
-test('a partitioned follower leaves the ISR, and acks=all continues without it', async () => {
+test('a partitioned follower is removed from the ISR, and produce requests with acks=all succeed without it', async () => {
   await using w = await fixture({ seed: 'late' })
   await w.produce('a')
   w.cluster.network.cut('broker-3', 'broker-1')
@@ -120,7 +120,7 @@ function isrOf({ cluster }: Fixture): readonly number[] {
   return cluster.image.topicsByName.get(TOPIC)!.partitions[0]!.isr
 }
 
-test('records that are deleted on the leader are deleted on an idle follower too', async () => {
+test('DeleteRecords on the leader also deletes the records on an idle follower', async () => {
   await using w = await fixture({ seed: 'deleted' })
   await w.produce('a', 'b', 'c')
   const starts = () =>

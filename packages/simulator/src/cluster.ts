@@ -53,24 +53,24 @@ export interface ClusterOptions {
   readonly version?: Version
   /** Default: no latency. */
   readonly pace?: Pace
-  /** Gives the brokers probes, which this trial controls and counts. */
+  /** If set, the brokers get probes, which this trial controls and counts. */
   readonly trial?: Trial
 }
 
 /** A process that was killed, or whose machine has lost power. */
 export interface Death {
   readonly id: number
-  /** Whether the machine has lost everything that was not synced, or its whole disk. */
+  /** Whether the machine lost all unsynced data, or its whole disk. */
   readonly power: boolean
 }
 
 const PORT = 9092
-/** The host of replaced processes. It cannot reach any other host. */
+/** The host to which the process of a replaced machine is moved. It cannot reach any other host. */
 const REPLACED_HOST = 'replaced'
 const BROKERS = 3
 /** The memory of each broker. It is fixed so that a seed is reproducible on any machine. */
 const MEMORY_BYTES = 2 ** 31
-/** A simulated broker has too little load to reach the default limits. */
+/** The journal limits are reduced because a simulated broker has too little load to reach the defaults. */
 const JOURNAL_LIMITS = { capacityBytes: 512 * 1024, fileBytesMax: 128 * 1024, fileMsMax: 500, rangeBytesMax: 2048 }
 
 export class SimulatedCluster implements AsyncDisposable {
@@ -80,7 +80,7 @@ export class SimulatedCluster implements AsyncDisposable {
   /** The object store that `object.store` refers to on all brokers. */
   readonly objects: FailingObjects
   readonly clients: ClientHosts
-  /** Null without a trial. */
+  /** The brokers' probes, or null if the cluster runs without a trial. */
   readonly probes: ClusterProbes | null
   /** Called when a broker has exited because of an error. */
   onFailed: ((id: number) => void) | null = null
@@ -112,7 +112,7 @@ export class SimulatedCluster implements AsyncDisposable {
     this.clients = new ClientHosts({ time, network, seed: options.seed, bootstrap: () => this.bootstrap })
   }
 
-  /** Resolves when all brokers serve. Their ids are 1, 2 and so on. */
+  /** Starts a cluster, and resolves when all brokers are serving. Broker ids start at 1. */
   static async start(options: ClusterOptions): Promise<SimulatedCluster> {
     await loadedApis()
     const cluster = new SimulatedCluster(options)
@@ -160,7 +160,7 @@ export class SimulatedCluster implements AsyncDisposable {
     return this.#machineOf(id).life !== null
   }
 
-  /** The broker if it serves, otherwise null. */
+  /** Returns the broker if it is serving, otherwise null. */
   serving(id: number): Broker | null {
     const { life } = this.#machineOf(id)
     return life === null || life.isStopping ? null : life.broker
@@ -188,7 +188,7 @@ export class SimulatedCluster implements AsyncDisposable {
   /** Resolves when the broker serves, and rejects if it cannot start. Never settles if the process is killed first. */
   async launchBroker(id: number): Promise<void> {
     const machine = this.#machineOf(id)
-    assert(machine.life === null, `Broker ${id} does not run`)
+    assert(machine.life === null, `Broker ${id} must not be running`)
     const { lie, brokers = BROKERS } = this.#options
     const { store, objects } = this
     const [trouble, isShared] = [this.#trouble, brokers > 1]
@@ -306,7 +306,7 @@ export class SimulatedCluster implements AsyncDisposable {
     machine.losePowerAt(operation, () => {
       this.#endLife(machine)
       this.#deaths.push({ id, power: true })
-      // The disk is in the middle of the operation.
+      // Defer the crash, because the disk is still in the middle of the operation.
       this.time.after(0, () => {
         machine.losePower()
         lost()
@@ -368,7 +368,7 @@ export class SimulatedCluster implements AsyncDisposable {
     return (this.#machineOf(id).life?.store.loseLeases() ?? 0) > 0
   }
 
-  /** From now on the broker's syncs take up to `msMax`. */
+  /** Makes the broker's subsequent fsyncs take up to `msMax`. */
   slowSyncs(id: number, msMax = SYNC_MS_MAX): void {
     this.#machineOf(id).syncMsMax = msMax
   }
@@ -387,7 +387,7 @@ export class SimulatedCluster implements AsyncDisposable {
     }
   }
 
-  /** Removes the broker's newest records from memory, so that they are only in its files. */
+  /** Evicts the broker's recent records from memory, so that reads must use its files. */
   takeMemory(id: number): void {
     this.#machineOf(id).takeMemory()
   }
@@ -403,7 +403,7 @@ export class SimulatedCluster implements AsyncDisposable {
     this.#machineOf(id).version = version
   }
 
-  /** Replaces the machine's disk with an empty one, or with one that has the old copy of `copyData`. */
+  /** Replaces the machine's disk with an empty disk, or with a disk restored from the backup that `copyData` took. */
   replaceDisk(id: number, { isRestored = false } = {}): void {
     const machine = this.#still(id)
     if (isRestored) machine.restoreCopy()
@@ -412,8 +412,8 @@ export class SimulatedCluster implements AsyncDisposable {
   }
 
   /**
-   * An empty machine takes over the id and the address of a broker that serves. The old process keeps running, and reaches only its disk
-   * and the object store. Returns the function that kills it.
+   * Moves the id and the address of a serving broker to a new, empty machine. The old process keeps running, but can reach only its disk
+   * and the object store. Returns a function that kills the old process.
    */
   replaceMachine(id: number): () => void {
     const machine = this.#machineOf(id)
@@ -533,13 +533,13 @@ export class SimulatedCluster implements AsyncDisposable {
   /** Returns the machine of a stopped broker. */
   #still(id: number): Machine {
     const machine = this.#machineOf(id)
-    assert(machine.life === null, `Broker ${id} does not run`)
-    // The following disk operations are not the broker's.
+    assert(machine.life === null, `Broker ${id} must not be running`)
+    // Cancel a scheduled power failure, because the following disk operations are the simulator's and not the broker's.
     machine.keepPower()
     return machine
   }
 
-  /** The process dies, but the machine keeps running. Unfinished fsyncs have no effect. */
+  /** Kills the process while the machine keeps running. Unfinished fsyncs have no effect. */
   #kill(machine: Machine): void {
     this.#endLife(machine)
     machine.disk.killProcess()
@@ -562,7 +562,7 @@ export class SimulatedCluster implements AsyncDisposable {
 
   #machineOf(id: number): Machine {
     const machine = this.#machines.get(id)
-    assert(machine !== undefined, `There is a machine ${id}`)
+    assert(machine !== undefined, `Machine ${id} must exist`)
     return machine
   }
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { letCompositeSignalsGo } from './composite-signals.ts'
 
-test('a composite signal aborts with the first of its sources, for its reason', () => {
+test("a composite signal aborts when its first source aborts, with that source's reason", () => {
   const original = AbortSignal.any
   try {
     letCompositeSignalsGo()

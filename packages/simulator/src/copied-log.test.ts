@@ -48,7 +48,7 @@ async function fixture(seed: string, replicas: readonly number[]) {
   }
 }
 
-test('a returning leader truncates unreplicated records, including those after imported ones', async () => {
+test('a former leader truncates its unreplicated records, even if they follow imported records', async () => {
   await using w = await fixture('failover', [1, 2, 3])
   const { cluster } = w
   await w.restart((id) => bringIn(cluster.disk(id), [3, 8, 14]))
@@ -69,7 +69,7 @@ test('a returning leader truncates unreplicated records, including those after i
   assert.deepEqual(await w.contents(), ['old-3', 'old-8', 'old-14', 'a', 'b', 'c'])
 })
 
-test('logs imported from brokers that saw different elections converge', async () => {
+test('replicas converge after importing logs from brokers with different leader epoch histories', async () => {
   await using w = await fixture('several', [1, 2, 3])
   const copies = [
     [3, 8],

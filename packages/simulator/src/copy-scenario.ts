@@ -25,21 +25,21 @@ const CONFIGS = {
 }
 const SETTINGS = {
   'log.cleaner.backoff.ms': '200',
-  // The last batch of a producer stays until the producer expires.
+  // Compaction retains the last batch of a producer until the producer id expires.
   'producer.id.expiration.ms': '60000',
   'log.initial.task.delay.ms': '500',
   'log.retention.check.interval.ms': '500',
   'transaction.state.log.num.partitions': '1',
-  // One batch in each response.
+  // This limits each fetch response to one batch.
   'replica.fetch.max.bytes': '100',
 }
-/** Longer than tombstones are retained for an offline replica. */
+/** The duration of the outage, which exceeds the time for which tombstones are retained for an offline replica. */
 const ABSENCE_MS = 5 * 24 * 60 * 60 * 1000
 const COMPACTION_MS = 700
 
 export const COPY_SCENARIO: Scenario = {
   name: 'interrupted-copy',
-  summary: 'a new replica of a compacted topic that is absent in the middle of its copy',
+  summary: 'a new replica of a compacted topic that goes offline while it is catching up',
   faultsMs: 0,
   expected: [],
   knownFaults: [],
@@ -121,7 +121,7 @@ class CopyRun {
     await cluster.time.untilTrue(() => this.#state.leader >= 0 && this.#state.isr.includes(id))
   }
 
-  /** One record, other records, and then its tombstone or the marker of its transaction. */
+  /** Writes one record, then some other records, and then the first record's tombstone or transaction marker. */
   async #write(): Promise<void> {
     const [key, value] = [`key ${this.#random.below(KEYS)}`, `value ${++this.#writes}`]
     const fill = async (): Promise<void> => {
@@ -134,7 +134,7 @@ class CopyRun {
     }
     const isAborted = this.#random.below(4) === 0
     await using producer = new Producer(this.#client, { transactionalId: value })
-    const abort = new Error('The application aborts')
+    const abort = new Error('The application aborts the transaction')
     const transacting = producer.transaction(async (transaction) => {
       await transaction.send(PLACE.topic, { key, value })
       await fill()
@@ -144,7 +144,7 @@ class CopyRun {
     await transacting.catch((error: unknown) => {
       if (error !== abort) throw error
     })
-    // The marker is written after the response.
+    // Wait for the marker, which the coordinator writes after it has responded.
     await this.#cluster.time.sleep(50)
   }
 
@@ -161,7 +161,7 @@ class CopyRun {
     else this.#values.set(key, value)
   }
 
-  /** Each record ends a segment, which makes the log dirty. */
+  /** Triggers compactions. Each record rolls a segment, which makes the log dirty. */
   async #compact(times: number): Promise<void> {
     const { time } = this.#cluster
     for (let count = 0; count < times; count++) {
@@ -173,7 +173,7 @@ class CopyRun {
 
   #check(id: number): string[] {
     const { records, open } = committedLog(this.#cluster, PLACE, id)
-    // A tombstone has the value "null" there.
+    // In this map, a tombstone has the value "null".
     const values = new Map(records.map(({ key, value }) => [key!, value]))
     const keys = new Set([...values.keys(), ...this.#values.keys()])
     const wrong = [...keys].filter((key) => (values.get(key) ?? 'null') !== (this.#values.get(key) ?? 'null'))

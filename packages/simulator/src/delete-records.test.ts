@@ -6,7 +6,7 @@ import { SimulatedCluster } from './cluster.ts'
 
 const PLACE = { topic: 't', partition: 0 }
 
-/** Three brokers, of which the first leads a partition with ten records. */
+/** Starts three brokers. The first leads a partition with ten records. */
 async function fixture(seed: string, settings: { readonly [name: string]: string } = {}, replicas = [1, 2, 3]) {
   const cluster = await SimulatedCluster.start({ seed, settings })
   const client = await cluster.client()
@@ -30,7 +30,7 @@ async function fixture(seed: string, settings: { readonly [name: string]: string
   }
 }
 
-test('an acknowledged deletion applies to every replica, regardless of the next leader', async () => {
+test('an acknowledged DeleteRecords stays in effect whichever replica becomes leader next', async () => {
   await using w = await fixture('deleted everywhere')
   assert.equal(await w.remove(7, 5000), 7)
   assert.deepEqual([1, 2, 3].map(w.startAt), [7, 7, 7])
@@ -45,7 +45,7 @@ test('DeleteRecords waits for a partitioned replica until the request times out 
   assert.equal(await w.remove(5, 20_000), 5)
 })
 
-test('DeleteRecords waits for a replica that is not in sync only while it is alive', async () => {
+test('DeleteRecords waits for an out-of-sync replica only while that replica is alive', async () => {
   await using w = await fixture('dies out of sync', {
     'replica.lag.time.max.ms': '2000',
     'broker.session.timeout.ms': '3000',
@@ -63,7 +63,7 @@ test('DeleteRecords waits for a replica that is not in sync only while it is ali
   assert.ok(cluster.time.monotonicMs() - startMs < 10_000)
 })
 
-test('a deletion is acknowledged only after an offline ELR member applies it, and survives the election of that replica', async () => {
+test('DeleteRecords is acknowledged only after an offline ELR member applies it, and survives the election of that replica', async () => {
   await using w = await fixture('away', {}, [1, 2])
   const { cluster } = w
   await cluster.stopBroker(2)

@@ -15,7 +15,7 @@ const TICK_MS = 10
 const TICK_RECORDS = 10
 const PUT_MS = 100
 
-test('brokers exchange less than a twentieth of the records of a diskless topic', async () => {
+test('inter-broker traffic is less than 5% of the bytes produced to a diskless topic', async () => {
   await using cluster = await SimulatedCluster.start({ seed: 'traffic', settings: TIERED_BROKER })
   const { time, network, objects } = cluster
   const put = objects.put.bind(objects)
@@ -30,7 +30,7 @@ test('brokers exchange less than a twentieth of the records of a diskless topic'
   const producer = new Producer(client, { acks: 'all', lingerMs: 50 })
   const value = Buffer.alloc(RECORD_BYTES)
   const hosts = ALL.map((id) => `broker-${id}`)
-  // The replicas have found their leaders.
+  // By now the followers have connected to their leaders.
   await time.run(5000)
   const before = network.sentBytes(hosts)
   const sending: Promise<unknown>[] = []

@@ -4,7 +4,7 @@ import { QUARANTINE_MS } from '@ottla/broker/testing/internals.ts'
 import { electLeaders } from '@ottla/client/admin'
 import { PLACE, tieredFixture } from './testing/tiered-fixture.ts'
 
-test('a diskless partition continues after two consecutive unclean elections, without the records in between', async () => {
+test('a diskless partition survives two consecutive unclean elections, but loses the records written between them', async () => {
   const configs = { 'diskless.enable': 'true', 'internal.segment.bytes': '1000000', 'retention.ms': '-1' }
   const settings = { 'diskless.merge.interval.ms': '5000' }
   await using fixture = await tieredFixture({ replicas: [3, 1, 2], configs, settings })
@@ -26,7 +26,7 @@ test('a diskless partition continues after two consecutive unclean elections, wi
   for (const id of [1, 3]) await cluster.stopBroker(id)
   await leadAlone(2)
   await fixture.put(3, 'second')
-  // Deletes the objects of all records that it has stored as the first leader.
+  // The broker deletes the objects of all records that it stored while it was the first leader.
   await cluster.startBroker(3)
   await passQuarantine()
   for (const id of [3, 2]) await cluster.stopBroker(id)

@@ -11,7 +11,7 @@ const TOPIC = 't'
 const PLACE = { topic: TOPIC, partition: 0 }
 const LOG_PATH = '/data/t-0/00000000000000000000.log'
 const IDS = [1, 2, 3]
-/** With a journal a log syncs its own files later. */
+/** With a journal, a log fsyncs its own files later. */
 const OWN_SYNCS = { 'log.journal': 'false' }
 const RECOVERY_TIMEOUT_MS = 20_000
 
@@ -100,7 +100,7 @@ test('a failed log that lost records above its checkpoint is not elected after i
   assert.deepEqual(await w.contents(), ['a', 'b', 'c'])
 })
 
-test('a broker with a permanently failed disk loses only its leaderships', async () => {
+test('a broker whose disk has failed permanently loses its leaderships and leaves the ISR', async () => {
   await using w = await fixture('permanent failure')
   await w.send('a')
   w.failSync(1)
@@ -141,7 +141,7 @@ for (const [name, damage] of Object.entries({
 }
 
 for (const isDamaged of [true, false]) {
-  test(`a follower whose truncation has failed ${isDamaged ? 'does not serve if it has lost records' : 'may lead'}`, async () => {
+  test(`a follower whose truncation failed ${isDamaged ? 'stays offline if it has lost records' : 'can become leader'}`, async () => {
     await using w = await fixture('truncation')
     for (const value of ['a', 'b', 'c']) await w.send(value)
     await w.cluster.stopBroker(3)
@@ -170,7 +170,7 @@ for (const [name, { configs, isCrash }] of Object.entries({
   'a replica in doubt': { configs: { 'min.insync.replicas': '3' }, isCrash: true },
   'an unclean election': { configs: { 'unclean.leader.election.enable': 'true' }, isCrash: false },
 })) {
-  test(`two candidates with unreadable logs give way to ${name}`, async () => {
+  test(`when two candidates have unreadable logs, the partition gets a leader through ${name}`, async () => {
     await using w = await fixture('two unreadable', configs)
     await w.send('a')
     if (isCrash) w.cluster.crashBroker(3, { power: false })
@@ -189,7 +189,7 @@ for (const [name, { configs, isCrash }] of Object.entries({
   })
 }
 
-test('the controller warns once of a partition whose candidates have all lost their logs', async () => {
+test('the controller logs one warning for a partition whose leader candidates have all lost their logs', async () => {
   await using w = await fixture('no candidates', { 'min.insync.replicas': '3' })
   await w.send('a')
   for (const id of IDS) await w.cluster.stopBroker(id)

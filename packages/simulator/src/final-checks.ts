@@ -21,7 +21,7 @@ import {
 import type { ProduceAndRead } from './workloads/produce-and-read.ts'
 import { type FinalLog, isAt, nameOf, type Place } from './workloads/workload.ts'
 
-/** The longest time that an acknowledgement needs to arrive. */
+/** The maximum time that an acknowledgement takes to reach the client. */
 const ON_ITS_WAY_MS_MAX = 1_000
 
 export interface Told {
@@ -36,7 +36,7 @@ export function finalChecks(cluster: SimulatedCluster, told: Told): string[] {
     ...[...TRANSACTED_PLACES, ...STREAMED_PLACES, ...COPIED_PLACES, REMAINS_PLACE].flatMap((place) =>
       differences(cluster, place),
     ),
-    // This client abandons requests that the broker still stores. The last broker appends them during its shutdown.
+    // Replicas may end at different offsets here: this client abandons requests that the last broker still appends during its shutdown.
     ...differences(cluster, PIPELINED_PLACE, { mayEndEarlier: true }),
     ...cachedLog(cluster, told),
     ...(cluster.ids.length === 1 ? [...writtenLog(cluster, told), ...directories(cluster)] : []),
@@ -44,7 +44,7 @@ export function finalChecks(cluster: SimulatedCluster, told: Told): string[] {
   ]
 }
 
-/** Default: on the first broker that has the partition. */
+/** Returns the committed records of the partition on a broker, by default the first broker that hosts it. */
 export function committedLog(cluster: SimulatedCluster, place: Place, id = holders(cluster, place)[0]!): CommittedLog {
   return committedIn(replicaLog(cluster.disk(id), id, place).bytes, place)
 }
@@ -65,7 +65,7 @@ export function holders({ image, ids }: SimulatedCluster, { topic, partition }: 
   return image.topicsByName.get(topic)?.partitions[partition]?.replicas.toSorted() ?? ids
 }
 
-/** Differences between the replicas. */
+/** Reports differences between the replicas of the partition. */
 function differences(cluster: SimulatedCluster, place: Place, { mayEndEarlier = false } = {}): string[] {
   const all = holders(cluster, place).map((id) => replicaLog(cluster.disk(id), id, place))
   const length = mayEndEarlier ? Math.min(...all.map(({ bytes }) => bytes.length)) : Number.POSITIVE_INFINITY
@@ -94,14 +94,18 @@ function writtenLog(cluster: SimulatedCluster, { workload, excusedMs }: Told): s
   return checkWritten(finalLog(cluster, MIXED_PLACE), workload.sent, excusedMs + ON_ITS_WAY_MS_MAX)
 }
 
-/** Each partition has one directory, and nothing is left of deleted topics. */
+/** Checks that each partition has exactly one directory, and that no directories of deleted topics remain. */
 function directories(cluster: SimulatedCluster): string[] {
   const partitions = [...cluster.image.topicsByName.values()].flatMap(({ name, partitions }) => {
     return partitions.map(({ index }) => `${name}-${index}`)
   })
   const found = partitionDirectoryNames(cluster.disk(cluster.ids[0]!)).toSorted()
   const isRight = found.join() === partitions.toSorted().join()
-  return isRight ? [] : [`directories: the broker has ${found.join(', ')}, and the partitions ${partitions.join(', ')}`]
+  return isRight
+    ? []
+    : [
+        `directories: the broker has the directories ${found.join(', ')}, but hosts the partitions ${partitions.join(', ')}`,
+      ]
 }
 
 function compactedLog(cluster: SimulatedCluster, id: number, { workload }: Told): string[] {

@@ -1,4 +1,4 @@
-/** New topics whose leaders learn of them later than their producers do. */
+/** Tests new topics whose leaders learn of them later than their producers do. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
@@ -8,11 +8,11 @@ import { SimulatedCluster } from './cluster.ts'
 
 const BROKERS = 3
 const TOPICS = 40
-/** Sent without a wait between them. */
+/** The number of batches per topic, which are sent back to back. */
 const BATCHES = 3
 const SETTINGS = { 'auto.create.topics.enable': 'true', 'default.replication.factor': '1', 'num.partitions': '1' }
 
-test('the first records for a new topic are stored in order, also with acks=0', async () => {
+test('stores the first records of a new topic in order, even with acks=0', async () => {
   await using cluster = await SimulatedCluster.start({ seed: 'first', brokers: BROKERS, settings: SETTINGS })
   cluster.slowStore(20)
   const client = await cluster.client()
@@ -44,7 +44,7 @@ test('the first records for a new topic are stored in order, also with acks=0', 
   assert.deepEqual(stored, Array(TOPICS).fill(first))
 })
 
-/** Returns the lengths of the batches, which differ only in length. */
+/** Returns the lengths of the batches. The test tells batches apart by their length. */
 function lengthsIn(batches: Buffer): number[] {
   const lengths: number[] = []
   for (let at = 0; at < batches.length; at += 12 + batches.readInt32BE(at + 8))

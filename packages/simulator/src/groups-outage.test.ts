@@ -1,4 +1,4 @@
-/** Groups while brokers fail, or do not reach the metadata store. */
+/** Tests consumer groups while brokers fail or cannot reach the metadata store. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createTopics } from '@ottla/client/admin'
@@ -56,7 +56,7 @@ class Fixture implements AsyncDisposable {
     return errorName((await this.cluster.time.until(sent)).topics[0]!.partitions[0]!.errorCode)
   }
 
-  /** A heartbeat of a consumer group's member. */
+  /** Sends a heartbeat for a member of a consumer group. */
   async heartbeat(brokerId: number, member: { readonly memberEpoch: number }) {
     const connection = await this.cluster.time.until(this.#client.connections.to(brokerId, 'main'))
     const joins = { memberId: MEMBER_ID, rebalanceTimeoutMs: 60_000, subscribedTopicNames: ['t'], topicPartitions: [] }
@@ -91,7 +91,7 @@ test('a committed offset is never reported as missing, and a commit during the o
   cluster.crashBroker(third, { power: false })
   await cluster.time.untilTrue(() => fixture.partition!.isr.length === 1)
   await cluster.time.run(2000)
-  assert.equal(await fixture.fetched('old'), 1, 'The follower had heard that this one is committed')
+  assert.equal(await fixture.fetched('old'), 1, 'The follower knew that this offset was committed')
   assert.notEqual(await fixture.fetched('g'), -1)
   assert.equal(await fixture.commit('g', 2), 'COORDINATOR_NOT_AVAILABLE')
   await cluster.startBroker(third)
@@ -129,7 +129,7 @@ test('a replaced coordinator does not treat delayed fetches as proof of its lead
     await commit(id, committedOffset)
   }
   await commit(1, 1)
-  // The next fetches of the followers are in flight then.
+  // At this point the followers' next fetches are in flight.
   await time.run(520)
   cluster.cutFromStore(1)
   cluster.loseLease(1)

@@ -80,7 +80,7 @@ class Fixture implements AsyncDisposable {
     const isSo = () => [...this.partition.isr].sort().join() === wanted
     const endMs = time.monotonicMs() + JOIN_MS_MAX
     while (!isSo() && time.monotonicMs() < endMs) await time.run(20)
-    assert.ok(isSo(), `${wanted} are in sync within ${JOIN_MS_MAX} ms, not ${this.partition.isr}`)
+    assert.ok(isSo(), `expected ${wanted} to be in sync within ${JOIN_MS_MAX} ms, but the ISR is ${this.partition.isr}`)
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -97,7 +97,7 @@ const LOADS: readonly Load[] = [
 
 for (const load of LOADS) {
   const { acks, everyMs, wayMs } = load
-  const under = `a batch each ${everyMs} ms with acks ${acks}, ways of up to ${wayMs} ms`
+  const under = `one batch every ${everyMs} ms, acks=${acks}, latency up to ${wayMs} ms`
   test(`a restarted follower rejoins the ISR promptly: ${under}`, async () => {
     await using w = await Fixture.start(load, { brokers: 2, replicas: [1, 2] })
     await w.crash(2)
@@ -109,7 +109,7 @@ for (const load of LOADS) {
   })
 }
 
-test('a partition under steady load moves to another broker', async () => {
+test('a reassignment to another broker completes under continuous writes', async () => {
   await using w = await Fixture.start({ acks: -1, everyMs: 1, wayMs: 40 }, { brokers: 2, replicas: [1] })
   await w.writeTo(1)
   await w.cluster.time.run(200)

@@ -5,10 +5,10 @@ import { Producer } from '@ottla/client/producer'
 import { SimulatedCluster } from './cluster.ts'
 
 const TOPIC = 't'
-/** A third of a session. */
+/** The allowed write latency: a third of the broker session timeout. */
 const WRITE_MS_MAX = 3000
 
-test('producers do not wait for session expiry if the killed broker leads no partition and so has no followers', async () => {
+test('producers do not wait for the session of a killed broker to expire, even if that broker led no partition', async () => {
   await using cluster = await SimulatedCluster.start({ seed: 'killed follower', brokers: 3 })
   const client = await cluster.client()
   await cluster.time.until(createTopics(client, [{ name: TOPIC, assignments: [[1, 2, 3]] }]))
@@ -28,7 +28,7 @@ test('producers do not wait for session expiry if the killed broker leads no par
   await cluster.time.until(producer[Symbol.asyncDispose]())
 })
 
-test('if a killed broker restarts immediately, neither it nor producers wait for its session to expire', async () => {
+test('when a killed broker restarts immediately, neither the broker nor producers wait for its old session to expire', async () => {
   for (const killed of [1, 3]) {
     await using cluster = await SimulatedCluster.start({ seed: 'started again', brokers: 3 })
     const client = await cluster.client()

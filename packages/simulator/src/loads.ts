@@ -102,9 +102,9 @@ export type LoadName =
   | 'unavailable-partition'
 
 export interface Load {
-  /** The topics that must exist before it starts. */
+  /** The topics that must exist before the workload starts. */
   readonly topics?: readonly string[]
-  /** Direct and transitive dependencies. They precede this workload in the table. */
+  /** The workloads that this one depends on, directly or transitively. They must precede it in the table. */
   readonly needs?: readonly LoadName[]
   /** The fault kinds that this workload's checker targets. Half of its runs favor them over those of the scenario. */
   readonly favored?: readonly string[]
@@ -113,23 +113,23 @@ export interface Load {
   readonly needsAllDisks?: true
   /** Whether the workload starts only after all faults have ended. */
   readonly isFinale?: true
-  /** Returns nothing if it only adds producers and readers to the stage's traffic. */
+  /** Starts the workload. Returns nothing if the workload only adds producers and readers to the stage's traffic. */
   readonly start: (stage: Stage) => Workload | Promise<Workload> | void | Promise<void>
 }
 
 /** The pause between two records of the busy topic. */
 const BUSY_MS = 12
-/** Until retention has removed some segments one by one, also with slow fsyncs. */
+/** The time that retention needs to delete a few segments one by one, even with slow fsyncs. */
 const DELETION_MS_MAX = 2_500
 const COPIED_RECORDS = 5
-/** More than a partition reaches by itself in a run. */
+/** The highest leader epoch of an imported log. It exceeds any epoch that a partition reaches by itself during a run. */
 const COPIED_EPOCH_MAX = 200
 /** The number of keys in the compacted topic. */
 const KEYS = 5
 const DELAYED_ONE_IN = 4
 const DELAY_MS_MAX = 5_000
 
-/** Loads start in this order. */
+/** The workloads, in the order in which they start. */
 export const LOADS: { readonly [name in LoadName]: Load } = {
   'copied-log': { needs: ['strict'], start: copyLog },
   strict: { topics: [STRICT], start: strict },
@@ -275,7 +275,7 @@ function busy({ trial, traffic, steady }: Stage): void {
   if (acks === 'all') traffic.read(steady, { name: 'busy reader', places: [BUSY_PLACE] })
 }
 
-/** All replicas get the same files while their brokers are stopped. */
+/** Imports a log from another cluster: all replicas get the same files while their brokers are stopped. */
 async function copyLog({ trial, cluster, time, traffic }: Stage): Promise<void> {
   const place = STRICT_PLACES[0]!
   const random = trial.random('copied log')
@@ -317,7 +317,7 @@ function readCommitted({ trial, traffic, second }: Stage, places: readonly Place
     traffic.read(second, { name: 'near committed reader', places, isolation, rack: RACKS[2] })
 }
 
-/** Starts the readers of the copies, and returns the options that all copying groups share. */
+/** Starts the readers of the output partitions, and returns the options that all copying groups share. */
 function copying(stage: Stage, copies: readonly Place[]) {
   readCommitted(stage, copies)
   const protocol = stage.trial.pick('copiers-by-heartbeat', ['classic', 'consumer'] as const)

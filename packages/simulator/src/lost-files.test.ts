@@ -8,7 +8,7 @@ const TOPIC = 't'
 const SEGMENT = `/data/${TOPIC}-0/00000000000000000000.log`
 const [LEADER, FOLLOWER] = [3, 2]
 const SOON_MS = 300
-/** Long enough to detect missing files and recreate the log. */
+/** A delay that is long enough for a broker to detect missing files and recreate the log. */
 const NOTICED_MS = 2500
 
 test('a replica that restarts first with a missing log file is not elected before the replicas that have the records', async () => {
@@ -63,7 +63,7 @@ test('a replica that loses its files during an ISR expansion is not elected with
   network.cut(...connection)
   await cluster.startBroker(FOLLOWER)
   await time.run(SOON_MS)
-  // The request of the leader waits for the store.
+  // The leader's ISR expansion request is now waiting for the metadata store.
   cluster.storeIsDown(true)
   network.heal(...connection)
   await time.untilTrue(() => follower()?.logEndOffset === 1)

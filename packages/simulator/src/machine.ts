@@ -24,7 +24,7 @@ import type { Pace } from './pace.ts'
 import { SessionStore, type StoreTrouble } from './session-store.ts'
 
 export const SYNC_MS_MAX = 3
-/** The log directory of a broker. Some brokers have the second one too. */
+/** The log directory of a broker. Some brokers also have a second log directory. */
 export const DATA_DIRECTORY = '/data'
 export const SECOND_DIRECTORY = '/data-2'
 /** Holds the files of the second directory while its disk is unmounted. */
@@ -33,7 +33,7 @@ const AWAY = '/away'
 const HIDDEN = '/hidden'
 /** The size of a broker's cache of recent records. It exceeds what most runs write. */
 const TAIL_BYTES_MAX = 4 * 1024 * 1024
-/** The limit may be exceeded by the newest chunk, and by what is not written yet. */
+/** The allowed excess over the cache limit, which covers the newest chunk and data that is not written to disk yet. */
 const TAIL_EXCESS_BYTES_MAX = 1.5 * 1024 * 1024
 
 /** The Ottla version. `previous` supports one metadata level less than the current version. */
@@ -52,14 +52,14 @@ export type SecondDirectory = 'none' | 'there' | 'away' | 'replaced'
 
 /** One incarnation of the broker process. Its code has no effect after it ends. */
 export interface Life {
-  /** Null while the broker starts. */
+  /** The broker, or null while it is starting. */
   broker: Broker | null
   isStopping: boolean
-  /** Another machine has taken over the broker's id, while this process still runs. */
+  /** Whether another machine has taken over the broker's id while this process is still running. */
   isReplaced: boolean
   readonly timers: ProcessTimers
   readonly disk: ProcessDisk
-  /** The same disk for worker threads, which may block on fsync. */
+  /** The view of the same disk for worker threads, which are allowed to block on fsync. */
   readonly threadDisk: ProcessDisk
   readonly store: SessionStore
   readonly objects: ProcessObjects
@@ -96,7 +96,7 @@ export class Machine {
   syncMsMax = SYNC_MS_MAX
   /** The skew of the machine's wall clock. */
   wallOffsetMs = 0
-  /** The version that its next processes run. */
+  /** The version that the machine's next processes run. */
   version: Version
   lives = 0
   /** The last incarnation that served requests. */
@@ -106,9 +106,9 @@ export class Machine {
   life: Life | null = null
   /** The paths of the fsyncs that blocked the event loop while the broker was serving. */
   readonly blockingSyncs: string[] = []
-  /** `log.dirs` of its next processes. */
+  /** The `log.dirs` setting for the machine's next processes. */
   logDirectories: readonly string[]
-  /** Reads of the files whose paths match fail with EIO, for all its processes. */
+  /** Path patterns of files whose reads fail with EIO, in every process on this machine. */
   readonly unreadable = new Set<RegExp>()
   #earlier: EarlierData | null = null
   #hidden = 0
@@ -153,7 +153,7 @@ export class Machine {
     return life
   }
 
-  /** A blocking fsync stalls a serving broker. Blocking is allowed during startup and shutdown. */
+  /** Records a blocking fsync, which would stall a serving broker. Blocking is allowed during startup and shutdown. */
   #blocked(life: Life, path: string): void {
     if (this.life === life && life.broker !== null && !life.isStopping) this.blockingSyncs.push(path)
   }
@@ -169,7 +169,7 @@ export class Machine {
     objects.end()
   }
 
-  /** Bytes of the newest records in memory that are above the limit. */
+  /** The number of bytes by which the cache of recent records exceeds its limit. */
   get excessBytes(): number {
     return Math.max(0, (this.life?.tail.liveBytes ?? 0) - TAIL_BYTES_MAX - TAIL_EXCESS_BYTES_MAX)
   }
@@ -197,7 +197,7 @@ export class Machine {
     this.disk.crashAtOperation(Infinity)
   }
 
-  /** Only synced data is guaranteed to survive. */
+  /** Simulates a power failure. Only fsynced data is guaranteed to survive. */
   losePower(): void {
     this.disk.crash()
     this.boots++
@@ -248,7 +248,7 @@ export class Machine {
     return this.#earlier !== null && this.#earlier.life < this.lastServing
   }
 
-  /** Replaces the disk with one that has the old copy. */
+  /** Replaces the disk with a disk restored from the backup. */
   restoreCopy(): void {
     this.replaceDisk()
     for (const copy of this.#earlier!.copies) restore(this.disk, copy)

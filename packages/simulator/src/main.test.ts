@@ -16,7 +16,7 @@ function run(...args: string[]) {
   return spawnSync(process.execPath, [MAIN, ...args], { encoding: 'utf8' })
 }
 
-test('a failure is shrunk and added to the list, and the printed command replays it', async (t) => {
+test('shrinks a failure, adds it to the regression list, and prints a command that replays it', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'ottla-fuzz-'))
   t.after(() => rmSync(directory, { recursive: true }))
   const regressionsPath = join(directory, 'seeds.jsonl')
@@ -43,13 +43,13 @@ test('--plant reports the CPU time until a bug is found', () => {
   assert.equal(status, 0)
 })
 
-test('a file with property tests runs with new seeds', () => {
+test('runs a property test file with new seeds', () => {
   const { status, stdout } = run('--focus', 'packages/protocol/src/records/varint.test.ts', '--seeds', '1', '--dry-run')
   assert.match(stdout, /^models +1 +0 /m)
   assert.equal(status, 0)
 })
 
-test('invalid arguments are rejected with a reason', () => {
+test('rejects invalid arguments with an explanation', () => {
   for (const args of ['--minutes x', '--minutes 0', '--jobs 0', '--seed 1.5', '--brokers 2', '--nothing', 'extra']) {
     assert.throws(() => parseArguments(args.split(' ')), UsageError, args)
   }

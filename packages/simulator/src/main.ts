@@ -12,7 +12,7 @@ import { modelFiles } from './search/model-files.ts'
 import { SCENARIOS } from './search/scenarios.ts'
 import { Worker } from './search/worker.ts'
 
-/** fast-check takes seeds of 32 bits, and a search adds to the first one. */
+/** fast-check accepts 32-bit seeds, and a search counts up from the first seed, so this limit leaves headroom. */
 const FIRST_SEED_MAX = 2 ** 30
 /** The default focus of `--seed`. */
 const MIXED = 'mixed'

@@ -9,7 +9,7 @@ const TOPIC = 't'
 const SELECTOR = { 'replica.selector.class': 'org.apache.kafka.common.replica.RackAwareReplicaSelector' }
 const RACKS = ['a', 'b', 'c']
 
-/** Three brokers in three racks, a topic that the first leads, and a reader in the third one's rack on a host of its own. */
+/** Starts three brokers in three racks, a topic led by the first broker, and a consumer on its own host in the third broker's rack. */
 async function fixture(seed: string) {
   const cluster = await SimulatedCluster.start({
     seed,
@@ -35,7 +35,7 @@ async function fixture(seed: string) {
   }
 }
 
-test('a consumer in its own rack continues while it cannot reach the leader', async () => {
+test('a consumer keeps fetching from the replica in its rack while it cannot reach the leader', async () => {
   await using w = await fixture('own rack')
   await w.send('a')
   assert.equal(await w.next(), 'a')
@@ -44,7 +44,7 @@ test('a consumer in its own rack continues while it cannot reach the leader', as
   assert.equal(await w.next(), 'b')
 })
 
-test('a consumer at a follower gets acknowledged records after a few round trips, not at the end of a wait', async () => {
+test('a consumer on a follower receives acknowledged records within a few round trips, not after a fetch timeout', async () => {
   await using w = await fixture('prompt')
   await w.send('first')
   await w.next()
@@ -59,7 +59,7 @@ test('a consumer at a follower gets acknowledged records after a few round trips
   }
 })
 
-test('a consumer whose replica dies continues at the leader, and misses nothing', async () => {
+test('a consumer falls back to the leader without missing records when its preferred replica dies', async () => {
   await using w = await fixture('dies')
   await w.send('a')
   assert.equal(await w.next(), 'a')
@@ -71,7 +71,7 @@ test('a consumer whose replica dies continues at the leader, and misses nothing'
   assert.equal(await w.next(), 'c')
 })
 
-test('a consumer at a follower whose leader dies continues in order with the next leader', async () => {
+test('a consumer that fetches from a follower keeps receiving records in order after a leader failover', async () => {
   await using w = await fixture('leader dies')
   for (const value of ['a', 'b']) await w.send(value)
   assert.deepEqual([await w.next(), await w.next()], ['a', 'b'])

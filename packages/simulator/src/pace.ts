@@ -17,12 +17,12 @@ export const NO_PACE: Pace = { distanceMs: () => 0, syncMs: () => 0, turnMs: () 
 
 /** The latency from a host to the center of the network. */
 const NEAR_MS = [0.1, 0.3, 0.6, 1] as const
-/** The same for a host in another region. */
+/** The latency from a host in another region to the center of the network. */
 const FAR_MS = [12, 16, 20] as const
 const SYNCS_MS = [0.2, 1, 2] as const
 const TURNS_MS = [0, 0, 0.2, 0.5] as const
 
-/** `far` is the host in another region, if there is one. */
+/** Derives the latencies from the seed. `far` is the host in another region, if there is one. */
 export function paceOf(seed: number | string, far: string | null): Pace {
   const drawn = <T>(what: string, items: readonly T[]) => {
     const known = new Map<string, T>()

@@ -24,7 +24,7 @@ const SETTINGS = {
   'broker.session.timeout.ms': '3000',
   'replica.lag.time.max.ms': '4000',
   'log.segment.delete.delay.ms': String(DELETE_DELAY_MS),
-  // Moves take several fetches.
+  // With these settings, a reassignment takes several fetches.
   'replica.fetch.max.bytes': '1000',
   'replica.fetch.response.max.bytes': '2000',
 }
@@ -142,7 +142,7 @@ class Fixture implements AsyncDisposable {
         .disk(id)
         .list(DATA_DIRECTORY)
         .filter((entry) => entry.name.startsWith(name))
-      // A broker that was down when its replica was removed has set the directory aside.
+      // A broker that was down when its replica was removed has renamed the directory instead of deleting it.
       assert.deepEqual(
         left.filter((entry) => !entry.name.endsWith('-stray')),
         [],
@@ -174,7 +174,7 @@ test('partitions and their leaders move to other brokers under load without data
     ],
     'in order of preference',
   )
-  assert.equal(w.partition().leader, 4, 'its leader has gone')
+  assert.equal(w.partition().leader, 4, 'the previous leader was removed from the replicas')
   assert.ok(w.partition().leaderEpoch > before.leaderEpoch)
   const [described] = await w.ask((admin) => describeTopics(admin, [TOPIC]))
   assert.deepEqual(
@@ -194,7 +194,7 @@ test('a reassignment continues when the old replica, the new replica or the cont
     await using w = await Fixture.start(`dies: ${who}`)
     w.cluster.slowSyncs(4, 200)
     await w.reassign([4, 2, 3], [4, 3, 1])
-    assert.notDeepEqual(await w.running(), [], 'it has not ended yet')
+    assert.notDeepEqual(await w.running(), [], 'the reassignment is still in progress')
     const id = who === 'source' ? w.partition().leader : who === 'target' ? 4 : w.controller
     w.cluster.crashBroker(id, { power: true })
     await w.cluster.time.run(LOAD_MS)
@@ -222,7 +222,7 @@ test('a reassignment to a broker that is down waits for it, and can be cancelled
   await w.check()
 })
 
-test('a cancelled reassignment leaves nothing on the new replica', async () => {
+test('a cancelled reassignment leaves no data on the new replica', async () => {
   await using w = await Fixture.start('taken back in the middle')
   w.cluster.slowSyncs(4, 200)
   await w.reassign([4, 2, 3], [4, 3, 1])
@@ -245,7 +245,7 @@ test('a topic accepts writes at its old replication factor while replicas are ad
   await cluster.time.until(alterPartitionReassignments(client, [{ topic: TOPIC, partition: 0, replicas: [1, 2, 3] }]))
   const partition = () => cluster.image.topicsByName.get(TOPIC)!.partitions[0]!
   for (let i = 0; i < 5; i++) await send()
-  assert.deepEqual(partition().isr, [1], 'the other replicas still copy')
+  assert.deepEqual(partition().isr, [1], 'the other replicas are still catching up')
   await cluster.time.untilTrue(() => partition().addingReplicas === undefined)
   for (const part of [producer, client]) await cluster.time.until(part[Symbol.asyncDispose]())
 })

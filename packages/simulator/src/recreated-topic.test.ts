@@ -12,7 +12,9 @@ const GROUP = 'g'
 const IDS = [1, 2, 3]
 const PLACE = { topic: TOPIC, partition: 0 }
 
-/** Three brokers, a topic on all of them, and an admin client. Clients stay connected while the topic is recreated. */
+/**
+ * Starts three brokers with a topic replicated to all of them, and an admin client. Clients stay connected while the topic is recreated.
+ */
 async function fixture(seed: string) {
   const cluster = await SimulatedCluster.start({ seed })
   const stack = new AsyncDisposableStack()
@@ -57,13 +59,13 @@ async function assigned(w: Awaited<ReturnType<typeof fixture>>, onOutOfRange: 'e
   return async () => String((await w.cluster.time.until(records.next())).value!.value)
 }
 
-test('clients that read and write by name change to the new topic completely, and skip none of its records', async () => {
+test('clients that address a recreated topic by name switch to the new topic without skipping any of its records', async () => {
   await using w = await fixture('goes over')
   const next = await assigned(w, 'beginning')
   for (const value of ['a', 'b', 'c']) await w.send(value)
   assert.deepEqual([await next(), await next(), await next()], ['a', 'b', 'c'])
   await w.recreate()
-  // More records than the old topic had, so that the old position is a valid offset in the new topic.
+  // Send more records than the old topic had, so that the old position is a valid offset in the new topic.
   for (const value of ['u', 'v', 'w', 'x', 'y']) await w.send(value)
   assert.deepEqual([await next(), await next(), await next(), await next(), await next()], ['u', 'v', 'w', 'x', 'y'])
 })
@@ -78,7 +80,7 @@ test('a consumer can opt in to an error when the topic is recreated', async () =
   await assert.rejects(next(), /"t-0" at offset 1: the topic was deleted and created again under the same name/)
 })
 
-test('a broker that was down during the change has only the new topic’s records afterwards', async () => {
+test('a broker that was down while a topic was recreated keeps only the new topic’s records', async () => {
   await using w = await fixture('down')
   for (const value of ['a', 'b', 'c']) await w.send(value)
   w.cluster.crashBroker(3, { power: true })
@@ -98,7 +100,7 @@ test('a broker that was down during the change has only the new topic’s record
   }
 })
 
-test('a follower that was partitioned during the change replicates the new topic from its beginning', async () => {
+test('a follower that was partitioned while a topic was recreated replicates the new topic from its beginning', async () => {
   await using w = await fixture('cut')
   for (const value of ['a', 'b', 'c']) await w.send(value)
   w.cluster.cutFromStore(3)
@@ -115,7 +117,7 @@ test('a follower that was partitioned during the change replicates the new topic
   }
 })
 
-test('a group’s offsets for the deleted topic are gone, and it reads the new topic from its beginning', async () => {
+test('a group loses its offsets for a deleted topic, and reads the recreated topic from its beginning', async () => {
   await using w = await fixture('offsets')
   for (const value of ['a', 'b', 'c']) await w.send(value)
   await w.cluster.time.until(alterGroupOffsets(w.admin, GROUP, { offsets: [{ ...PLACE, offset: 3 }] }))
@@ -129,7 +131,7 @@ test('a group’s offsets for the deleted topic are gone, and it reads the new t
 })
 
 for (const protocol of ['classic', 'consumer'] as const) {
-  test(`a member of a ${protocol} group that keeps running across the change commits no offsets of the old topic`, async () => {
+  test(`a member of a ${protocol} group commits no offsets of the old topic after the topic is recreated`, async () => {
     await using w = await fixture(`member ${protocol}`)
     const options = { group: GROUP, topics: [TOPIC], from: 'beginning', protocol, autoCommit: false } as const
     const consumer = w.owned(await w.cluster.time.until(GroupConsumer.join(await w.client(), options)))

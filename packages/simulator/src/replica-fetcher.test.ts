@@ -31,7 +31,7 @@ function partitionThat(state: { leads: boolean }): FollowedPartition {
     rules: { throttle: { leader: null, follower: null } },
     isNearlyInSync: () => false,
     get followerRole() {
-      assert.equal(state.leads, false, 'a leader is asked as a follower')
+      assert.equal(state.leads, false, 'the fetcher requested the follower state of a leader')
       return {
         isSettled: true,
         fetchPosition: { fetchOffset: 0, lastFetchedEpoch: -1, logStartOffset: 0, cleanOffset: -1 },
@@ -45,7 +45,7 @@ function partitionThat(state: { leads: boolean }): FollowedPartition {
   }
 }
 
-test('a partition that becomes the leader before its fetcher has connected is not asked for a follower’s state', async () => {
+test('the fetcher does not request the follower state of a partition that became leader before the fetcher connected', async () => {
   const time = new FakeTime()
   const network = new MemoryNetwork({ timers: time })
   const leader = await FakeBroker.start(network.join('leader'), 9092)

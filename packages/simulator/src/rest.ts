@@ -19,8 +19,8 @@ export class Rest {
   unrest(): string | null {
     const cluster = this.#cluster
     const absent = cluster.ids.find((id) => cluster.serving(id) === null)
-    if (absent !== undefined) return `broker ${absent} does not serve`
-    if (this.#workload.unsettled > 0) return `${this.#workload.unsettled} records have no outcome`
+    if (absent !== undefined) return `broker ${absent} is not serving`
+    if (this.#workload.unsettled > 0) return `${this.#workload.unsettled} records are still in flight`
     for (const place of this.#places) {
       const unrest = this.#unrestOf(place)
       if (unrest !== null) return `${nameOf(place)} ${unrest}`
@@ -28,7 +28,7 @@ export class Rest {
     return null
   }
 
-  /** −1 if the image names no leader. */
+  /** Returns the leader according to the metadata image, or −1 if there is none. */
   leaderOf(place: Place): number {
     return this.#imageOf(place)?.leader ?? -1
   }
@@ -38,7 +38,7 @@ export class Rest {
     return this.replica(this.leaderOf(place), place)
   }
 
-  /** Undefined if the broker does not serve or does not have the partition. */
+  /** Returns the broker's replica, or undefined if the broker is not serving or does not host the partition. */
   replica(id: number, place: Place): Partition | undefined {
     if (id < 0) return undefined
     for (const partition of this.#cluster.serving(id)?.partitions() ?? []) {
@@ -59,15 +59,15 @@ export class Rest {
     const { leader, isr, replicas } = this.#imageOf(place)!
     if (leader < 0 || isr.length < replicas.length) return `is led by ${leader} with isr ${isr}`
     const led = this.leading(place)
-    if (led?.isLeader !== true) return `has a leader that does not know it`
+    if (led?.isLeader !== true) return `has a leader that has not learned of its election`
     const { highWatermark, logEndOffset } = led
     if (highWatermark < logEndOffset) return `has its high watermark at ${highWatermark} of ${logEndOffset}`
     if (led.lastStableOffset < highWatermark)
       return `has its last stable offset at ${led.lastStableOffset} of ${highWatermark}`
     const ends = replicas.map((id) => this.replica(id, place)?.logEndOffset)
-    if (ends.some((end) => end !== logEndOffset)) return `ends at ${ends} on its replicas`
+    if (ends.some((end) => end !== logEndOffset)) return `has the log end offsets ${ends} on its replicas`
     const starts = replicas.map((id) => this.replica(id, place)?.logStartOffset ?? 0)
-    if (starts.some((start) => start < led.logStartOffset)) return `begins at ${starts} on its replicas`
+    if (starts.some((start) => start < led.logStartOffset)) return `has the log start offsets ${starts} on its replicas`
     const readTo = this.#workload.readTo(place)
     const hasEnded = this.#workload.readings.filter(isAt(place)).some(({ error }) => error !== null)
     return readTo < highWatermark && !hasEnded ? `is read up to ${readTo} of ${highWatermark}` : null

@@ -9,7 +9,7 @@ import { DATA_DIRECTORY } from './machine.ts'
 const TOPIC = 't'
 const RECORDS = 20
 
-test('after a power failure, no broker leads with a stale backup, whether it was taken from a stopped or a running broker', async () => {
+test('after a power failure, a broker restored from a stale online or offline backup is not elected', async () => {
   for (const isCopiedRunning of [false, true]) {
     await using cluster = await SimulatedCluster.start({ seed: 'restored copy', brokers: 3 })
     const client = await cluster.client()
@@ -27,7 +27,7 @@ test('after a power failure, no broker leads with a stale backup, whether it was
     restore(cluster.disk(1), copy)
     const starting = cluster.launchBroker(1)
     await cluster.time.run(15_000)
-    assert.equal(state().leader, -1, 'it waits for the others')
+    assert.equal(state().leader, -1, 'the restored broker waits for the other replicas')
     assert.ok(cluster.logger(1).lines.some(({ message }) => /data is stale/.test(message)))
     for (const start of [starting, cluster.launchBroker(2), cluster.launchBroker(3)]) await cluster.time.until(start)
     await cluster.time.untilTrue(() => state().isr.length === 3)

@@ -47,7 +47,7 @@ async function restoreLog(
   return lost.length === 0 ? [] : [`lost: ${nameOf(place)} on ${id}: no object has the records at ${lost.join(', ')}`]
 }
 
-/** Null if the object is gone, because tiered storage has the records. */
+/** Returns the batches that the reference points to, or null if the object was deleted because the records are in tiered storage. */
 async function referred(cluster: SimulatedCluster, reference: Buffer): Promise<Buffer | null> {
   const { object, position, size } = placeOf(reference, 0)
   const content = await contentOf(cluster.objects, objectKey(cluster.image.clusterId, object))
@@ -57,7 +57,7 @@ async function referred(cluster: SimulatedCluster, reference: Buffer): Promise<B
   return batch
 }
 
-/** By offset. */
+/** Returns the batches in tiered storage, by offset. */
 async function copiedBatches(cluster: SimulatedCluster, place: Place): Promise<ReadonlyMap<number, Buffer>> {
   const { clusterId, topicsByName } = cluster.image
   const keyOf = (name: string): string => `${clusterId}/${topicsByName.get(place.topic)!.id}/${place.partition}/${name}`
@@ -65,7 +65,7 @@ async function copiedBatches(cluster: SimulatedCluster, place: Place): Promise<R
   const batches = new Map<number, Buffer>()
   for (const { name, sizes, endOffset } of stored?.manifest.segments ?? []) {
     const content = await contentOf(cluster.objects, keyOf(name))
-    assert(content !== null, `The object store has ${name}, which the manifest names`)
+    assert(content !== null, `The manifest lists ${name}, so the object store must contain it`)
     for (const batch of batchesIn(content.subarray(0, sizes.log))) {
       const offset = batchBaseOffset(batch, 0)
       if (offset < endOffset && !batches.has(offset)) batches.set(offset, Buffer.from(batch))
@@ -83,7 +83,7 @@ async function contentOf(objects: ObjectStore, key: string): Promise<Buffer | nu
   }
 }
 
-/** The offset in the name of the first segment, as an empty log has no other. */
+/** Returns the offset in the file name of the first segment, because an empty log has no batch to take it from. */
 function firstOffset(disk: MemoryDisk, place: Place): number {
   const [name = '0'] = logNames(disk, place)
   return Number(name.replace(LOG_SUFFIX, ''))

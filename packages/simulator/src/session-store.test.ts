@@ -18,7 +18,7 @@ async function leased() {
   return { session, trouble, lease, after }
 }
 
-test('while the store is down, a lease expires locally, and its key survives for one TTL after the outage', async () => {
+test('while the metadata store is down, a lease expires locally, but its key survives for one TTL after the outage', async () => {
   const { session, trouble, lease, after } = await leased()
   trouble.isDown = true
   assert.deepEqual(await after(10 * TTL_MS), { isLive: false, hasKey: true })

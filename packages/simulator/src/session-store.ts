@@ -43,7 +43,7 @@ export class StoreTrouble {
 
 /** How long a partitioned process waits for a response. */
 const UNANSWERED_MS = 500
-/** A process counts the time to live from before its last renewal. */
+/** A process measures the TTL from before its last renewal, so the lease expires locally after this fraction of the TTL. */
 const LOCAL_TTL_SHARE = 0.8
 
 interface HeldLease {
@@ -79,7 +79,7 @@ export class SessionStore implements MetadataStore {
     this.#timers = options.timers
   }
 
-  /** The process has died: its leases end after their time to live. A store that is not shared has died with it. */
+  /** Handles the death of the process: its leases expire after their TTL. A store that is not shared dies with the process. */
   end(): void {
     this.#isOver = true
     this.#disposed.abort()
@@ -150,7 +150,7 @@ export class SessionStore implements MetadataStore {
     return this.#whileAlive(() => this.#store.compact(before))
   }
 
-  /** Never settles after the process has died. */
+  /** Runs a request. The promise never settles once the process has died. */
   async #whileAlive<T>(ask: () => Promise<T>): Promise<T> {
     if (this.#isOver) return deferred<never>().promise
     await this.#late()
@@ -173,7 +173,7 @@ export class SessionStore implements MetadataStore {
   }
 
   async #asked(how: Absence): Promise<void> {
-    if (how === 'cut') await this.#unanswered('it is cut off')
+    if (how === 'cut') await this.#unanswered('the network is partitioned')
     while (this.#absent?.how === 'still') await this.#absent.over.promise
     if (this.#isOver) await deferred<never>().promise
   }
@@ -187,7 +187,7 @@ export class SessionStore implements MetadataStore {
     return !this.#isOver && this.#absent === null && !this.#trouble.isDown
   }
 
-  /** Starts the timers of leases that are not renewed anymore, and stops those of leases that are renewed again. */
+  /** Starts the expiry timers of leases that are no longer renewed, and stops the timers of leases that are renewed again. */
   readonly #updateExpiries = (): void => {
     const keep = (timer: Timer | null, isRunning: boolean, start: () => Timer): Timer | null => {
       if (!isRunning) timer?.cancel()

@@ -5,10 +5,10 @@ import { Producer } from '@ottla/client/producer'
 import { SimulatedCluster } from './cluster.ts'
 import { NO_PACE } from './pace.ts'
 
-/** Not a multiple of the 5 ms after which a follower that cannot extend its fetch sends a new one. */
+/** This is deliberately not a multiple of 5 ms, the delay after which a follower that cannot extend its fetch sends a new one. */
 const SYNC_MS = 53
 
-test('a record is acknowledged as soon as all replicas have synced it, while quiet partitions are fetched from the same leader', async () => {
+test('a record is acknowledged as soon as all replicas have fsynced it, even if the fetch also covers idle partitions', async () => {
   const cluster = await SimulatedCluster.start({ seed: 'slow syncs', pace: { ...NO_PACE, syncMs: () => SYNC_MS } })
   for (const id of cluster.ids) cluster.slowSyncs(id, 0)
   const { time } = cluster

@@ -46,7 +46,7 @@ export function stageOf(parts: StageParts) {
       const led = rest.leading(place)
       return led !== undefined && led.lastStableOffset === led.highWatermark
     },
-    /** A text that changes with the leader, its epoch, its process and its clock. */
+    /** Returns a string that changes whenever the leader, its epoch, its process or its clock changes. */
     leadershipOf: (place: Place): string => {
       const id = rest.leaderOf(place)
       if (id < 0) return 'none'

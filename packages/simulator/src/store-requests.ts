@@ -18,7 +18,7 @@ const PART_BYTES = 5 * 1024 * 1024
 const SEGMENT_BYTES = 1024 ** 3
 const BYTES_PER_MS = 1000 / ALL.length
 const VALUE = Buffer.alloc(32)
-/** Includes the batch header. */
+/** The size of a batch, including its header. */
 const BATCH_BYTES = 100
 
 interface Case {

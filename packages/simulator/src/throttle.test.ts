@@ -8,10 +8,10 @@ const TOPIC = 't'
 const PARTITIONS = 3
 const RECORD_BYTES = 40_000
 const RECORDS = 120
-/** One record per 200 ms, far less than one fetch returns. */
+/** The throttle rate allows one record per 200 ms, which is far less than one fetch returns. */
 const RATE = 200_000
 const STEP_MS = 100
-/** `replica.fetch.max.bytes`: the most by which the last response can exceed the quota. */
+/** The value of `replica.fetch.max.bytes`, which is the most by which the last response can exceed the quota. */
 const LAST_ANSWER_BYTES = 1_048_576
 
 type Entries = Readonly<Record<string, string>>
@@ -43,7 +43,7 @@ async function createAll(cluster: SimulatedCluster): Promise<void> {
   await cluster.time.until(client[Symbol.asyncDispose]())
 }
 
-/** Two brokers. The second is offline while the first receives several megabytes. */
+/** Starts two brokers. The second is offline while the first receives several megabytes. */
 async function fixture(
   seed: string,
   configs: { readonly broker: number; readonly entries: Entries; readonly topic: Entries },
@@ -72,7 +72,7 @@ async function fixture(
 
 type Fixture = Awaited<ReturnType<typeof fixture>>
 
-/** In ms of the simulated time. */
+/** Waits until the follower is in sync, and returns the elapsed simulated time in ms. */
 async function untilInSync({ cluster, isInSync }: Fixture): Promise<number> {
   const startMs = cluster.time.monotonicMs()
   while (!isInSync(TOPIC) && cluster.time.monotonicMs() - startMs < 120_000) await cluster.time.run(STEP_MS)
@@ -94,15 +94,15 @@ test('a catching-up follower replicates at the leader throttle rate, within 10%'
   assertHeld(await untilInSync(w))
 })
 
-test('the follower throttle holds within 10%, and ends once the follower is in sync', async () => {
+test('a follower replicates at the follower throttle rate, within 10%, and is no longer throttled once it is in sync', async () => {
   await using w = await fixture('follower', {
     broker: 2,
     entries: { 'follower.replication.throttled.rate': String(RATE) },
     topic: { 'follower.replication.throttled.replicas': '0:2,1:2,2:2' },
   })
-  // A caught-up follower joins the ISR before it has paid back the excess of its last response.
+  // A caught-up follower joins the ISR before the quota has been charged for the excess of its last response.
   assertHeld(await untilInSync(w), LAST_ANSWER_BYTES)
-  // All at once, and acknowledged by both: many times the rate.
+  // Send a burst of many times the throttle rate, which both replicas must acknowledge.
   const startMs = w.cluster.time.monotonicMs()
   const { producer, value } = w
   const sends = Array.from({ length: 60 }, (_, i) => producer.send(TOPIC, { partition: i % PARTITIONS, value }))
@@ -110,7 +110,7 @@ test('the follower throttle holds within 10%, and ends once the follower is in s
   assert.ok(w.cluster.time.monotonicMs() - startMs < 2000)
 })
 
-test('throttled replicas do not delay others, and a higher rate lets them continue', async () => {
+test('throttled replicas do not delay unthrottled ones, and resume when the throttle rate is raised', async () => {
   await using w = await fixture('others', {
     broker: 1,
     entries: { 'leader.replication.throttled.rate': '100' },
@@ -125,7 +125,7 @@ test('throttled replicas do not delay others, and a higher rate lets them contin
   assert.ok((await untilInSync(w)) < 5000)
 })
 
-test('a follower with only throttled partitions still fetches often enough to see whether its leader is alive', async () => {
+test('a follower with only throttled partitions still fetches often enough to detect whether its leader is alive', async () => {
   await using w = await fixture('asks', {
     broker: 2,
     entries: { 'follower.replication.throttled.rate': '100' },

@@ -5,7 +5,7 @@ import { Producer } from '@ottla/client/producer'
 import { SimulatedCluster } from './cluster.ts'
 
 const TOPIC = 't'
-/** The total for all partitions. Concurrent writes use at most half of it. */
+/** The total throttle rate for all partitions. Concurrent writes use at most half of it. */
 const RATE = 90_000
 const MOVE_MS_MAX = 120_000
 const WRITE_MS_MAX = 200
@@ -23,7 +23,7 @@ test('producers do not wait for replicas that catch up under a throttle', () =>
   moveUnder({ partitions: 8, partitionBytes: 80_000, recordBytes: 500, pauseMs: 100 }))
 
 // One response exceeds the quota: the follower is briefly caught up, and then throttled for seconds.
-test('producers do not wait either if they write continuously and the replicas lag far behind', () =>
+test('continuously writing producers do not wait for throttled replicas that lag far behind', () =>
   moveUnder({ partitions: 2, partitionBytes: 100_000, recordBytes: 1, pauseMs: 0 }))
 
 async function moveUnder({ partitions, partitionBytes, recordBytes, pauseMs }: Load): Promise<void> {
@@ -60,7 +60,7 @@ async function moveUnder({ partitions, partitionBytes, recordBytes, pauseMs }: L
   const endMs = time.monotonicMs() + MOVE_MS_MAX
   const isMoved = () => cluster.image.topicsByName.get(TOPIC)!.partitions.every(({ isr }) => isr.length === 2)
   while (!isMoved() && time.monotonicMs() < endMs) await time.run(200)
-  assert.ok(isMoved(), 'the load does not keep them from being in sync')
+  assert.ok(isMoved(), 'the new replicas get in sync despite the load')
   assert.ok(slowestMs < WRITE_MS_MAX, `a write took ${slowestMs} ms`)
   isOver = true
   await cluster.time.until(Promise.all(writing))

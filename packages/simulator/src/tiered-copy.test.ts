@@ -1,4 +1,4 @@
-/** A copy of a cluster that starts beside the original, with the same object store. */
+/** Tests a clone of a cluster that runs alongside the original and uses the same object store. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deleteRecords, deleteTopics } from '@ottla/client/admin'
@@ -6,7 +6,7 @@ import { numbers, PLACE, TOPIC, tieredFixture } from './testing/tiered-fixture.t
 import { Bucket } from './tiered/bucket.ts'
 
 for (const isDiskless of [false, true]) {
-  test(`a copy changes no object of a ${isDiskless ? 'diskless' : 'tiered'} topic, whatever it deletes`, async () => {
+  test(`a cluster clone changes no object of a ${isDiskless ? 'diskless' : 'tiered'} topic, whatever its users delete`, async () => {
     const settings = { 'diskless.merge.interval.ms': '2000' }
     await using w = await tieredFixture({
       replicas: [1, 2, 3],

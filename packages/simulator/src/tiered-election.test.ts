@@ -1,4 +1,7 @@
-/** The first batches at a new leader of a tiered partition: none is rejected while the next one in flight is accepted. */
+/**
+ * Tests the first batches that a new leader of a tiered partition receives. It must never reject one batch and accept the next one in
+ * flight.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type ObjectStore, ObjectStoreError } from '@ottla/base/objects'
@@ -15,7 +18,9 @@ import { numbers, PLACE, TIERED, TOPIC, tieredFixture } from './testing/tiered-f
 
 type Fixture = Awaited<ReturnType<typeof tieredFixture>>
 
-/** Connects to the broker. The function sends a batch without retries, and resolves with its offset, or with −1 if it is rejected. */
+/**
+ * Connects to the broker. The returned function sends a batch without retries, and resolves with its offset, or −1 if it is rejected.
+ */
 async function sender({ cluster, client }: Fixture, brokerId: number): Promise<(name?: string) => Promise<number>> {
   const leader = await cluster.time.until(client.connections.to(brokerId, 'main'))
   return async (name = TOPIC) => {
@@ -27,7 +32,7 @@ async function sender({ cluster, client }: Fixture, brokerId: number): Promise<(
   }
 }
 
-test('a new leader holds batches while it compares its log with the manifest', async () => {
+test('a new leader delays produce requests while it compares its log with the manifest', async () => {
   await using w = await tieredFixture({ replicas: [1, 2] })
   const { cluster } = w
   await w.put(3)
@@ -44,7 +49,7 @@ test('a new leader holds batches while it compares its log with the manifest', a
   assert.deepEqual(await cluster.time.until(Promise.all([first, send()])), [3, 4])
 })
 
-test('a new leader with an empty log also holds batches, and reads its manifest in each leader epoch', async () => {
+test('a new leader with an empty log also delays produce requests, and reads the manifest in each leader epoch', async () => {
   await using w = await tieredFixture({ replicas: [1, 2, 3] })
   const { cluster } = w
   await cluster.time.run(10_000)
@@ -58,7 +63,7 @@ test('a new leader with an empty log also holds batches, and reads its manifest 
   await cluster.time.until(stopped)
 })
 
-test('the comparison does not wait for the uploads of other partitions', async () => {
+test('a new leader compares its log with the manifest without waiting for the uploads of other partitions', async () => {
   const settings = { 'remote.log.manager.copier.thread.pool.size': '1' }
   await using w = await tieredFixture({ replicas: [2], settings })
   const { cluster } = w
@@ -76,7 +81,7 @@ test('the comparison does not wait for the uploads of other partitions', async (
   assert.deepEqual(await cluster.time.until(Promise.all([first, send('idle')])), [0, 1])
 })
 
-test('while the object store is down, an empty log delays the other topics of a connection only once', async () => {
+test('while the object store is down, an empty log delays requests for other topics on the same connection only once', async () => {
   await using w = await tieredFixture({ replicas: [1, 2, 3] })
   const { cluster } = w
   const { time } = cluster
@@ -92,7 +97,7 @@ test('while the object store is down, an empty log delays the other topics of a 
   }
 })
 
-test('a new leader retries a failed read of its manifest without waiting for a producer or the next run', async (t) => {
+test('a new leader retries a failed manifest read without waiting for a producer or for the next periodic task', async (t) => {
   await using w = await tieredFixture({
     replicas: [1, 2, 3],
     settings: { 'remote.log.manager.task.interval.ms': '30000' },
@@ -116,7 +121,7 @@ test('a new leader retries a failed read of its manifest without waiting for a p
   assert.deepEqual(await time.until(Promise.all([first, send()])), [0, 1])
 })
 
-/** As `sender`, for an idempotent producer that the log does not know. Resolves with the error. */
+/** Like `sender`, but for an idempotent producer that is unknown to the log. The returned function resolves with the error. */
 async function idempotentSender(
   { cluster, client }: Fixture,
   brokerId: number,
@@ -152,7 +157,7 @@ test('the second batch of a new producer does not overtake the first, which was 
   assert.deepEqual(await w.read(), ['0', '1'])
 })
 
-test('a second batch does not overtake a diskless batch that was rejected after its upload', async () => {
+test('a producer’s second batch does not overtake a diskless batch that was rejected after its upload', async () => {
   await using w = await tieredFixture({
     replicas: [2, 1],
     configs: { 'diskless.enable': 'true', 'min.insync.replicas': '2' },
@@ -169,7 +174,7 @@ test('a second batch does not overtake a diskless batch that was rejected after 
   assert.deepEqual([await send(1), await send(0), await send(1)], ['OUT_OF_ORDER_SEQUENCE_NUMBER', 'NONE', 'NONE'])
 })
 
-test('a second batch does not overtake one that was rejected before transaction verification', async () => {
+test('a producer’s second batch does not overtake a first batch that was rejected before transaction verification', async () => {
   await using w = await tieredFixture({ replicas: [1, 2, 3] })
   const { cluster, client } = w
   const { time } = cluster
@@ -199,7 +204,7 @@ test('a second batch does not overtake one that was rejected before transaction 
   assert.deepEqual([await send(1), await send(0), await send(1)], ['OUT_OF_ORDER_SEQUENCE_NUMBER', 'NONE', 'NONE'])
 })
 
-test('a second batch does not overtake one that a leader without a session rejected', async (t) => {
+test('a producer’s second batch does not overtake a first batch that the leader rejected while it had no session', async (t) => {
   await using w = await tieredFixture({ replicas: [1, 2] })
   await w.put(1)
   const send = await idempotentSender(w, 1)
@@ -209,7 +214,7 @@ test('a second batch does not overtake one that a leader without a session rejec
   assert.deepEqual([await send(1), await send(0), await send(1)], ['OUT_OF_ORDER_SEQUENCE_NUMBER', 'NONE', 'NONE'])
 })
 
-test('a rejected retry does not block its producer after the log has forgotten it', async () => {
+test('a rejected retry does not block a producer whose state has been removed from the log', async () => {
   await using w = await tieredFixture({
     replicas: [2, 1],
     configs: { 'min.insync.replicas': '2' },
@@ -227,7 +232,7 @@ test('a rejected retry does not block its producer after the log has forgotten i
   assert.equal(await send(1), 'NONE')
 })
 
-test('a replica that joins the ISR of a stale leader compares its own log when it is elected', async () => {
+test('a replica that joined the ISR of a stale leader compares its own log with the manifest when it is elected', async () => {
   await using w = await tieredFixture({ replicas: [2, 3, 1], configs: { 'local.retention.bytes': '1000000' } })
   const { cluster } = w
   const { time } = cluster
@@ -257,7 +262,7 @@ test('a replica that joins the ISR of a stale leader compares its own log when i
   assert.deepEqual(await w.read(), [...numbers(9), 'value'])
 })
 
-test('the comparison times out, even if a truncation ends while the first read of the manifest hangs', async () => {
+test('the comparison with the manifest times out, even if a truncation completes while the first manifest read hangs', async () => {
   await using w = await tieredFixture({ replicas: [1, 2] })
   const { cluster } = w
   const { time } = cluster
@@ -266,7 +271,7 @@ test('the comparison times out, even if a truncation ends while the first read o
   await cluster.stopBroker(1)
   await time.run(100)
   const partition = w.held(2)
-  // As at the end of a truncation that began before the election.
+  // Simulate the completion of a truncation that began before the election.
   partition.remote!.comparison.elected()
   assert.equal(partition.isEndUnknown, true)
   await time.run(5100)

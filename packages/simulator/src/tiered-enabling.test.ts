@@ -18,8 +18,9 @@ async function configure({ cluster, client }: Fixture, configs: Record<string, s
   await cluster.time.until(incrementalAlterConfigs(client, [{ resource: { type: 'topic', name: TOPIC }, changes }]))
 }
 
-// A broker whose watch was compacted gets many changes in one image. The mocks leave out the images in between.
-test('a deposed leader does not commit its tail when it learns of tiering and of a lower min.insync.replicas', async (t) => {
+// A broker whose watch was compacted receives many changes in one metadata image. The mocks simulate this by dropping the images in
+// between.
+test('a deposed leader commits no unreplicated records when it learns of tiering and of a lower min.insync.replicas', async (t) => {
   await using w = await tieredFixture({ replicas: [2, 3], configs: { ...UNTIERED, 'min.insync.replicas': '2' } })
   const { cluster, client } = w
   const { time } = cluster
@@ -51,7 +52,7 @@ test('a deposed leader does not commit its tail when it learns of tiering and of
   assert.deepEqual(new Set(highWatermarks), new Set([2]))
 })
 
-test('a leader that learns of tiering and of its re-election at once keeps the uploads of the leader in between', async (t) => {
+test('a leader that learns of tiering and of its re-election in one update keeps the uploads of the intervening leader', async (t) => {
   await using w = await tieredFixture({ replicas: [2, 3], configs: UNTIERED })
   const { cluster, client } = w
   const { time } = cluster
@@ -76,7 +77,7 @@ test('a leader that learns of tiering and of its re-election at once keeps the u
 })
 
 for (const replicas of [[2], [2, 3]]) {
-  test(`a leader from a backup that predates tiering compares its log when tiering is enabled: replicas ${replicas}`, async () => {
+  test(`a leader from a pre-tiering backup checks the manifest when tiering is enabled (replicas ${replicas})`, async () => {
     await using w = await tieredFixture({ replicas, configs: UNTIERED })
     const { cluster } = w
     const { time } = cluster
@@ -84,7 +85,7 @@ for (const replicas of [[2], [2, 3]]) {
     await time.run(3000)
     const disks = new Map(cluster.ids.map((id) => [id, copyOf(cluster.disk(id), DATA_DIRECTORY)]))
     const restoreMetadata = cluster.snapshotMetadata()
-    // Both starts from the backup have the same leader epoch.
+    // Both restores from the backup use the same leader epoch.
     const restoreAndEnable = async (): Promise<void> => {
       for (const [id, copy] of disks) {
         cluster.crashBroker(id, { power: false })

@@ -43,7 +43,7 @@ async function restoreMirror(sourceStartOffset: number): Promise<void> {
   await clusters.reach(isCaughtUp(10))
 }
 
-test('a restored mirror continues its copy after the uploaded records', () => restoreMirror(0))
+test('a mirror restored from a backup resumes mirroring after the uploaded records', () => restoreMirror(0))
 
-test('a restored mirror continues even if the source deleted the records that follow the backup', () =>
+test('a mirror restored from a backup resumes even if the source has deleted the records that follow the backup', () =>
   restoreMirror(5))

@@ -1,4 +1,7 @@
-/** Readers of a leader whose log is older than the object store, before it has read its manifest: none loses its position. */
+/**
+ * Tests consumers of a leader whose log ends before the data in the object store, and that has not read its manifest yet. No consumer may
+ * lose its position.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createTopics, electLeaders, incrementalAlterConfigs, listOffsets } from '@ottla/client/admin'
@@ -55,7 +58,7 @@ async function electStaleReplica({ cluster, client, held }: Fixture): Promise<vo
 }
 
 for (const kept of [0, 2]) {
-  test(`a leader with ${kept} records does not send a consumer back from an uploaded offset`, async () => {
+  test(`a stale leader with ${kept} local records does not reset a consumer whose position is in the uploaded records`, async () => {
     await using w = await withStaleReplica(kept)
     const { time } = w.cluster
     await loseLeader(w)
@@ -71,14 +74,14 @@ for (const kept of [0, 2]) {
       const topics = [{ topic: TOPIC, partitions: [{ partition: 0, leaderEpoch: 0 }] }]
       return errorName((await leader.request(OffsetForLeaderEpoch, { topics })).topics[0]!.partitions[0]!.errorCode)
     }
-    // A response with records, or without, has the high watermark.
+    // Every successful response, with or without records, would expose the stale high watermark.
     const errors = await time.until(Promise.all([fetch(7, -1), fetch(7, 0), fetch(0, -1), validate()]))
     assert.deepEqual(errors, Array(4).fill('NOT_LEADER_OR_FOLLOWER'))
     const [end] = await time.until(listOffsets(w.client, [{ ...PLACE, at: 'end' }]))
     assert.equal(end!.offset, 9)
   })
 
-  test(`a leader with ${kept} records delivers the unfinished jobs that were uploaded, and no finished ones`, async () => {
+  test(`a stale leader with ${kept} local records delivers unfinished uploaded jobs, but no finished jobs`, async () => {
     await using w = await withStaleReplica(kept, async (fixture) => {
       const changes = [{ name: 'share.auto.offset.reset', operation: 'set', value: 'earliest' }] as const
       const resource = { type: 'group', name: 'queue' } as const
@@ -94,7 +97,7 @@ for (const kept of [0, 2]) {
   })
 }
 
-test('an empty partition that fails over during an outage does not block the readers of its topic', async () => {
+test('an empty partition that fails over during an object store outage does not block the consumers of its topic', async () => {
   await using w = await tieredFixture({ replicas: [2] })
   const { cluster, client } = w
   const { time } = cluster
@@ -111,7 +114,7 @@ test('an empty partition that fails over during an outage does not block the rea
   assert.deepEqual(await time.until(readValues(client, 'sparse')), ['local'])
 })
 
-test('during a long outage, an empty log in doubt rejects only the fetches of consumers that have a position to lose', async () => {
+test('during a long outage, a leader with an empty, unverified log rejects only fetches that could lose their position', async () => {
   await using w = await tieredFixture({ replicas: [2] })
   const { cluster } = w
   const { time } = cluster

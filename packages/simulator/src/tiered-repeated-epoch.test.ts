@@ -1,4 +1,7 @@
-/** Two starts from one backup use the same leader epochs for different records. The first start's uploads never replace the second's. */
+/**
+ * Two restores from one backup use the same leader epochs for different records. The uploads after the first restore must never replace the
+ * records written after the second.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deleteRecords, incrementalAlterConfigs } from '@ottla/client/admin'
@@ -47,9 +50,9 @@ async function assertNewRecords(w: Fixture, count: number): Promise<void> {
 }
 
 for (const replicas of [[2], [2, 3]]) {
-  // The second history is shorter or longer than the first.
+  // The log after the second restore is either shorter or longer than the log after the first.
   for (const count of [3, 8]) {
-    test(`a backup that predates tiering, ${count} new records and a restart: replicas ${replicas}`, async () => {
+    test(`${count} records written after restoring a pre-tiering backup survive a restart (replicas ${replicas})`, async () => {
       await using w = await tieredFixture({ replicas, configs: { 'remote.storage.enable': 'false' } })
       const restoreCluster = await backUp(w)
       await restoreCluster()
@@ -64,7 +67,7 @@ for (const replicas of [[2], [2, 3]]) {
     })
   }
 
-  test(`a restore and a restart during an outage of the object store: replicas ${replicas}`, async () => {
+  test(`records written after a restore survive a leader restart during an object store outage (replicas ${replicas})`, async () => {
     await using w = await tieredFixture({ replicas })
     const restoreCluster = await backUp(w)
     const produceDuringOutage = async (count: number, name: string): Promise<void> => {
@@ -81,7 +84,7 @@ for (const replicas of [[2], [2, 3]]) {
   })
 }
 
-test('a restore during an outage keeps its new records, although the manifest starts after them', async () => {
+test('records written after a restore during an object store outage survive, although the manifest starts after them', async () => {
   await using w = await tieredFixture({ replicas: [2] })
   const { cluster, client } = w
   const restoreCluster = await backUp(w)
@@ -100,7 +103,7 @@ test('a restore during an outage keeps its new records, although the manifest st
 })
 
 for (const count of [0, 3]) {
-  test(`a log that ends before the manifest starts is saved only if it has newer records: ${count} new records`, async () => {
+  test(`a copy of a log that ends before the manifest starts is saved only if it has newer records (${count} new)`, async () => {
     await using w = await tieredFixture({ replicas: [2], configs: { 'remote.storage.enable': 'false' } })
     const restoreCluster = await backUp(w)
     await restoreCluster()

@@ -1,4 +1,7 @@
-/** Ways in which a log that lacks uploaded records becomes the leader's. In each, it is compared with the manifest before it serves. */
+/**
+ * Tests the ways in which a replica that lacks uploaded records can become leader. In each case it must compare its log with the manifest
+ * before it serves clients.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
@@ -33,9 +36,10 @@ async function electStaleReplica(w: Fixture, meanwhile?: () => Promise<unknown>)
   await time.run(5000)
 }
 
-// A broker whose watch was compacted gets many changes in one image. The mocks leave out the images in between.
+// A broker whose watch was compacted receives many changes in one metadata image. The mocks simulate this by dropping the images in
+// between.
 for (const hasRead of [false, true]) {
-  test(`a former leader that has missed the epoch of another one${hasRead ? ', but has read its manifest' : ''}`, async (t) => {
+  test(`a re-elected leader serves the uploads of an epoch that it missed${hasRead ? ' (manifest read)' : ''}`, async (t) => {
     await using w = await tieredFixture({ replicas: [3, 2], settings: SETTINGS })
     const { cluster } = w
     await cluster.stopBroker(3)
@@ -56,7 +60,7 @@ for (const hasRead of [false, true]) {
   })
 }
 
-test('a replica that learns of tiering and of its election at once', async (t) => {
+test('a stale replica serves all uploaded records if it learns of tiering and of its election in one update', async (t) => {
   await using w = await tieredFixture({ replicas: [3, 2], configs: { 'remote.storage.enable': 'false' } })
   const { cluster } = w
   await w.put(2)
@@ -79,7 +83,7 @@ test('a replica that learns of tiering and of its election at once', async (t) =
   assert.deepEqual(await w.read(), numbers(9))
 })
 
-test('a former leader with an uncommitted tail that learns of tiering and of its election at once', async (t) => {
+test('a former leader with uncommitted records serves all uploads if it learns of tiering and its election together', async (t) => {
   await using w = await tieredFixture({
     replicas: [3, 2],
     settings: SETTINGS,
@@ -108,7 +112,7 @@ test('a former leader with an uncommitted tail that learns of tiering and of its
   assert.deepEqual(await w.read(), numbers(9))
 })
 
-test('the only replica, from a backup without records', async () => {
+test('a sole replica restored from an empty backup reports the end offset of the uploaded records', async () => {
   await using w = await tieredFixture({ replicas: [2] })
   const { cluster } = w
   const { time } = cluster
@@ -128,7 +132,7 @@ test('the only replica, from a backup without records', async () => {
   assert.equal((await time.until(listOffsets(w.client, [{ ...PLACE, at: 'end' }])))[0]!.offset, 9)
 })
 
-test('a former leader that has never taken over the manifest, and read it before the uploads of another one', async (t) => {
+test('a re-elected leader that read an older manifest and never took it over reports the uploaded end offset', async (t) => {
   await using w = await tieredFixture({
     replicas: [3, 2],
     settings: SETTINGS,
@@ -164,7 +168,7 @@ test('a former leader that has never taken over the manifest, and read it before
   assert.equal((await time.until(listOffsets(w.client, [{ ...PLACE, at: 'end' }])))[0]!.offset, 9)
 })
 
-test('a replica that learns of its election and of the removal of all other replicas at once', async (t) => {
+test('a stale replica appends after the uploaded records if one update makes it the leader and the sole replica', async (t) => {
   await using w = await tieredFixture({ replicas: [3, 2], settings: SETTINGS })
   const { cluster, client } = w
   const { time } = cluster
@@ -183,7 +187,7 @@ test('a replica that learns of its election and of the removal of all other repl
   assert.deepEqual(await w.read(), [...numbers(9), '10'])
 })
 
-test('a leader from a backup that predates tiering keeps its new records when tiering is enabled again', async () => {
+test('a leader restored from a pre-tiering backup keeps its new records when tiering is enabled again', async () => {
   await using w = await tieredFixture({ replicas: [2], configs: { 'remote.storage.enable': 'false' } })
   const { cluster } = w
   const { time } = cluster
@@ -192,7 +196,7 @@ test('a leader from a backup that predates tiering keeps its new records when ti
   const disks = new Map(cluster.ids.map((id) => [id, copyOf(cluster.disk(id), DATA_DIRECTORY)]))
   const restoreMetadata = cluster.snapshotMetadata()
   const changes = [{ name: 'remote.storage.enable', operation: 'set', value: 'true' }] as const
-  // Both starts from the backup have the same leader epoch.
+  // Both restores from the backup use the same leader epoch.
   for (const name of ['old', 'new']) {
     for (const [id, copy] of disks) {
       cluster.crashBroker(id, { power: false })
@@ -208,7 +212,7 @@ test('a leader from a backup that predates tiering keeps its new records when ti
   assert.deepEqual(await w.read(), ['0', '1', 'new5', 'new6', 'new7'])
 })
 
-test('a new replica waits while the manifest is lost, so that it has the epochs of the uploaded records', async () => {
+test('a new replica stays out of the ISR while the manifest with the epochs of the uploaded records is missing', async () => {
   await using w = await tieredFixture({ replicas: [3], settings: SETTINGS })
   const { cluster, client } = w
   const { time } = cluster
@@ -226,7 +230,7 @@ test('a new replica waits while the manifest is lost, so that it has the epochs 
   assert.deepEqual(await w.read(), numbers(9))
 })
 
-test('a new replica that leads before its first fetch response keeps the start offset that DeleteRecords has set', async () => {
+test('a new replica that is elected before its first fetch response keeps the log start offset that DeleteRecords set', async () => {
   await using w = await tieredFixture({ replicas: [3], configs: { 'local.retention.ms': '100' } })
   const { cluster, client } = w
   const { time } = cluster
@@ -234,7 +238,7 @@ test('a new replica that leads before its first fetch response keeps the start o
   // The new replica has nothing to fetch, so its first fetch waits.
   w.held(3).log.roll()
   await time.untilTrue(() => w.held(3).log.logStartOffset === 7)
-  // The manifest lists the deleted records until the leader's next run.
+  // The manifest lists the deleted records until the leader's periodic task runs again.
   await time.until(deleteRecords(client, [{ ...PLACE, beforeOffset: 2 }]))
   await time.until(alterPartitionReassignments(client, [{ ...PLACE, replicas: [2] }]))
   await time.run(6000)
@@ -246,7 +250,7 @@ test('a replica that has lost the start offset in a crash learns it again before
   await using w = await tieredFixture({
     replicas: [3],
     configs: { 'local.retention.ms': '100' },
-    // The manifest lists the deleted records until the leader's next run.
+    // The manifest lists the deleted records until the leader's periodic task runs again.
     settings: { 'remote.log.manager.task.interval.ms': '30000' },
   })
   const { cluster, client } = w
@@ -281,7 +285,7 @@ test('a new replica whose log is reopened learns the start offset again, althoug
   await time.until(deleteRecords(client, [{ ...PLACE, beforeOffset: 2 }]))
   await time.until(alterPartitionReassignments(client, [{ ...PLACE, replicas: [3, 2] }]))
   await time.untilTrue(() => w.held(2)?.logEndOffset === 7)
-  // No fetch is sent while the only followed partition is offline, so the leader's session still has it.
+  // The follower sends no fetch while its only partition is offline, so the partition stays in the leader's fetch session.
   const failed = w.held(2)
   cluster.disk(2).failNext({ operation: 'open', code: 'EMFILE' })
   assert.throws(() => failed.log.roll())

@@ -11,7 +11,7 @@ import {
 } from '@ottla/client/admin'
 import { manifestIn, numbers, PLACE, TIERED, TOPIC, tieredFixture } from './testing/tiered-fixture.ts'
 
-test('a checkpoint written before a new replica knows the log start offset hides no records later', async () => {
+test('a checkpoint written before a new replica knows the log start offset does not hide records later', async () => {
   await using w = await tieredFixture({ replicas: [1], settings: { 'log.flush.offset.checkpoint.interval.ms': '1' } })
   const { cluster } = w
   await w.put(5)
@@ -47,7 +47,7 @@ test('a leader that lost its disk knows the log start offset, even if the object
   assert.deepEqual(await w.read(), numbers(9))
 })
 
-test('a leader that lost its disk finds the log start offset even if a full store deleted expired records before the manifest update', async () => {
+test('a leader that lost its disk finds the log start offset, even if a full store has a manifest that lists expired records', async () => {
   await using w = await tieredFixture({ replicas: [1], configs: { 'unclean.leader.election.enable': 'true' } })
   const { cluster } = w
   await w.put(10)
@@ -81,7 +81,7 @@ test('leaders without a start offset checkpoint do not report their local start 
   assert.deepEqual(await w.read(), numbers(10))
 })
 
-test('if restored metadata reuses leader epochs, the partition gets a higher epoch than the object store has', async () => {
+test('if restored metadata reuses leader epochs, the partition gets a higher epoch than any in the object store', async () => {
   await using w = await tieredFixture({ replicas: [1, 2] })
   const { cluster } = w
   const { time } = cluster
@@ -126,7 +126,7 @@ test('a topic recreated while a broker is down does not inherit the old log star
   )
 })
 
-test('a leader that has missed a deletion starts where the bucket does once its own older segments are gone', async () => {
+test('a leader that missed a deletion adopts the start offset of the object store once its own older segments are deleted', async () => {
   await using w = await tieredFixture({ replicas: [1, 2], configs: { 'local.retention.bytes': '100000' } })
   const { cluster, client } = w
   const { time } = cluster
@@ -162,7 +162,7 @@ test('a new leader that is still reading the manifest when tiering is disabled l
   assert.deepEqual(errors, [])
 })
 
-test('replicas that do not know the log start offset report their logs after a crash, so that one is elected', async () => {
+test('after a crash, replicas that do not know the log start offset still report their logs, so that a leader is elected', async () => {
   const settings = { 'log.flush.offset.checkpoint.interval.ms': '3600000' }
   await using w = await tieredFixture({ replicas: [1, 2, 3], settings })
   const { cluster } = w
@@ -215,7 +215,7 @@ function alter({ cluster, client }: Awaited<ReturnType<typeof tieredFixture>>, v
   return cluster.time.until(incrementalAlterConfigs(client, [{ resource: { type: 'topic', name: TOPIC }, changes }]))
 }
 
-test('a crash leaves no gap where retention was removing a segment while tiering was enabled', async () => {
+test('a crash leaves no gap in the log if retention was deleting a segment at the moment tiering was enabled', async () => {
   await using w = await tieredFixture({ replicas: [1], configs: UNTIERED, settings: NO_PERIODIC_CHECKPOINT })
   const { cluster } = w
   await w.put(10)
@@ -236,7 +236,7 @@ test('a crash leaves no gap where retention was removing a segment while tiering
   assert.deepEqual(await w.read(), numbers(10).slice(1))
 })
 
-test('a replica that was down while tiering was enabled finds no gap where its own retention had deleted more', async () => {
+test('a replica that was down while tiering was enabled has no gap, even if its own retention had deleted more', async () => {
   await using w = await tieredFixture({ replicas: [1, 2], configs: UNTIERED, settings: NO_PERIODIC_CHECKPOINT })
   const { cluster } = w
   const { time } = cluster
@@ -263,7 +263,7 @@ test('a replica that was down while tiering was enabled finds no gap where its o
   await cluster.startBroker(1)
 })
 
-test('a replica that crashes right after it began to copy an untiered log knows its start when the topic is tiered', async () => {
+test('a new replica of an untiered log that crashes immediately knows the log start offset once the topic is tiered', async () => {
   await using w = await tieredFixture({ replicas: [1, 2], configs: UNTIERED, settings: NO_PERIODIC_CHECKPOINT })
   const { cluster } = w
   await w.put(2)

@@ -42,7 +42,7 @@ test('a new replica fetches only the leader’s local log, and later serves the 
   assert.deepEqual(await w.objects(), numbers(24).map(Number))
 })
 
-test('successive leaders upload each record once', async () => {
+test('each record is uploaded only once across leader changes', async () => {
   await using w = await tieredFixture({ replicas: [1, 2, 3] })
   const { cluster } = w
   for (const id of [1, 2, 3]) {
@@ -84,7 +84,7 @@ const named = (name: string, from: number, to: number) =>
     .slice(from)
     .map((number) => name + number)
 
-test('after an unclean election the partition continues after the uploaded records', async () => {
+test('after an unclean election, new records are appended after the uploaded records', async () => {
   await using w = await tieredFixture({ replicas: [1, 2] })
   await electUncleanly(w, { isStoreDown: false })
   await w.put(2, 'new')
@@ -94,7 +94,7 @@ test('after an unclean election the partition continues after the uploaded recor
   assert.deepEqual(await w.read(), [...numbers(4), ...named('old', 4, 9), ...named('new', 10, 12)])
 })
 
-test('uploaded records that an unclean leader has replaced during an outage of the store are quarantined, and can be read', async () => {
+test('uploaded records that an unclean leader overwrote during an object store outage are quarantined and remain readable', async () => {
   await using w = await tieredFixture({ replicas: [1, 2] })
   const { cluster, client } = w
   const { time } = cluster
@@ -112,7 +112,7 @@ test('uploaded records that an unclean leader has replaced during an outage of t
   assert.deepEqual(await w.read(), expected)
   const error = cluster.logger(2).lines.find(({ message }) => message.includes('They are quarantined'))!
   assert.deepEqual([error.fields['firstOffset'], error.fields['endOffset']], [4, 9])
-  // The procedure of docs/operate/disaster-recovery.md.
+  // This follows the procedure in docs/operate/disaster-recovery.md.
   await time.until(createTopics(client, [{ name: 'recovered', assignments: [[1]], configs: TIERED }]))
   await time.run(3000)
   const bucket = new Bucket(cluster)
@@ -147,7 +147,7 @@ test('an unclean leader keeps the records that it has acknowledged below the sta
   assert.deepEqual(await acknowledged(), named('new', 10, 13))
 })
 
-test('a cluster that is restored from a backup continues after the uploaded records, even if a producer is waiting', async () => {
+test('a cluster restored from a backup appends after the uploaded records, even if a producer is already waiting', async () => {
   await using w = await tieredFixture({ replicas: [1, 2, 3] })
   const { cluster } = w
   await w.put(4)
@@ -171,7 +171,7 @@ test('a cluster that is restored from a backup continues after the uploaded reco
   assert.deepEqual(await w.read(), [...numbers(9), '10'])
 })
 
-test('if all disks of a partition are lost, the uploaded records survive, and the partition continues after them', async () => {
+test('if all disks of a partition are lost, the uploaded records survive and new records are appended after them', async () => {
   await using w = await tieredFixture({ replicas: [1, 2] })
   const { cluster } = w
   await w.put(10)
@@ -189,7 +189,7 @@ test('if all disks of a partition are lost, the uploaded records survive, and th
   assert.deepEqual(await w.read(), ['0', '1', '2', '3', '4', '5', '6', '7', '8', '10', '11', '12', '13', '14'])
 })
 
-test('the objects of a topic deleted during an object store outage are removed later, by any controller', async () => {
+test('the objects of a topic deleted during an object store outage are removed later, whichever broker is controller', async () => {
   await using w = await tieredFixture({ replicas: [1, 2, 3] })
   const { cluster } = w
   await w.put(5)
@@ -240,7 +240,7 @@ test('producers whose batches are being uploaded when their broker stops are red
   assert.deepEqual([...new Set(await cluster.time.until(Promise.all(answers)))], ['NOT_LEADER_OR_FOLLOWER'])
 })
 
-test('an upload that ends after the sweep of its deleted topic is deleted by the next sweep', async () => {
+test('an object whose upload completes after its deleted topic was swept is removed by the next sweep', async () => {
   await using w = await tieredFixture({ replicas: [1] })
   const { cluster } = w
   await w.put(2)

@@ -1,4 +1,4 @@
-/** The topics of a simulation, by the guarantees for their records, and the settings of its brokers. */
+/** The topics of a simulation, grouped by the guarantees for their records, and the settings of its brokers. */
 import { TRANSACTION_TOPIC } from '@ottla/broker/testing/internals.ts'
 import type { NewTopic } from '@ottla/client/admin'
 import { RETENTION_MS, SEGMENT_BYTES } from './workloads/expiring-records.ts'
@@ -6,37 +6,37 @@ import { DELETE_RETENTION_MS } from './workloads/newest-values.ts'
 import { DELIVERIES_MAX } from './workloads/queue-history.ts'
 import type { Place } from './workloads/workload.ts'
 
-/** All records have acks=all: readers see exactly the records that are left. */
+/** A topic whose records all use acks=all, so readers see exactly the records of the final log. */
 export const STRICT = 'strict'
-/** Some records have acks=1: they can be lost, even after a reader has seen them. */
+/** A topic where some records use acks=1. These can be lost, even after a reader has seen them. */
 export const MIXED = 'mixed'
-/** All records have acks=all and a key: the newest record of each key stays. */
+/** A compacted topic whose records all use acks=all and have a key. The latest record of each key must survive. */
 export const COMPACTED = 'compacted'
-/** All records have acks=all: the oldest are deleted by size and by DeleteRecords. */
+/** A topic whose records all use acks=all. The oldest are deleted by size-based retention and by DeleteRecords. */
 export const BOUNDED = 'bounded'
-/** Compacted often, and tombstones are removed soon. */
+/** A topic that is compacted often, and whose tombstones are removed quickly. */
 export const NEWEST = 'newest'
-/** Receives a few records occasionally, which expire soon. */
+/** A topic that occasionally receives a few records, which expire quickly. */
 export const EXPIRING = 'expiring'
-/** Receives large records, and retains few of them. */
+/** A topic that receives large records, and retains only a few of them. */
 export const LARGE = 'large'
-/** Has `write.caching`: a record is acknowledged when enough replicas have it in their page caches. */
+/** A topic with `write.caching`: a record is acknowledged when enough replicas have it in their page caches. */
 export const CACHED = 'cached'
-/** Receives only transactional records. */
+/** A topic that receives only transactional records. */
 export const TRANSACTED = 'transacted'
-/** Receives back-to-back transactions. */
+/** A topic that receives back-to-back transactions. */
 export const STREAMED = 'streamed'
-/** The same with `write.caching`. */
+/** Like `STREAMED`, but with `write.caching`. */
 export const STREAMED_CACHED = 'streamed-cached'
-/** Receives transactional copies of the committed records of `transacted`. */
+/** A topic that receives transactional copies of the committed records of `transacted`. */
 export const COPIED = 'copied'
-/** Receives copies of the records of `bounded`, unless they are deleted first. */
+/** A topic that receives copies of the records of `bounded`, unless they are deleted first. */
 export const REMAINS = 'remains'
-/** Receives records continuously. */
+/** A topic that receives records continuously. */
 export const BUSY = 'busy'
-/** Receives records from a client that pipelines its requests. Always diskless. */
+/** A topic that receives records from a client that pipelines its requests. It is always diskless. */
 export const PIPELINED = 'pipelined'
-/** Is written and queried by pipelined requests of one connection. All records have acks=all. */
+/** A topic that is written and queried by pipelined requests on one connection. All records use acks=all. */
 export const OBSERVED = 'observed'
 
 export const STRICT_PLACES: readonly Place[] = [0, 1].map((partition) => ({ topic: STRICT, partition }))
@@ -120,14 +120,14 @@ export function disklessSettings(mergeIntervalMs: number): { readonly [name: str
     'object.store': 'file:///objects',
     'remote.log.manager.task.interval.ms': '1000',
     'diskless.merge.interval.ms': String(mergeIntervalMs),
-    // Keeps several uploads in flight while the object store is slow.
+    // The short interval keeps several uploads in flight while the object store is slow.
     'diskless.upload.interval.ms': '50',
   }
 }
 
 /**
- * The topics with these names, each with a replica on the first three brokers. `areAlone`: whether partitions of transactions have one
- * replica each.
+ * Returns the definitions of the named topics, each replicated to the first three brokers. With `areAlone`, the partitions that
+ * transactions write to have one replica each.
  */
 export function newTopics(
   configs: { readonly [name: string]: string },
@@ -158,7 +158,7 @@ export function newTopics(
   }))
 }
 
-/** The same topics and that of the transaction coordinator, with broker 1 as the leader of all partitions that it has. */
+/** Returns the same topics plus the transaction state topic, with broker 1 as the leader of every partition that it hosts. */
 export function ledByFirst(topics: readonly NewTopic[]): NewTopic[] {
   const coordinator = { name: TRANSACTION_TOPIC, assignments: [[1, 2, 3]], configs: { 'cleanup.policy': 'compact' } }
   return [...topics, coordinator].map((topic) => ({

@@ -57,7 +57,7 @@ test('when the last in-sync replica returns with an empty disk, an unclean elect
   assert.deepEqual(w.ends(1, 2, 3), [10, 10, 10])
 })
 
-test('a queue delivers records that reuse the offsets of lost ones, even if its consumers join only afterwards', async () => {
+test('a share group delivers records that reuse the offsets of lost records, even if its consumers join only afterwards', async () => {
   await using w = await fixture({ replicas: [1, 2] })
   const { cluster, client } = w
   const { time } = cluster
@@ -141,12 +141,12 @@ test('if the other replicas do not return, the unclean election happens after a 
 })
 
 for (const [promise, isDead, leader, end] of [
-  ['a leader whose log has failed leads again if the log is soon open, as it has the most', false, 1, 30],
+  ['a leader whose log failed is re-elected if the log reopens quickly, because it has the most records', false, 1, 30],
   ['a leader whose disk stays broken is replaced after a session timeout', true, 2, 6],
 ] as const) {
   test(promise, async () => {
     const configs = { 'unclean.leader.election.enable': 'true' }
-    // With a journal the log syncs its own files later.
+    // With a journal, the log fsyncs its own files later.
     await using w = await fixture({ replicas: [1, 2], configs, settings: { 'log.journal': 'false' } })
     const { cluster } = w
     await w.put(5)

@@ -1,4 +1,4 @@
-/** Brokers crash, and one of them has lost synced records without a trace. */
+/** Tests recovery after all brokers crash and one of them has silently lost fsynced records. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createTopics, electLeaders, updateFeatures } from '@ottla/client/admin'
@@ -12,13 +12,13 @@ const RECORDS = 10
 const TIMEOUT_MS = 60_000
 const SETTINGS = {
   'unclean.recovery.timeout.ms': `${TIMEOUT_MS}`,
-  // The recovery checkpoint would reveal the loss, and the journal would repair it.
+  // Disable the recovery checkpoint, which would reveal the loss, and the journal, which would repair it.
   'log.flush.offset.checkpoint.interval.ms': '3600000',
   'replica.high.watermark.checkpoint.interval.ms': '3600000',
   'log.journal': 'false',
 }
 
-/** All three brokers had all records and have lost power together. Broker 3 has lost a segment, by default its only one. */
+/** Starts three brokers that all have every record and then lose power together. Broker 3 also loses a segment, by default its only one. */
 async function crashed({ minInSync = 2, usesElr = true, lostOfSeveral = -1 } = {}) {
   const cluster = await SimulatedCluster.start({ seed: 'unclean recovery', settings: SETTINGS })
   const { time } = cluster
@@ -34,7 +34,7 @@ async function crashed({ minInSync = 2, usesElr = true, lostOfSeveral = -1 } = {
   }
   await time.until(Promise.resolve(producer[Symbol.asyncDispose]()))
   if (lostOfSeveral >= 0) {
-    // The hole is below the recovery checkpoint.
+    // A clean restart moves the recovery checkpoint above the segment that will be lost.
     await cluster.stopBroker(3)
     await cluster.startBroker(3)
     await time.run(1_000)
@@ -49,7 +49,7 @@ async function crashed({ minInSync = 2, usesElr = true, lostOfSeveral = -1 } = {
     cluster,
     client,
     state,
-    /** The log ends once all replicas are in sync. */
+    /** Waits until all replicas are in sync, and returns their log end offsets. */
     async ends(): Promise<number[]> {
       await time.untilTrue(() => state().isr.length === 3)
       return cluster.ids.map(endOf)
@@ -67,7 +67,7 @@ for (const options of [{ minInSync: 2 }, { minInSync: 1 }, { usesElr: false }]) 
     [1, 3, 2],
     [1, 2, 3],
   ]) {
-    test(`no record is lost, and a leader is elected promptly: ${JSON.stringify(options)}, in the order ${order}`, async () => {
+    test(`elects a leader promptly and loses no record with restart order ${order}: ${JSON.stringify(options)}`, async () => {
       await using w = await crashed(options)
       for (const id of order) await w.cluster.startBroker(id)
       await w.cluster.time.run(500)
@@ -89,7 +89,7 @@ for (const options of [{ minInSync: 2 }, { minInSync: 1 }, { usesElr: false }]) 
   })
 }
 
-test('the damaged replica waits for the other candidates, also across a controller failover', async () => {
+test('a damaged replica is not elected before the other candidates return, even across a controller failover', async () => {
   await using w = await crashed()
   const { cluster } = w
   await cluster.startBroker(3)
@@ -102,7 +102,7 @@ test('the damaged replica waits for the other candidates, also across a controll
   assert.deepEqual(await w.ends(), [RECORDS, RECORDS, RECORDS])
 })
 
-test('after the timeout the best live replica leads', async () => {
+test('the live replica with the best log is elected after the unclean recovery timeout', async () => {
   await using w = await crashed()
   const { cluster } = w
   for (const id of [1, 3]) await cluster.startBroker(id)
@@ -112,7 +112,7 @@ test('after the timeout the best live replica leads', async () => {
   assert.equal(w.state().leader, 1)
 })
 
-test('the wait for a live candidate that cannot read its log is logged once', async () => {
+test('the controller logs one warning while it waits for a live candidate that cannot read its log', async () => {
   await using w = await crashed()
   const { cluster } = w
   cluster.failReads(2, /t-0\/.*\.log/)
@@ -124,7 +124,7 @@ test('the wait for a live candidate that cannot read its log is logged once', as
   assert.match(JSON.stringify(warnings), /broker 2 has an offline log/)
 })
 
-test('an operator can end the wait with an unclean election', async () => {
+test('an operator can end the wait for missing candidates with an unclean election', async () => {
   await using w = await crashed()
   const { cluster } = w
   for (const id of [1, 3]) await cluster.startBroker(id)
@@ -134,7 +134,7 @@ test('an operator can end the wait with an unclean election', async () => {
 })
 
 for (const lostOfSeveral of [0, 4]) {
-  test(`a replica that has lost the segment at offset ${lostOfSeveral} of several copies it before it leads`, async () => {
+  test(`a replica that lost one of its segments (offset ${lostOfSeveral}) replicates it again before it leads`, async () => {
     await using w = await crashed({ lostOfSeveral })
     const { time, ids } = w.cluster
     await time.until(Promise.all(ids.map((id) => w.cluster.launchBroker(id))))

@@ -77,7 +77,7 @@ class Fixture implements AsyncDisposable {
     return created!.error
   }
 
-  /** Sets the level directly, which no command allows. */
+  /** Sets the metadata level directly in the store, which no command allows. */
   async force(level: number): Promise<void> {
     const { levels, epoch } = this.cluster.image.features
     const value = encodeFeatures(new Map([...levels, [FEATURE, level]]))
@@ -127,14 +127,14 @@ test('a rolling upgrade keeps the metadata level until all brokers are upgraded,
   await w.nothingIsLost()
 })
 
-test('a downgrade by one version works as long as the level was not raised', async () => {
+test('a downgrade by one version succeeds as long as the metadata level was not raised', async () => {
   await using w = await Fixture.start('previous')
   for (const id of [1, 2, 3]) await w.restart(id, 'current')
   for (const id of [3, 1, 2]) await w.restart(id, 'previous')
   await w.nothingIsLost()
 })
 
-test('a stopped broker of the previous version prevents a higher level, with which it could not start', async () => {
+test('the metadata level cannot be raised while a stopped broker of the previous version is registered', async () => {
   await using w = await Fixture.start('previous')
   await w.restart(1, 'current')
   await w.restart(2, 'current')
@@ -146,14 +146,14 @@ test('a stopped broker of the previous version prevents a higher level, with whi
   await w.nothingIsLost()
 })
 
-test('the registration of a new version is ignored once the previous version replaces it', async () => {
+test('a broker’s registration with the new version is ignored once the broker registers again with the previous version', async () => {
   await using w = await Fixture.start('previous')
   for (const id of [1, 2, 3]) await w.restart(id, 'current')
   await w.restart(2, 'previous')
   await assert.rejects(w.raise(), { error: 'INVALID_UPDATE_VERSION', message: /broker 2 supports only 1 to 3/ })
 })
 
-test('a new cluster starts at the latest level, and a broker that does not support it does not start', async () => {
+test('a new cluster starts at the latest metadata level, and a broker that does not support that level fails to start', async () => {
   await using w = await Fixture.start('current')
   assert.equal(w.level, NOW)
   await w.cluster.stopBroker(3)
@@ -169,13 +169,13 @@ test('links cannot be created until the metadata level guarantees that all broke
   await using w = await Fixture.start('current')
   await w.force(2)
   await w.cluster.time.untilTrue(() => w.level === 2)
-  // Such a broker would let producers write to the mirrors of a link.
+  // A broker of the previous version would let producers write to the mirror topics of a link.
   assert.match(String(await w.link()), /cluster features --set ottla\.metadata=3/)
   await w.raise()
   assert.equal(await w.link(), null)
 })
 
-test('brokers stop, and do not start again, if the level is higher than they support', async () => {
+test('brokers shut down and fail to restart if the metadata level is higher than they support', async () => {
   await using w = await Fixture.start('current')
   await w.force(NOW + 1)
   await w.cluster.time.untilTrue(() => w.cluster.ids.every((id) => !w.cluster.isRunning(id)))

@@ -7,7 +7,7 @@ import { SimulatedCluster } from './cluster.ts'
 const TOPIC = 't'
 const RECORDS = 20
 
-test('with write.caching, records that are left on one disk after a power failure and a kill are not lost', async () => {
+test('with write.caching, records survive if only one broker still has them after a power failure and a kill', async () => {
   await using cluster = await SimulatedCluster.start({ seed: 'write caching' })
   const client = await cluster.client()
   const configs = { 'min.insync.replicas': '2', 'write.caching': 'true' }

@@ -36,7 +36,7 @@ export function committedIn(bytes: Buffer, place: Place): CommittedLog {
       open.set(producerId, [...records, ...recordsOf(batch, place)])
       continue
     }
-    // Compaction has removed the marker, and kept its batch. That ends the transaction, and hides none of its records.
+    // An empty control batch means that compaction has removed the marker. The batch still ends the transaction, and aborts no records.
     const marker = readBatchHeader(batch, 0).recordCount === 0 ? null : readControlRecord(batch)
     if (marker !== null && marker.kind !== 'end-transaction') continue
     if (marker === null || marker.commit) committed.push(...records)

@@ -6,7 +6,7 @@ import { checkCompacted } from './compacted.ts'
 
 const PLACE = { topic: 't', partition: 0 }
 
-/** Record `n` of one producer, with this key, acknowledged at its offset. */
+/** Returns record `n` of a single producer, with the given key, acknowledged at its offset. */
 function sent(number: number, key: string, offset: number | null = number): Sent {
   const value = `v${number}`
   return { ...PLACE, producer: 'p', number, value, key, acks: 'all', offset, error: null }
@@ -35,7 +35,7 @@ test('accepts a missing older record of a key, whether or not a reader saw it', 
   )
 })
 
-test('a reader may miss records that its replica has compacted, but not their successors', () => {
+test('allows a reader to miss compacted records, but not the newer records that replaced them', () => {
   const left = [seen(0, 'a'), seen(1, 'b'), seen(2, 'a')]
   assert.deepEqual(kinds(left, ALL, reading([seen(1, 'b'), seen(2, 'a')], 3)), [])
   assert.deepEqual(kinds(left, ALL, reading([seen(1, 'b')], 3)), ['unseen'])
@@ -50,7 +50,7 @@ test('reports a missing latest record of a key, even if only a reader saw it', (
   assert.deepEqual(kinds([seen(0, 'a'), seen(1, 'b')], unknown, saw), ['compaction loss'])
 })
 
-test('moved, duplicated, reordered and unknown records are reported', () => {
+test('reports moved, duplicated, reordered and unknown records', () => {
   assert.deepEqual(kinds([seen(1, 'b'), seen(3, 'a', 'v2')], ALL), ['moved'])
   const open = [sent(0, 'a', null), sent(1, 'b', null)]
   assert.deepEqual(kinds([seen(0, 'a', 'v0'), seen(1, 'a', 'v0')], open), ['duplicate'])
@@ -58,7 +58,7 @@ test('moved, duplicated, reordered and unknown records are reported', () => {
   assert.deepEqual(kinds([seen(0, 'a'), seen(1, 'b', 'x')], open), ['unknown'])
 })
 
-test('a reader that skips remaining records, goes back, reads other records or stops early is reported', () => {
+test('reports a reader that skips retained records, rewinds, reads records that are not in the log, or stops early', () => {
   const left = [seen(1, 'b'), seen(2, 'a')]
   assert.deepEqual(kinds(left, ALL, reading([seen(2, 'a')], 3)), ['unseen'])
   assert.deepEqual(kinds(left, ALL, reading([...left, seen(1, 'b')], 3)), ['poll back'])

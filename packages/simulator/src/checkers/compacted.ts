@@ -31,29 +31,36 @@ function lost(log: FinalLog, sent: readonly Sent[], readings: readonly Reading[]
   }
   const left = new Map(log.records.map(({ offset, value }) => [offset, value]))
   return [...newest].flatMap(([key, { offset, value }]) => {
-    return left.get(offset) === value ? [] : [`compaction loss: the newest record of "${key}", at ${offset}, is gone`]
+    return left.get(offset) === value
+      ? []
+      : [`compaction loss: the latest record of key "${key}", at offset ${offset}, is missing`]
   })
 }
 
-/** Every record that is left was sent, occurs once, has the acknowledged offset, and is in its producer's order. */
+/** Checks that every retained record was sent, occurs once, has the acknowledged offset, and is in its producer's order. */
 function misplaced({ records }: FinalLog, sent: readonly Sent[]): string[] {
   const byValue = new Map(sent.map((one) => [one.value, one]))
   const last = new Map<string, number>()
   return records.flatMap(({ offset, value, key }) => {
     const one = byValue.get(value)
-    if (one === undefined || one.key !== (key ?? null)) return [`unknown: nobody sent what is at ${offset}`]
-    if (one.offset !== null && one.offset !== offset) return [`moved: acknowledged at ${one.offset}, is at ${offset}`]
+    if (one === undefined || one.key !== (key ?? null))
+      return [`unknown: no producer sent the record at offset ${offset}`]
+    if (one.offset !== null && one.offset !== offset)
+      return [`moved: a record was acknowledged at offset ${one.offset} but is stored at ${offset}`]
     const before = last.get(one.producer) ?? -1
     last.set(one.producer, one.number)
-    if (one.number === before) return [`duplicate: ${one.producer} ${one.number} is there again at ${offset}`]
-    return one.number < before ? [`reordered: ${one.producer} ${one.number} is behind ${before}, at ${offset}`] : []
+    if (one.number === before)
+      return [`duplicate: record ${one.number} of ${one.producer} occurs again at offset ${offset}`]
+    return one.number < before
+      ? [`reordered: record ${one.number} of ${one.producer} follows record ${before}, at offset ${offset}`]
+      : []
   })
 }
 
 function misread(log: FinalLog, { consumer, records, error, position }: Reading): string[] {
   if (error !== null) return [`ended: ${consumer}: ${error.message}`]
   const back = records.find(({ offset }, i) => i > 0 && offset <= records[i - 1]!.offset)
-  if (back !== undefined) return [`poll back: ${consumer} read ${back.offset} again`]
+  if (back !== undefined) return [`poll back: ${consumer} read offset ${back.offset} again`]
   const read = new Map(records.map(({ offset, value }) => [offset, value]))
   const passed = log.records.filter(({ offset }) => offset < position())
   const newest = new Map(passed.map(({ key, offset }) => [key, offset]))
@@ -63,7 +70,7 @@ function misread(log: FinalLog, { consumer, records, error, position }: Reading)
   })
   return unlike.map(({ offset }) => {
     return read.has(offset)
-      ? `read ahead: ${consumer} read something else at ${offset}`
-      : `unseen: ${consumer} passed over ${offset}`
+      ? `read ahead: ${consumer} read a different record at offset ${offset}`
+      : `unseen: ${consumer} skipped offset ${offset}`
   })
 }

@@ -29,7 +29,7 @@ test('reports sessions that skip records or rewind, and records that no member r
   assert.deepEqual(kinds(session('a', [0, 1], { endedMs: 5 }), session('b', [3], { assignedMs: 6 })), ['unseen'])
 })
 
-test('a session that begins before the offset that was committed at its assignment is reported, but not for a later commit', () => {
+test('reports a session that starts before the offset committed at the time of its assignment, and ignores later commits', () => {
   const early = session('a', [0, 1, 2], { endedMs: 9, commits: [{ offset: 3, sentMs: 4, ackedMs: 5 }] })
   assert.deepEqual(kinds(early, session('b', [2, 3], { assignedMs: 10 })), ['committed-offset regression'])
   assert.deepEqual(kinds(early, session('b', [3], { assignedMs: 10 })), [])
@@ -43,11 +43,15 @@ test('reports a commit that is stored while another member owns the partition', 
   assert.deepEqual(kinds(zombie, session('b', [0, 1, 2, 3], { assignedMs: 10, endedMs: 12 })), [])
   assert.deepEqual(kinds(zombie, session('b', [2, 3], { assignedMs: 14 })), [])
   const heir = session('b', [0, 1, 2, 3], { assignedMs: 10, commits: [{ offset: 4, sentMs: 12, ackedMs: 13 }] })
-  assert.deepEqual(kinds(session('a', [0, 1]), heir), [], 'the first owner is cut off, and does not know yet')
+  assert.deepEqual(
+    kinds(session('a', [0, 1]), heir),
+    [],
+    'the previous owner is partitioned and does not know yet that it lost the assignment',
+  )
   const late = session('b', [0, 1, 2, 3], { assignedMs: 10, commits: [{ offset: 4, sentMs: 11, ackedMs: null }] })
-  assert.deepEqual(kinds(zombie, late), [], 'who was told late that it has the partition has it no more')
+  assert.deepEqual(kinds(zombie, late), [], 'a member that receives a stale assignment does not own the partition')
 })
 
-test('a member that read records that are not in the log is reported', () => {
+test('reports a member that read records that are not in the log', () => {
   assert.deepEqual(kinds(session('a', [0, 1, 2, 3, 4])), ['read ahead'])
 })

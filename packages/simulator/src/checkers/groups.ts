@@ -22,13 +22,13 @@ function skips(sessions: readonly GroupSession[]): string[] {
     const [before, next] = [records[at - 1]!.offset, records[at]!.offset]
     return [
       next > before
-        ? `poll skip: ${member} read ${next} after ${before}`
-        : `poll back: ${member} read ${next} after ${before}`,
+        ? `poll skip: ${member} read offset ${next} after ${before}`
+        : `poll back: ${member} read offset ${next} after ${before}`,
     ]
   })
 }
 
-/** A session begins at the last offset that was acknowledged to the group before the partition was assigned, or after it. */
+/** Checks that each session starts at or after the last commit that was acknowledged before the partition was assigned. */
 function regressions(sessions: readonly GroupSession[]): string[] {
   return sessions.flatMap(({ member, assignedMs, records }) => {
     const first = records[0]?.offset
@@ -38,7 +38,7 @@ function regressions(sessions: readonly GroupSession[]): string[] {
       .filter(({ ackedMs }) => ackedMs !== null && ackedMs < assignedMs)
     const committed = Math.max(0, ...before.map(({ offset }) => offset))
     return first < committed
-      ? [`committed-offset regression: ${member} began at ${first}, ${committed} was committed`]
+      ? [`committed-offset regression: ${member} started at offset ${first} although ${committed} was committed`]
       : []
   })
 }
@@ -61,7 +61,7 @@ function strangers(sessions: readonly GroupSession[]): string[] {
       )
       return owner === undefined
         ? []
-        : [`double owner: ${member} committed ${offset} while ${owner.member} had the partition`]
+        : [`double owner: ${member} committed offset ${offset} while ${owner.member} owned the partition`]
     }),
   )
 }
@@ -74,7 +74,9 @@ function wrong({ records }: FinalLog, sessions: readonly GroupSession[]): string
   const values = new Map(records.map(({ offset, value }) => [offset, value]))
   const found = sessions.flatMap((session) => {
     const one = session.records.find(({ offset, value }) => values.get(offset) !== value)
-    return one === undefined ? [] : [`read ahead: ${session.member} read at ${one.offset} what is not there`]
+    return one === undefined
+      ? []
+      : [`read ahead: ${session.member} read a record at offset ${one.offset} that is not in the log`]
   })
   return found.slice(0, TOLD_MAX)
 }
@@ -82,5 +84,7 @@ function wrong({ records }: FinalLog, sessions: readonly GroupSession[]): string
 function unread({ records }: FinalLog, sessions: readonly GroupSession[]): string[] {
   const read = new Set(sessions.flatMap((session) => session.records.map(({ offset }) => offset)))
   const missing = records.filter(({ offset }) => !read.has(offset))
-  return missing.length === 0 ? [] : [`unseen: no member read ${missing.length} records, first ${missing[0]!.offset}`]
+  return missing.length === 0
+    ? []
+    : [`unseen: ${missing.length} records were not read by any member, the first at offset ${missing[0]!.offset}`]
 }

@@ -37,14 +37,14 @@ test('accepts a record that occurs once at its acknowledged offset, and a record
   assert.deepEqual(checkProduced(logOf('p0', 'p2', 'p3'), all), [])
 })
 
-test('a record with acks=1 may be lost only by a power failure after its acknowledgement', () => {
+test('allows a record with acks=1 to be lost only if the power failed after its acknowledgement', () => {
   const all = [sent('p0', 0, { acks: 1, ackedMs: 10 }), sent('p1', 1, { acks: 1, ackedMs: 20 })]
   assert.deepEqual(checkWritten(logOf('p0'), all, 20), [])
   assert.deepEqual(kinds(checkWritten(logOf('p0'), all, 15)), ['lost'])
   assert.deepEqual(kinds(checkWritten(logOf(), all, 0)), ['lost', 'lost'])
 })
 
-test('lost, duplicated, moved, reordered and unknown records are reported', () => {
+test('reports lost, duplicated, moved, reordered and unknown records', () => {
   const all = [sent('p0', 0), sent('p1', 1)]
   assert.deepEqual(kinds(checkProduced(logOf('p0'), all)), ['lost'])
   assert.deepEqual(kinds(checkProduced(logOf('p0', 'p1', 'p1'), all)), ['duplicate'])
@@ -53,11 +53,11 @@ test('lost, duplicated, moved, reordered and unknown records are reported', () =
   assert.deepEqual(kinds(checkProduced(logOf('p0', 'p1', 'x'), all)), ['unknown'])
 })
 
-test('records that only the leader has acknowledged may be lost or duplicated', () => {
+test('allows records that only the leader acknowledged to be lost or duplicated', () => {
   assert.deepEqual(checkProduced(logOf('p1', 'p1'), [sent('p0', 0, { acks: 1 }), sent('p1', 0, { acks: 1 })]), [])
 })
 
-test('a reader that skips records, reads ahead or stops early is reported', () => {
+test('reports a reader that skips records, reads records that are not in the final log, or stops early', () => {
   const log = logOf('a', 'b')
   const [first, second] = log.records as [Seen, Seen]
   assert.deepEqual(checkConsumed(log, reading([first, second])), [])
@@ -69,7 +69,7 @@ test('a reader that skips records, reads ahead or stops early is reported', () =
   assert.deepEqual(kinds(checkConsumed(log, reading([first, second], new Error('no')))), ['ended'])
 })
 
-test('records with acks=all keep the offsets at which a reader saw them, even if other records are lost', () => {
+test('requires records with acks=all to stay at the offsets where a reader saw them, even if other records are lost', () => {
   const all = [sent('p0', null), sent('q0', 0, { acks: 1 })]
   const seen = reading([
     { offset: 0, value: 'q0' },

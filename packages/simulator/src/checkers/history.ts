@@ -18,10 +18,12 @@ export function checkProduced(log: FinalLog, sent: readonly Sent[]): string[] {
     .flatMap((one) => {
       const name = `"${one.value.slice(0, 20).trimEnd()}" of ${place}`
       const offsets = byValue.get(one.value) ?? []
-      if (offsets.length > 1) return [`duplicate: ${name} is at ${offsets.join(' and ')}`]
+      if (offsets.length > 1) return [`duplicate: ${name} is stored at offsets ${offsets.join(' and ')}`]
       if (one.offset === null) return []
-      if (offsets.length === 0) return [`lost: ${name} was acknowledged at ${one.offset} and is gone`]
-      return offsets[0] === one.offset ? [] : [`moved: ${name} was acknowledged at ${one.offset}, is at ${offsets[0]}`]
+      if (offsets.length === 0) return [`lost: ${name} was acknowledged at offset ${one.offset} but is not in the log`]
+      return offsets[0] === one.offset
+        ? []
+        : [`moved: ${name} was acknowledged at offset ${one.offset} but is stored at ${offsets[0]}`]
     })
   return [...anomalies.slice(0, TOLD_MAX), ...unknown(log, here), ...reordered(log, here)]
 }
@@ -40,15 +42,17 @@ export function checkWritten(log: FinalLog, sent: readonly Sent[], lostPowerMs: 
     .slice(0, TOLD_MAX)
     .map(
       ({ offset }) =>
-        `lost: ${log.topic}-${log.partition} at ${offset} was written, and is gone without a power failure`,
+        `lost: offset ${offset} of ${log.topic}-${log.partition} was written but is missing, without a power failure`,
     )
 }
 
-/** Records in the log that no producer has sent. */
+/** Reports records in the log that no producer has sent. */
 function unknown({ topic, partition, records }: FinalLog, sent: readonly Sent[]): string[] {
   const values = new Set(sent.map(({ value }) => value))
   const found = records.filter(({ value }) => !values.has(value))
-  return found.slice(0, TOLD_MAX).map(({ offset }) => `unknown: nobody sent ${topic}-${partition} at ${offset}`)
+  return found
+    .slice(0, TOLD_MAX)
+    .map(({ offset }) => `unknown: no producer sent the record of ${topic}-${partition} at offset ${offset}`)
 }
 
 function reordered({ topic, partition, records }: FinalLog, sent: readonly Sent[]): string[] {
@@ -59,7 +63,9 @@ function reordered({ topic, partition, records }: FinalLog, sent: readonly Sent[
     if (one === undefined) continue
     const before = last.get(one.producer) ?? -1
     if (one.number < before) {
-      return [`reordered: ${topic}-${partition} has ${one.producer} ${one.number} behind ${before}, at ${offset}`]
+      return [
+        `reordered: in ${topic}-${partition}, record ${one.number} of ${one.producer} follows record ${before}, at offset ${offset}`,
+      ]
     }
     last.set(one.producer, one.number)
   }
@@ -71,9 +77,9 @@ export function checkConsumed(log: FinalLog, reading: Reading): string[] {
   const name = `${reading.consumer} of ${log.topic}-${log.partition}`
   if (reading.error !== null) return [`ended: ${name}: ${reading.error.message}`]
   const skip = reading.records.findIndex(({ offset }, i) => offset !== i)
-  if (skip >= 0) return [`skip: ${name} read ${reading.records[skip]!.offset} where ${skip} was next`]
+  if (skip >= 0) return [`skip: ${name} read offset ${reading.records[skip]!.offset} instead of ${skip}`]
   const wrong = reading.records.findIndex(({ value }, i) => log.records[i]?.value !== value)
-  if (wrong >= 0) return [`read ahead: ${name} read at ${wrong} what is not there in the final log`]
+  if (wrong >= 0) return [`read ahead: ${name} read a record at offset ${wrong} that is not in the final log`]
   if (reading.records.length < log.records.length) {
     return [`unread: ${name} has read ${reading.records.length} of ${log.records.length} records`]
   }
@@ -90,5 +96,7 @@ export function checkSeen(log: FinalLog, reading: Reading, sent: readonly Sent[]
   const here = sent.filter(({ topic, partition }) => topic === log.topic && partition === log.partition)
   const safe = new Set(here.filter(({ acks }) => acks === 'all').map(({ value }) => value))
   const gone = reading.records.filter(({ offset, value }) => safe.has(value) && values.get(offset) !== value)
-  return gone.slice(0, TOLD_MAX).map(({ offset }) => `read ahead: ${name} read at ${offset} what is not there any more`)
+  return gone
+    .slice(0, TOLD_MAX)
+    .map(({ offset }) => `read ahead: ${name} read a record at offset ${offset} that is no longer in the log`)
 }

@@ -35,19 +35,19 @@ function anomaliesOf(looks: readonly Look[], elr: readonly number[] = []) {
   return anomalies
 }
 
-test('reports an in-sync replica that lacks a committed record once, even after its leader is gone', () => {
+test('reports an in-sync replica that lacks a committed record exactly once, even after its leader has stopped', () => {
   const committed: Look = [[1, 2], replica(1, { highWatermark: 5, syncedOffset: 7 })]
   const lacking: Look = [[2], replica(2, { highWatermark: 3, syncedOffset: 4 })]
   const told = ["not in sync: broker 2 of t-0's isr has synced 4 of 5"]
   assert.deepEqual(anomaliesOf([committed, lacking, lacking]), told)
 })
 
-test('an eligible leader replica without a committed record is reported', () => {
+test('reports an eligible leader replica that lacks a committed record', () => {
   const committed: Look = [[1], replica(1, { highWatermark: 5, syncedOffset: 7 }), replica(3, { syncedOffset: 0 })]
   assert.deepEqual(anomaliesOf([committed], [3]), ["not in sync: broker 3 of t-0's elr has synced 0 of 5"])
 })
 
-test('replicas that are out of sync, complete, or have a failed log are not reported', () => {
+test('does not report replicas that are out of sync, have all committed records, or have a failed log', () => {
   const leader = replica(1, { highWatermark: 5, syncedOffset: 5 })
   const fine = [replica(2, { highWatermark: 2, syncedOffset: 5 }), replica(3, { syncedOffset: 1 })]
   const failed = replica(2, { syncedOffset: 0, isOffline: true })

@@ -9,7 +9,7 @@ function imageWith(partition: Partial<PartitionImage>): Pick<MetadataImage, 'top
   return { topicsByName: new Map([['t', topic]]) } as unknown as Pick<MetadataImage, 'topicsByName'>
 }
 
-test('a problem that remains some seconds after all faults is reported once, with its partition', () => {
+test('reports a partition once if it is still unhealthy some seconds after all faults have ended', () => {
   for (const [partition, lack] of [
     [{ leader: -1 }, 'has no leader'],
     [{ isr: [1] }, 'is not in sync on broker 2'],

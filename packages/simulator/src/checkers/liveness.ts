@@ -4,12 +4,12 @@
  */
 import { isReassigned, type MetadataImage, type PartitionImage } from '@ottla/metadata'
 
-/** More than enough for sessions to expire, logs to open and followers to catch up. */
+/** The recovery deadline. It leaves ample time for sessions to expire, logs to open and followers to catch up. */
 export const RECOVERY_MS_MAX = 12_000
 
 export class Life {
   readonly #anomalies: string[]
-  /** The problems that exist now, by their description, with the time at which each began. */
+  /** The start time of each current problem, keyed by the problem's description. */
   #lacks = new Map<string, number>()
   readonly #told = new Set<string>()
 

@@ -47,9 +47,10 @@ export class LogLines {
     const event = COUNTED.get(line.message)
     if (event !== undefined) this.#events.count(event)
     const { recordsRead = 0, recordsKept = 0 } = line.fields as { recordsRead?: number; recordsKept?: number }
-    // Readers of the topic run during the whole simulation, so they run during this compaction too.
+    // The topic's readers run during the whole simulation, so this compaction ran concurrently with reads.
     if (event === 'compaction' && recordsKept < recordsRead) this.#events.count('compaction under read')
-    // No topic with transactions has an unclean election, and markers are durable with `write.caching`, too.
+    // A lost marker is always an anomaly: no topic with transactions has an unclean election, and markers are durable even with
+    // `write.caching`.
     if (line.message === LOST_MARKER) this.#anomalies.push(`lost marker: broker ${id}: ${JSON.stringify(line.fields)}`)
     const { topic, path } = line.fields
     if (String(path).includes('/committed/') && this.#strictTopics.includes(String(topic))) {

@@ -14,7 +14,7 @@ export interface ReplicaLog {
 
 const LOG_DIRECTORIES = [DATA_DIRECTORY, SECOND_DIRECTORY]
 
-/** Undefined if the broker has no replica. */
+/** Returns the directory of the partition, or undefined if the broker has no replica of it. */
 export function partitionDirectory(disk: Disk, place: Place): string | undefined {
   return LOG_DIRECTORIES.map((path) => `${path}/${nameOf(place)}`).find((path) => disk.exists(path))
 }
@@ -46,7 +46,7 @@ export function storedOffsets(disk: Disk, place: Place): Set<number> {
   return offsets
 }
 
-/** The records that the broker has saved before it truncated them. */
+/** Returns the records that the broker saved to separate files before it truncated its log. */
 export function savedRecords(disk: Disk, place: Place): Seen[] {
   const directories = LOG_DIRECTORIES.flatMap((path) =>
     LOSS_REASONS.map((reason) => `${path}/${TRUNCATED_NAME}/${reason}/${nameOf(place)}`),
@@ -70,7 +70,7 @@ export interface LogFile {
   readonly bytes: Buffer
 }
 
-/** All files with record batches. */
+/** Returns all files that contain record batches. */
 export function logFilesOf(disk: Disk): LogFile[] {
   return logFilePaths(disk).map((path) => ({ path, bytes: disk.readFile(path) }))
 }
@@ -102,9 +102,9 @@ export function recordsIn(
     const fromOffset = batchBaseOffset(batch, 0)
     const isDamaged = !checkCrc(batch, 0)
     if (isDamaged || (isWhole ? fromOffset !== end : fromOffset < end))
-      wrong ??= `the batch at ${fromOffset} does not follow ${end}, or is damaged`
+      wrong ??= `the batch at offset ${fromOffset} does not follow offset ${end}, or is damaged`
     end = batchLastOffset(batch, 0) + 1
-    // Its records cannot be read.
+    // The records of a damaged batch cannot be decoded.
     if (isDamaged) continue
     const options = {
       topic,

@@ -26,7 +26,7 @@ export function checkTransactions(
   return [...logs.flatMap(hanging), ...wrong.slice(0, TOLD_MAX), ...read]
 }
 
-/** The number of the id's last committed transaction with offsets; 0 if there is none. */
+/** Returns the number of the last committed transaction of this transactional id that included offsets, or 0 if there is none. */
 export function lastCommitted(
   transactionalId: string,
   { logs, transactions }: { logs: readonly CommittedLog[]; transactions: readonly ToldTransaction[] },
@@ -40,7 +40,9 @@ export function lastCommitted(
 }
 
 function hanging({ open, ...place }: CommittedLog): string[] {
-  return open.length === 0 ? [] : [`hanging: ${nameOf(place)} has a transaction without an end at ${open[0]!.offset}`]
+  return open.length === 0
+    ? []
+    : [`hanging: ${nameOf(place)} has a transaction without a marker at offset ${open[0]!.offset}`]
 }
 
 function wrongIn({ records, outcome, ...one }: ToldTransaction, places: ReadonlyMap<string, string[]>): string[] {
@@ -50,12 +52,14 @@ function wrongIn({ records, outcome, ...one }: ToldTransaction, places: Readonly
   const seen = records.filter(({ value }) => places.has(value))
   const first = seen[0] === undefined ? '' : places.get(seen[0].value)![0]!
   if ((outcome === 'open' || outcome === 'aborted') && seen.length > 0) {
-    return [`aborted read: ${name} is ${outcome}, and committed in ${first}`]
+    return [`aborted read: ${name} is ${outcome}, but has committed records in ${first}`]
   }
   if (seen.length > 0 && seen.length < records.length) {
     return [`torn: ${seen.length} of ${records.length} records of ${name} are committed, first in ${first}`]
   }
-  return outcome === 'committed' && seen.length === 0 && records.length > 0 ? [`lost: ${name} was committed`] : []
+  return outcome === 'committed' && seen.length === 0 && records.length > 0
+    ? [`lost: ${name} was committed, but none of its records is visible`]
+    : []
 }
 
 function wrongRead({ records, ...place }: CommittedLog, { consumer, error, records: read }: Reading): string[] {
@@ -65,6 +69,6 @@ function wrongRead({ records, ...place }: CommittedLog, { consumer, error, recor
   const extra = read.find(({ offset, value }) => values.get(offset) !== value)
   if (extra !== undefined) return [`aborted read: ${name} read "${extra.value.trimEnd()}" at ${extra.offset}`]
   const at = records.findIndex(({ offset }, i) => read[i]?.offset !== offset)
-  if (at >= 0) return [`unread: ${name} read ${read[at]?.offset ?? 'nothing'} where ${records[at]!.offset} was next`]
+  if (at >= 0) return [`unread: ${name} read ${read[at]?.offset ?? 'nothing'} instead of offset ${records[at]!.offset}`]
   return read.length > records.length ? [`duplicate: ${name} read ${read[records.length]!.offset} again`] : []
 }

@@ -7,7 +7,7 @@ function sets(fields: Partial<PartitionImage>): PartitionImage {
   return { index: 0, replicas: [1, 2, 3], isr: [], leader: -1, leaderEpoch: 0, partitionEpoch: 0, ...fields }
 }
 
-test('records may be lost only when every candidate has lost power', () => {
+test('tolerates lost records only if every leader candidate has lost power', () => {
   const keepers = new Keepers(() => true)
   keepers.update(sets({ isr: [1], elr: [3], lastKnownElr: [2] }), 0)
   keepers.lostPower(1, 10)
@@ -17,7 +17,7 @@ test('records may be lost only when every candidate has lost power', () => {
   assert.equal(keepers.excusedMs, 30)
 })
 
-test('records may be lost if a replica that has lost power is the only candidate before its session ends', () => {
+test('tolerates lost records if a replica that lost power becomes the only candidate before its session expires', () => {
   const keepers = new Keepers(() => false)
   keepers.update(sets({ isr: [1, 2] }), 0)
   keepers.lostPower(2, 10)
@@ -25,7 +25,7 @@ test('records may be lost if a replica that has lost power is the only candidate
   assert.equal(keepers.excusedMs, 30)
 })
 
-test('a replica that has rejoined the ISR is intact', () => {
+test('treats a replica that lost power as intact once it has rejoined the ISR', () => {
   for (const lastKnownElr of [[], [1]]) {
     const keepers = new Keepers(() => true)
     keepers.update(sets({ isr: [1, 2] }), 0)

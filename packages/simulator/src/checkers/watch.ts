@@ -48,7 +48,7 @@ export class ClusterWatch {
   readonly #invariants: Invariants
   #lostPowerMs = Number.NEGATIVE_INFINITY
   #isOverMemory = false
-  /** The files whose syncs have blocked an event loop. */
+  /** The files whose fsyncs have blocked an event loop. */
   readonly #blocking = new Set<string>()
   #image: MetadataImage
   #revision: number
@@ -77,7 +77,7 @@ export class ClusterWatch {
     return this.#life.isWhole
   }
 
-  /** `calmSinceMs` is the time since which there is no fault; null during a fault. */
+  /** Runs the checks. `calmSinceMs` is the time at which the last fault ended, or null during a fault. */
   look(calmSinceMs: number | null): void {
     const nowMs = this.#cluster.time.monotonicMs()
     if (this.#cluster.revision !== this.#revision) this.#lookAtMetadata()
@@ -120,7 +120,7 @@ export class ClusterWatch {
     for (const path of this.#cluster.takeBlockingSyncs(id)) {
       if (this.#blocking.has(path)) continue
       this.#blocking.add(path)
-      this.anomalies.push(`event loop blocked: broker ${id} waits for a sync of "${path}" while it serves`)
+      this.anomalies.push(`event loop blocked: broker ${id} waits for an fsync of "${path}" while serving requests`)
     }
   }
 
@@ -128,7 +128,7 @@ export class ClusterWatch {
     const bytes = this.#cluster.excessBytes(id)
     if (bytes === 0 || this.#isOverMemory) return
     this.#isOverMemory = true
-    this.anomalies.push(`too much memory: the newest records of broker ${id} take ${bytes} bytes above the limit`)
+    this.anomalies.push(`too much memory: the record cache of broker ${id} exceeds its limit by ${bytes} bytes`)
   }
 
   #heed(): void {
@@ -183,7 +183,9 @@ export class ClusterWatch {
     if (logEndOffset < before.logEndOffset) {
       this.#events.count('truncation')
       if (this.#leaderEnd(partition) > logEndOffset) this.#events.count('divergence')
-      this.#log(`${name} is cut from ${before.logEndOffset} to ${logEndOffset}, its high watermark is ${highWatermark}`)
+      this.#log(
+        `${name} is truncated from ${before.logEndOffset} to ${logEndOffset}, its high watermark is ${highWatermark}`,
+      )
     }
     const isSameTerm = isLeader && before.isLeader && leaderEpoch === before.leaderEpoch
     if (isSameTerm && highWatermark < before.highWatermark) {
@@ -194,7 +196,7 @@ export class ClusterWatch {
     }
   }
 
-  /** −1 if the leader does not serve. */
+  /** Returns the leader's log end offset, or −1 if the leader is not serving. */
   #leaderEnd({ topicId, index, image }: Partition): number {
     const leading = this.#cluster.ids.includes(image.leader) ? this.#cluster.serving(image.leader) : null
     for (const one of leading?.partitions() ?? []) {
@@ -235,7 +237,7 @@ export class Keepers {
     return this.#excusedMs
   }
 
-  /** The partition has changed. */
+  /** Handles a change of the partition. */
   update(partition: PartitionImage, nowMs: number): void {
     this.#candidates = possibleLeaders(partition)
     for (const id of this.#damaged) {
@@ -270,7 +272,7 @@ class Invariants {
     this.#anomalies = anomalies
   }
 
-  /** The partition has changed. */
+  /** Handles a change of the partition. */
   changed(partition: Partition, brokerId: number, nowMs: number): void {
     if (this.#isDue(partition, nowMs)) this.partition(partition, brokerId)
   }
@@ -279,7 +281,7 @@ class Invariants {
     this.#check(`${partition.topicName}-${partition.index} on broker ${brokerId}`, () => partition.verify())
   }
 
-  /** `verify` checks the other parts of the broker. */
+  /** Verifies a broker. The `verify` callback checks its components other than the partitions. */
   broker(id: number, nowMs: number, verify: () => void): void {
     if (this.#isDue(id, nowMs)) this.#check(`broker ${id}`, verify)
   }

@@ -20,7 +20,7 @@ import { Member } from './member.ts'
 
 const STEP_MS_MAX = 400
 const CATCH_UP_MS_MAX = 120_000
-/** The longest outage is longer than a session, and than the delivery timeout of the transactions. */
+/** The durations of outages. The longest exceeds both the session timeout and the delivery timeout of the transactional producers. */
 const OUTAGES_MS = [200, 1500, 8000] as const
 
 const BROKER = 'broker-1'
@@ -149,7 +149,7 @@ class Application {
     this.#running = this.#run()
   }
 
-  /** The records that its member has yet to process. */
+  /** Returns the records that the application's member has not processed yet. */
   unprocessed(): string[] {
     return this.#member?.unprocessed() ?? []
   }
@@ -164,13 +164,13 @@ class Application {
     network.heal(BROKER, host)
   }
 
-  /** Another producer takes over one of its transactional ids. */
+  /** Fences the application by starting another producer with one of its transactional ids. */
   async fence(client: Client): Promise<void> {
     const { host, random, trial } = this.#options
     const transactionalId = `${host} ${random.below(PARTITIONS)}`
     trial.log(`${transactionalId} is fenced`)
     await using producer = new Producer(client, { transactionalId })
-    // The application may restart and fence this one in turn.
+    // The application may restart and fence this producer in turn, so errors are ignored.
     await producer.transaction(() => {}).catch(() => {})
   }
 

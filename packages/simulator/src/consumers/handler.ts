@@ -14,7 +14,7 @@ const TICK_MS = 40
 const WORK_MS_MAX = 400
 const PRODUCER_OPTIONS = { transactionTimeoutMs: 10_000, deliveryTimeoutMs: 3000, requestTimeoutMs: 1000 }
 
-/** What an application, its member and the handler share. */
+/** The state that an application shares with its member and its handler. */
 export interface ApplicationOptions {
   readonly trial: Trial
   readonly setup: ConsumerSetup
@@ -28,7 +28,7 @@ export interface ApplicationOptions {
   readonly calm: AbortSignal
 }
 
-/** The member, as its handler uses it: see member.ts. */
+/** The part of a member that its handler uses. See member.ts. */
 interface Member {
   readonly consumer: GroupConsumer
   readonly passes: Map<number, Pass>
@@ -47,16 +47,16 @@ class BadRecordError extends Error {}
 interface Call {
   readonly records: readonly ConsumerRecord[]
   readonly pass: Pass
-  /** Null if the application does not use it. */
+  /** The handler context, or null if the application does not use it. */
   readonly context: HandlerContext | null
 }
 
 export class Handler {
   readonly #options: ApplicationOptions
   readonly #member: Member
-  /** With transactions: one for each partition. */
+  /** The transactional producers, one for each partition, if the run uses transactions. */
   readonly #producers: Producer[]
-  /** The pass of each error, for its dead letters. */
+  /** The pass in which each error was thrown, which is needed to check the resulting dead letter. */
   readonly #thrown = new WeakMap<object, { readonly pass: Pass; readonly failures: number }>()
   #tick: Promise<void> | null = null
   #hasTimer = false
@@ -71,7 +71,7 @@ export class Handler {
     )
   }
 
-  /** The model learns of a dead letter when its topic is chosen. */
+  /** The ledger records a dead letter when the consumer chooses the dead-letter topic for it. */
   readonly deadLetters: DeadLetterOptions = {
     producer: { send: async () => await this.#options.time.sleep(this.#options.random.below(TICK_MS)) },
     topic: (record, error) => {
@@ -86,13 +86,13 @@ export class Handler {
     },
   }
 
-  /** Some calls are synchronous. */
+  /** Handles a delivery. Some calls complete synchronously and return undefined. */
   handle(records: readonly ConsumerRecord[], context: HandlerContext | null): Promise<void> | undefined {
     const { setup, random } = this.#options
     const pass = this.#begin(records, setup.usesContext ? context : null)
     if (pass === null) return undefined
     const call = { records, pass, context: setup.usesContext ? context : null }
-    // A loop has processed what it has received.
+    // In a consumer loop, a record is considered processed as soon as it is received.
     if (setup.isLoop && setup.commits !== 'transactions') this.#processed(call)
     const running = random.below(5) > 0 ? this.#run(call) : undefined
     if (running === undefined) {
@@ -115,7 +115,10 @@ export class Handler {
     await Promise.all(this.#producers.map((producer) => producer.close()))
   }
 
-  /** The timer has the async context of the call. While the call runs, its commits would be those of the handler. */
+  /**
+   * Starts a timer that inherits the async context of the handler call. While that call is running, commits from the timer would be
+   * attributed to the handler.
+   */
   async #startTimer(running: Promise<void> | undefined): Promise<void> {
     this.#hasTimer = true
     await running?.catch(() => {})
@@ -171,7 +174,7 @@ export class Handler {
     if (setup.commits === 'transactions') return await this.#transact(call)
     if (!setup.isLoop && member.strikes(5)) throw new BadRecordError()
     const commits = random.below(setup.commits === 'manual' ? 2 : 10) === 0
-    // With keys, only the commit of the context includes the handler's record.
+    // With per-key concurrency, only a commit through the context includes the handler's record.
     if (commits && (call.context !== null || !member.isKeyed)) this.#committing(call)
     if (commits) await (call.context ?? member.consumer).commit()
     this.#processed(call)

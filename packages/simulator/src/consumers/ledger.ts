@@ -9,7 +9,7 @@ export interface Place {
 
 interface Entry {
   readonly key: string | null
-  /** `maybe`: a transaction with the record has an unknown outcome. */
+  /** The state `maybe` means that the record is in a transaction whose outcome is unknown. */
   state: 'new' | 'maybe' | 'processed'
   /** Whether the record was filtered out or dead-lettered at least once. */
   mayLackOutput: boolean
@@ -17,7 +17,7 @@ interface Entry {
 
 /** One pass of a member over a partition, from an assignment or seek to the next. */
 export class Pass {
-  /** Null until the first record shows where the group's offset was. */
+  /** The offset at which the pass started. It is null until the first record reveals the group's committed offset. */
   fromOffset: number | null
   readonly processed = new Set<number>()
   /** Offsets whose redelivery depends on the outcome of a commit. */
@@ -38,7 +38,7 @@ export function nameOf({ partition, offset }: Place): string {
 export class Ledger {
   readonly #trial: Trial
   readonly #setup: ConsumerSetup
-  /** By partition and offset. */
+  /** The state of each record, by partition and offset. */
   readonly #entries = Array.from({ length: PARTITIONS }, () => new Map<number, Entry>())
   readonly #committed = new Map<number, number>()
   /** The first anomaly of each kind. */
@@ -53,7 +53,7 @@ export class Ledger {
     return [...this.#anomalies.values()]
   }
 
-  /** An assertion in a handler would only be one more failure of the application. */
+  /** Records an anomaly if the condition is false. Throwing would not work: the consumer would treat it as an ordinary handler failure. */
   expect(isTrue: boolean, anomaly: string): void {
     const [kind = ''] = anomaly.split(':')
     if (isTrue || this.#anomalies.has(kind)) return
@@ -61,7 +61,7 @@ export class Ledger {
     this.#anomalies.set(kind, anomaly)
   }
 
-  /** A record may be delivered before its producer has the response. */
+  /** Registers a written record. A record may be delivered before its producer receives the response. */
   written({ partition, offset, key }: Place & { readonly key: string | null }): void {
     const entries = this.#entries[partition]!
     if (!entries.has(offset)) entries.set(offset, { key, state: 'new', mayLackOutput: false })
@@ -89,7 +89,7 @@ export class Ledger {
     pass.processed.add(place.offset)
   }
 
-  /** A transaction with the record is about to commit. */
+  /** Notes that a transaction that contains the record is about to commit. */
   committing(place: Place, pass: Pass): void {
     const entry = this.#entry(place)
     if (entry.state === 'new') entry.state = 'maybe'
@@ -135,7 +135,7 @@ export class Ledger {
         const name = nameOf({ partition, offset })
         const count = outputs.get(name)?.length ?? 0
         this.expect(count > 0 || mayLackOutput || this.#isDue({ partition, offset }), `output lost: ${name}`)
-        this.expect(count <= 1 || this.#setup.seeks, `output repeated: ${name} is there ${count} times`)
+        this.expect(count <= 1 || this.#setup.seeks, `output repeated: ${name} occurs ${count} times`)
       }
     }
   }

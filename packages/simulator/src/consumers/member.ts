@@ -12,7 +12,7 @@ const RETRY_MS = 50
 
 export class Member {
   readonly consumer: GroupConsumer
-  /** By partition. */
+  /** The current pass over each partition. */
   readonly passes: Map<number, Pass>
   readonly #options: ApplicationOptions
   readonly #handler: Handler
@@ -57,7 +57,7 @@ export class Member {
     this.#handler = new Handler(options, this)
   }
 
-  /** Whether no handler may begin. */
+  /** Whether the member is stopping, so that no new handler call may start. */
   get isStopping(): boolean {
     return this.#hasLeft || this.#reading.signal.aborted
   }
@@ -118,13 +118,16 @@ export class Member {
     return undefined
   }
 
-  /** A handler returns without processing its record, as applications do with other clients. The partition may be about to be revoked. */
+  /**
+   * Retries a record by seeking back and returning without processing it, as applications do with other clients. The partition may be about
+   * to be revoked.
+   */
   async retryBySeek(partition: number): Promise<void> {
     const { ledger, trial } = this.#options
     const owned = this.consumer.assignment.find((one) => one.partition === partition)
     if (owned === undefined) return
     const offset = Math.min(ledger.firstNew(partition), owned.offset ?? 0)
-    this.#log(`retries by a seek to ${offset} in ${partition}`)
+    this.#log(`retries by seeking to offset ${offset} in partition ${partition}`)
     trial.count('seek')
     if (this.passes.has(partition)) this.passes.set(partition, new Pass(offset))
     await this.consumer.seek(offset, [owned])
@@ -154,12 +157,12 @@ export class Member {
   async #failed(error: Error): Promise<void> {
     const { setup, ledger, trial, time } = this.#options
     this.#log(`reading fails: ${error.message}`)
-    ledger.expect(!(error instanceof DisposedError), 'rejected after leave: reading has to end without an error')
+    ledger.expect(!(error instanceof DisposedError), 'rejected after leave: consumption must end without an error')
     ledger.expect(error.name !== 'AssertionError' && !(error instanceof TypeError), `bug: ${error.message}`)
-    // Transactions are rejected with keys.
+    // The consumer rejects transactions in combination with per-key concurrency.
     if (error instanceof RangeError && setup.commits === 'transactions') this.#isKeyed = false
     if (error instanceof ProducerFencedError) trial.count('fenced')
-    // A loop that continued would count the record of its failed transaction as processed.
+    // A loop must restart, because continuing would treat the record of its failed transaction as processed.
     const mustRestart = error instanceof ProducerFencedError || (setup.isLoop && setup.commits === 'transactions')
     await (mustRestart ? this.leave() : time.sleep(RETRY_MS))
   }
@@ -185,7 +188,7 @@ export class Member {
     const limits = some.map(({ partition, offset }) => Math.min(ledger.firstNew(partition), offset ?? 0))
     if (some.length === 0 || some.some(({ partition }) => !this.passes.has(partition))) return
     const offset = Math.max(0, Math.min(...limits) - random.below(8))
-    this.#log(`seeks to ${offset} in ${some.map(({ partition }) => partition)}`)
+    this.#log(`seeks to offset ${offset} in partitions ${some.map(({ partition }) => partition)}`)
     trial.count('seek')
     for (const { partition } of some) this.passes.set(partition, new Pass(offset))
     await this.consumer.seek(offset, some)

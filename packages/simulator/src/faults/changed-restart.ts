@@ -23,7 +23,7 @@ const ALONE_MS_MAX = 4_000
 const KILLED_ONE_IN = 4
 /** The delay between two broker shutdowns. */
 const STEP_MS_MAX = 1_000
-/** Makes a broker catch up slowly. */
+/** An fsync latency that makes a broker catch up slowly. */
 const SLOW_SYNC_MS = 200
 
 export function restartChanged(host: FaultHost, restart: Restart): void {
@@ -31,7 +31,7 @@ export function restartChanged(host: FaultHost, restart: Restart): void {
   else besideOne(host, restart)
 }
 
-/** All brokers die, and this one returns first. */
+/** Crashes all brokers, and restarts the modified broker first. */
 function firstOfAll({ cluster, random, later, start }: FaultHost, restart: Restart): void {
   const { id, processes } = restart
   if (restart.isLoss && !processes.isSpare(id)) return
@@ -44,7 +44,7 @@ function firstOfAll({ cluster, random, later, start }: FaultHost, restart: Resta
   start(id)
 }
 
-/** Another broker is down, and a third one shuts down as soon as this one has returned. */
+/** Restarts the modified broker while a second broker is down, and shuts a third broker down as soon as the modified one is back. */
 function besideOne({ cluster, random, after, later, pick, start }: FaultHost, restart: Restart): void {
   const { id, processes } = restart
   const down = pick(cluster.ids.filter((other) => other !== id))

@@ -13,7 +13,7 @@ import { Outages } from './outages.ts'
 import { ProcessFaults } from './process-faults.ts'
 import { StoreFaults } from './store-faults.ts'
 
-/** Longer than the session timeout of a group's member. */
+/** The longest client pause, which exceeds the session timeout of a group member. */
 const PAUSE_MS_MAX = 20_000
 
 const SLOW_SYNC_MS_MAX = 400
@@ -21,13 +21,13 @@ const SLOW_SYNC_MS_MAX = 400
 const ROOM_BYTES_MAX = 4096
 const FULL_MS_MAX = 4000
 
-/** What the loads of a run tolerate. All default to false. */
+/** Describes which faults the workloads of a run tolerate. All fields default to false. */
 export interface Tolerance {
   /** Whether one broker at a time may lose data: every topic has `min.insync.replicas` of 2 or more, and none has `write.caching`. */
   readonly losesDisks?: boolean
   /** Whether a workload fills disks and measures retention (`workloads/expiring-records.ts`). Then no fault fills disks or moves clocks. */
   readonly hasExpiringRecords?: boolean
-  /** Whether topics have their records in the object store. */
+  /** Whether any topic stores its records in the object store. */
   readonly usesObjects?: boolean
 }
 
@@ -70,7 +70,7 @@ class ClientFaults {
   }
 }
 
-/** Disks that are slow or full, and disks that fail one write or one sync of one log. */
+/** Disk faults: a disk is slow or full, or fails one write or one fsync of one log. */
 class DiskFaults {
   readonly #host: FaultHost
 
@@ -91,10 +91,10 @@ class DiskFaults {
     events.count('slow syncs')
     cluster.slowSyncs(id, SLOW_SYNC_MS_MAX)
     const endMs = later(() => cluster.slowSyncs(id))
-    log(`syncs of broker ${id} are slow until ${endMs}`)
+    log(`fsyncs of broker ${id} are slow until ${endMs}`)
   }
 
-  /** Another process fills the disk, and frees the space later. */
+  /** Simulates another process that fills the disk and frees the space later. */
   #fill(id: number): void {
     const { cluster, events, random, log, later } = this.#host
     const free = cluster.fillDisk(id, random.below(ROOM_BYTES_MAX))
@@ -104,11 +104,11 @@ class DiskFaults {
     log(`the disk of broker ${id} is full until ${endMs}`)
   }
 
-  /** One log fails. It is offline until the broker opens it again. */
+  /** Fails one operation on one log, which stays offline until the broker reopens it. */
   #failOnce(id: number): void {
     const { cluster, events, pick, log, later } = this.#host
     const disk = cluster.disk(id)
-    // For this topic, only retention may take a log offline.
+    // The topic of the retention workload is excluded, because only retention may take its log offline.
     const paths = logFilePaths(disk).filter((path) => !path.includes(`/${nameOf(EXPIRING_PLACE)}/`))
     if (paths.length === 0 || cluster.serving(id) === null) return
     const [operation, path] = [pick(['write', 'sync'] as const), pick(paths)]

@@ -7,7 +7,7 @@ import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
 import { objectContract } from '@ottla/base/testing/object-contract.ts'
 import { FailingObjects, type ObjectFault } from './failing-objects.ts'
 
-/** Longer than any response takes. */
+/** A time that exceeds the latency of any response. */
 const TIMEOUT_MS = 1_000
 
 function fixture(seed: number) {
@@ -42,7 +42,7 @@ async function run(seed: number) {
 }
 
 describe('FailingObjects', () => {
-  test('latency delays only its own operation, and a page may be short', async () => {
+  test('a configured latency delays only its own operation, and a list page can be shorter than the limit', async () => {
     const { time, objects } = fixture(0)
     objects.latencyMs.list = 1000
     objects.pageLength = 1
@@ -51,7 +51,7 @@ describe('FailingObjects', () => {
     assert.ok(time.monotonicMs() >= 500)
   })
 
-  test('a quirk fails conditional writes, and no others', async () => {
+  test('a compatibility quirk fails only conditional writes', async () => {
     const { objects } = fixture(0)
     const source = bytesSource(Buffer.from('a'))
     objects.quirk = 'rejects matching If-Match'
@@ -62,7 +62,7 @@ describe('FailingObjects', () => {
     await objects.put('b', source)
   })
 
-  test('each fault occurs and has its own effect', async () => {
+  test('every kind of fault occurs, each with its own outcome for the sender and the stored object', async () => {
     const seen = new Set<string>()
     for (let seed = 0; seed < 10; seed++) for (const outcome of (await run(seed)).outcomes) seen.add(outcome)
     assert.deepEqual([...seen].toSorted(), [
@@ -76,7 +76,7 @@ describe('FailingObjects', () => {
     ])
   })
 
-  test('the same seed gives the same faults', async () => {
+  test('the same seed produces the same faults', async () => {
     assert.deepEqual((await run(3)).outcomes, (await run(3)).outcomes)
   })
 
@@ -95,7 +95,7 @@ describe('FailingObjects', () => {
     assert.equal(objects.halfUploads, 0)
   })
 
-  test('a request continues after its sender aborts', async () => {
+  test('a request still takes effect after its sender aborts it', async () => {
     const { time, store, objects } = fixture(0)
     objects.oneFailsIn = 1_000_000
     const sender = new AbortController()

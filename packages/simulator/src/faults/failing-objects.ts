@@ -19,7 +19,7 @@ import {
 } from '@ottla/base/objects'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
 
-/** The latency of a request, and that of its response, while requests fail. */
+/** The maximum latency of a request, and of its response, while faults are injected. */
 const DELAY_MS_MAX = 150
 
 export interface FailingObjectsOptions {
@@ -47,22 +47,22 @@ const READ_FAULTS: readonly ObjectFault[] = ['refused', 'answer lost', 'silent']
 const CHANGE_FAULTS: readonly ObjectFault[] = [...READ_FAULTS, 'late', 'copied']
 
 export class FailingObjects implements ObjectStore {
-  /** One in this many requests fails. 0: no faults and no delay. */
+  /** One in this many requests fails. 0 disables both faults and delays. */
   oneFailsIn = 0
-  /** No request is answered. */
+  /** Whether the store is down and responds to no request. */
   isDown = false
-  /** The store has no free space for new objects. */
+  /** Whether the store has no free space for new objects. */
   isFull = false
   quirk: ObjectQuirk | null = null
   /** The latency of each operation, in addition to that of failing requests. A request takes between half of it and all of it. */
   readonly latencyMs: Record<ObjectOperation, number> = { get: 0, put: 0, list: 0, delete: 0 }
   /** The additional time for the upload of a segment. Simulated segments are small, but real ones take seconds. */
   segmentUploadMs = 0
-  /** A store may return fewer keys than the limit of a page. */
+  /** The number of keys per list page. A real store may return fewer keys than the requested limit. */
   pageLength = LIST_LENGTH_MAX
   /** How long a request, or a duplicate of it, may still take effect. */
   lateMsMax = 40_000
-  /** The kinds of the faults so far. */
+  /** The kinds of the faults that were injected so far. */
   readonly faults: ObjectFault[] = []
   /** The start times of incomplete multipart uploads. */
   #uploadsMs: number[] = []
@@ -91,7 +91,7 @@ export class FailingObjects implements ObjectStore {
   async put(key: string, source: ObjectSource, { signal, ...condition }: PutOptions = {}): Promise<string> {
     const content = await readWhole(source, signal)
     const run = async () => {
-      if (this.isFull) throw new ObjectStoreError(`There is no room for "${key}"`, 'full')
+      if (this.isFull) throw new ObjectStoreError(`There is no space left for "${key}"`, 'full')
       this.#applyQuirk(key, condition)
       return await this.#options.store.put(key, bytesSource(content), condition)
     }
@@ -128,7 +128,7 @@ export class FailingObjects implements ObjectStore {
     return this.#serve(run, { operation: 'delete', faults: CHANGE_FAULTS })
   }
 
-  /** The request continues after its sender aborts. */
+  /** Executes a request. The request continues even if its sender aborts it. */
   async #serve<T>(run: () => Promise<T>, request: Request): Promise<T> {
     const { signal } = request
     signal?.throwIfAborted()
@@ -160,7 +160,7 @@ export class FailingObjects implements ObjectStore {
     if (fault === 'silent') return await deferred<never>().promise
     if (fault === 'late') this.#runLate(run)
     if (fault === 'half uploaded') this.#uploadsMs.push(this.#options.time.wallMs())
-    throw new ObjectStoreError(`The object store has a fault: ${fault}`, 'unavailable')
+    throw new ObjectStoreError(`Injected object store fault: ${fault}`, 'unavailable')
   }
 
   async #answer<T>(result: Promise<T>): Promise<T> {

@@ -8,7 +8,7 @@ import { FaultSchedule } from './fault-schedule.ts'
 const STATE = 'follower.truncating'
 const KINDS = Array.from({ length: 20 }, (_, index) => `kind-${index}`)
 
-/** Broker 2 reaches a state once a second. Faults at random times are rarer than the run is long. */
+/** Broker 2 reaches a probed state once per second. The interval between random faults is longer than the run. */
 async function run(seed: number) {
   const trial = new Trial({ seed, faultsMs: 0 })
   await using cluster = await SimulatedCluster.start({ seed, trial })
@@ -37,7 +37,7 @@ async function run(seed: number) {
   return { begun, isTrigger: trial.features.has(`after:${STATE}`) }
 }
 
-test('in some runs a state triggers a few kinds of faults within milliseconds, mostly at its broker', async () => {
+test('in some runs, reaching a probed state triggers a few kinds of faults within milliseconds, mostly on the same broker', async () => {
   const runs = []
   for (let seed = 1; seed <= 8; seed++) runs.push(await run(seed))
   assert.deepEqual(new Set(runs.map(({ isTrigger }) => isTrigger)), new Set([true, false]))

@@ -10,14 +10,14 @@ import type { Trial } from '../search/trial.ts'
 import type { Fault, FaultHost } from './fault.ts'
 
 export interface FaultScheduleOptions {
-  /** Started with the same trial. */
+  /** The cluster, which must have been started with the same trial. */
   readonly cluster: SimulatedCluster
   readonly trial: Trial
-  /** The kinds from which the run chooses. */
+  /** Returns the kinds of faults from which the run chooses. */
   readonly faults: (host: FaultHost) => readonly Fault[]
   /** The names of kinds that matter most for the scenario. Every run has one or two of them. */
   readonly favored?: readonly string[]
-  /** Matches the states of the scenario's area. They are triggers more often than others. */
+  /** Matches the probed states of the scenario's area. These states trigger faults more often than other states. */
   readonly area?: RegExp | undefined
   /** The longest pause between two faults at random times. Default: drawn from the seed. */
   readonly pauseMsMax?: number
@@ -30,21 +30,21 @@ const FAVORED_KINDS = [1, 2] as const
  */
 const PENDING_MAX = [1, 3, 6, Infinity] as const
 const PAUSES_MS_MAX = [1_000, 2_000, 4_000] as const
-/** The fraction of long faults. A cluster that is unavailable for most of a run exercises little code. */
+/** One in N faults is long, where N is one of these values. A cluster that is unavailable for most of a run exercises little code. */
 const LONG_ONE_IN = [2, 5, 20] as const
 const SHORT_MS_MAX = [100, 400, 800] as const
-/** Most of these exceed the session timeout of brokers. */
+/** The maximum durations of long faults. Most of them exceed the broker session timeout. */
 const LONG_MS_MAX = [2_000, 5_000, 9_000] as const
-/** The fraction of states that trigger faults in a run. */
+/** One in this many probed states triggers faults in a run. */
 const TRIGGER_ONE_IN = 4
 const TRIGGER_IN_AREA_ONE_IN = 3
 const TRIGGER_OUTSIDE_AREA_ONE_IN = 12
-/** Most runs write some data before their first fault. */
+/** The possible delays before the first fault, so that most runs write some data first. */
 const QUIET_MS = [0, 300, 300, 600] as const
 const TRIGGER_DELAYS_MS_MAX = [0, 2, 6, 12] as const
-/** The fraction of triggered faults that hit a random broker. */
+/** One in this many triggered faults hits a random broker. */
 const ELSEWHERE_ONE_IN = 4
-/** The longest pause of all triggers after a triggered fault. The state that triggered it pauses four times as long. */
+/** The maximum time for which all triggers are disabled after a triggered fault. The triggering state is disabled four times as long. */
 const TRIGGER_PAUSE_MS_MAX = 1_000
 const RESTART_PAUSE_MS = 500
 
@@ -174,7 +174,7 @@ export class FaultSchedule {
     return this.#trial.has(`after:${state}`, this.#area === undefined ? TRIGGER_ONE_IN : oneIn)
   }
 
-  /** Each fault is a feature of the trial, so that shrinking can remove it. */
+  /** Begins a fault. Each fault is a feature of the trial, so that shrinking can remove it. */
   #begin(id: number, { name, cause }: { name: string; cause?: string }): void {
     if (this.#faults.length === 0 || this.#pending.size >= this.#pendingMax) return
     if (!this.#trial.has(`at:${name}`, 1)) return

@@ -5,15 +5,15 @@ import type { SimulatedCluster } from '../cluster.ts'
 
 export interface FaultHost {
   readonly cluster: SimulatedCluster
-  /** Each fault has its own stream, so read this property when the fault begins. */
+  /** The random stream of the current fault. Each fault has its own stream, so read this property when the fault begins. */
   readonly random: Random
   readonly events: Events
   readonly log: (line: string) => void
-  /** Starts the broker unless it runs, and retries if the start fails. */
+  /** Starts the broker unless it is already running, and retries if the start fails. */
   readonly start: (id: number) => void
   /** Calls `act` after a random time, at the latest when all faults end. Returns the time of the call in ms. */
   readonly later: (act: () => void, msMax?: number) => number
-  /** Like `later`, after a given delay. */
+  /** Like `later`, but with a fixed delay. */
   readonly after: (delayMs: number, act: () => void) => number
   /** Calls `act` when all faults end. */
   readonly atTheEnd: (act: () => void) => void

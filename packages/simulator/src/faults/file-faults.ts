@@ -41,7 +41,10 @@ export class FileFaults {
     ]
   }
 
-  /** The files keep their content. In two of three cases the broker has to recover while it cannot read them. */
+  /**
+   * Makes reads of the matching files fail without changing their content. In two of three cases, the broker has to recover while the files
+   * are unreadable.
+   */
   #failReads(id: number, paths: RegExp): void {
     const { cluster, events, random, log, later } = this.#host
     const change = (): void => {
@@ -54,15 +57,15 @@ export class FileFaults {
   }
 
   /**
-   * Recovery must cope with the bit. Brokers do not scrub the files that recovery skips, as Kafka's do not, so a bit that is still there
-   * when the broker serves is restored.
+   * Flips a bit that recovery must handle. Like Kafka, the broker does not verify the files that recovery skips, so the bit is restored if
+   * it is still flipped when the broker starts serving.
    */
   #flipBit(id: number, paths: RegExp): void {
     const { cluster, events, random, log } = this.#host
     const change = (): void => {
       const file = this.#choose(id, paths)
       if (file === null) return
-      // Most of a journal file is padding with zeros.
+      // Choose among the non-zero bytes, because most of a journal file is zero padding.
       const used = [...file.content.keys()].filter((index) => file.content[index] !== 0)
       const bit = 8 * this.#host.pick(used) + random.below(8)
       const restore = cluster.flipBit(id, file.path, bit)

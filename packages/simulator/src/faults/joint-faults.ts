@@ -8,16 +8,16 @@ import type { Fault, FaultHost } from './fault.ts'
 import type { ProcessFaults } from './process-faults.ts'
 import type { StoreFaults } from './store-faults.ts'
 
-/** Longer than a broker restart takes. */
+/** The maximum delay of ISR updates, which is longer than a broker restart takes. */
 const LATE_MS_MAX = 2_000
 const ROUNDS = 4
 const STEP_MS_MAX = 800
-/** Long enough for records that one follower has and the other does not. */
+/** The maximum follower lag. It is long enough for one follower to receive records that the other lacks. */
 const BEHIND_MS_MAX = 600
-/** Usually long enough for the others to notice that a broker has died. */
+/** A delay that is usually long enough for the other brokers to notice that a broker has died. */
 const MISSED_MS_MIN = 300
 const MISSED_MS_MAX = 1_500
-/** Long enough for a new leader to be elected and to write some records. */
+/** A period that is long enough for a new leader to be elected and to write some records. */
 const REIGN_MS_MAX = 3_000
 /** How long an operator waits for the shutdown of all brokers. */
 const SHUTDOWN_MS = 2_000
@@ -32,7 +32,7 @@ export class JointFaults {
   readonly #host: FaultHost
   readonly #processes: ProcessFaults
   readonly #stores: StoreFaults
-  /** A second flapping follower would heal the links of the first. */
+  /** Only one follower may flap at a time, because a second one would heal the network links of the first. */
   #isFlapping = false
   #isHealed = false
 
@@ -87,8 +87,8 @@ export class JointFaults {
   }
 
   /**
-   * An operator shuts all brokers down, and changes their `log.dirs`: a broker with one directory gets a second, and a second one without
-   * partitions is removed.
+   * Simulates an operator who shuts all brokers down and changes their `log.dirs`. A broker with one log directory gets a second one, and a
+   * second directory without partitions is removed.
    */
   #changeDirectories(): void {
     const { cluster, events, log, start } = this.#host
@@ -157,7 +157,7 @@ export class JointFaults {
       this.#isFlapping = false
     })
     events.count('comes and goes')
-    log(`${broker} comes and goes, and what ${leader} asks of ${controller} is late`)
+    log(`${broker} is flapping, and requests from ${leader} to ${controller} are delayed`)
   }
 
   /**
@@ -215,7 +215,7 @@ export class JointFaults {
     next(() => [first, third].forEach((id) => void this.#host.start(id)))
   }
 
-  /** A different broker for each role; null if the controller leads everything. */
+  /** Assigns a different broker to each role. Returns null if the controller leads all partitions. */
   #roles(): Roles | null {
     const { cluster, pick } = this.#host
     const { controllerId, topicsById } = cluster.image
@@ -223,7 +223,7 @@ export class JointFaults {
     const leaders = [...topicsById.values()].flatMap(({ partitions }) => partitions.map(({ leader }) => leader))
     const others = leaders.filter((leader) => leader !== NO_LEADER && leader !== controllerId)
     if (others.length === 0) {
-      // The next controller leads fewer partitions.
+      // Force a controller change, because the next controller leads fewer partitions.
       this.#stores.loseLease(controllerId)
       return null
     }

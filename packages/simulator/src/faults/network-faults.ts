@@ -35,7 +35,7 @@ export class NetworkFaults {
     log(`${from} ${isOneWay ? 'does not reach' : 'is cut off from'} ${to} until ${endMs}`)
   }
 
-  /** The broker reaches neither other brokers nor the store, but its clients still reach it. Its links return one by one. */
+  /** Isolates the broker from the other brokers and the metadata store, but not from its clients. The links heal one by one. */
   #isolate(id: number): void {
     const { cluster, events, log, later } = this.#host
     events.count('isolation')
@@ -53,7 +53,7 @@ export class NetworkFaults {
     events.count('slow way')
     cluster.network.slow(from, to, SLOW_MS_MAX)
     const endMs = later(() => cluster.network.heal(from, to))
-    log(`bytes from ${from} to ${to} are late until ${endMs}`)
+    log(`traffic from ${from} to ${to} is delayed until ${endMs}`)
   }
 
   /** Requests arrive and are executed, but their responses are lost. The sender sees a reset and retries. */
@@ -65,7 +65,7 @@ export class NetworkFaults {
       cluster.network.reset(broker(id), asking)
       cluster.network.heal(broker(id), asking)
     })
-    log(`answers of ${broker(id)} to ${asking} are lost until ${endMs}, and then the connections`)
+    log(`responses from ${broker(id)} to ${asking} are dropped until ${endMs}, and then the connections are reset`)
   }
 
   /** All connections of the broker break at once, as if a firewall had been restarted. */
@@ -74,7 +74,7 @@ export class NetworkFaults {
     events.count('reset')
     const brokers = cluster.ids.filter((other) => other !== id).map(broker)
     for (const other of [...brokers, ...cluster.clients.hosts]) cluster.network.reset(broker(id), other)
-    log(`the connections of ${broker(id)} break`)
+    log(`the connections of ${broker(id)} are reset`)
   }
 
   #otherBroker(id: number): string {

@@ -1,4 +1,4 @@
-/** Faults of the object store, for topics that have their records there: it fails requests, is unavailable, slow or full. */
+/** Object store faults, for topics that store their records there: the store fails requests, or is unavailable, slow or full. */
 import type { ObjectOperation } from './failing-objects.ts'
 import type { Fault, FaultHost } from './fault.ts'
 
@@ -20,7 +20,7 @@ export class ObjectFaults {
     ]
   }
 
-  /** For scenarios that are about the object store. */
+  /** Additional faults for scenarios that focus on the object store. */
   get degradations(): readonly Fault[] {
     return [
       ['slow-get', () => this.#slow('get')],
@@ -58,7 +58,7 @@ export class ObjectFaults {
     const endMs = later(() => {
       cluster.objects.oneFailsIn = 0
     })
-    log(`one of ${oneFailsIn} requests to the object store fails until ${endMs}`)
+    log(`one in ${oneFailsIn} requests to the object store fails until ${endMs}`)
   }
 
   #down(): void {

@@ -10,7 +10,7 @@ const AGE_MS_MAX = 2_000
 export class OldDataFaults {
   readonly #host: FaultHost
   readonly #processes: ProcessFaults
-  /** A second backup would replace the first before it becomes stale. */
+  /** Only one backup is pending at a time, because a second backup would replace the first before it becomes stale. */
   #isAging = false
 
   constructor(host: FaultHost, processes: ProcessFaults) {
@@ -35,13 +35,13 @@ export class OldDataFaults {
     })
   }
 
-  /** While the broker runs, or between two of its processes. */
+  /** Takes a backup, either while the broker is running or while it is stopped for a restart. */
   #copied(id: number): DiskChange {
     const { cluster, events, random, log } = this.#host
     const copy = (): void => {
       events.count('data copied')
       cluster.copyData(id)
-      log(`the data of broker ${id} are copied`)
+      log(`a backup of broker ${id} is taken`)
     }
     const isSnapshot = random.below(2) === 0
     if (isSnapshot) copy()
@@ -53,7 +53,7 @@ export class OldDataFaults {
       if (!cluster.hasOldCopy(id)) return
       events.count('old copy restored')
       cluster.replaceDisk(id, { isRestored: true })
-      log(`broker ${id} gets a disk with the old copy`)
+      log(`the disk of broker ${id} is restored from the stale backup`)
     }
     return { isLoss: true, change }
   }
@@ -67,7 +67,7 @@ export class OldDataFaults {
       this.#processes.end(id, { power: false })
       cluster.takeDirectory(id, { isNamed })
       events.count('log directory away')
-      log(`a log directory of broker ${id} is unmounted${isNamed ? ', and an empty one is in its place' : ''}`)
+      log(`a log directory of broker ${id} is unmounted${isNamed ? ', leaving an empty directory' : ''}`)
       this.#host.start(id)
     }
     const isThere = (): boolean => ['none', 'there'].includes(cluster.secondDirectory(id))
@@ -75,10 +75,10 @@ export class OldDataFaults {
       if (isThere()) return
       events.count('log directory back')
       cluster.returnDirectory(id)
-      log(`the log directory of broker ${id} is back as it was`)
+      log(`the log directory of broker ${id} is remounted unchanged`)
     }
     return {
-      // What the broker has written to the empty directory is hidden then.
+      // Remounting hides the data that the broker has written to the empty directory.
       get isLoss() {
         return cluster.secondDirectory(id) === 'replaced'
       },

@@ -46,7 +46,7 @@ export class Outages {
     cluster.losePowerAt(id, operation, () => {
       this.#isPowerFailing = false
       events.count('power loss at an operation')
-      log(`broker ${id} has lost its power at operation ${operation} of its disk`)
+      log(`broker ${id} lost power at disk operation ${operation}`)
       this.#startSoon(id)
     })
   }
@@ -57,7 +57,7 @@ export class Outages {
     const msMax = random.below(SYNC_MS_MAX)
     events.count('slow syncs')
     cluster.slowSyncs(id, msMax)
-    log(`syncs of broker ${id} take up to ${msMax} ms`)
+    log(`fsyncs of broker ${id} take up to ${msMax} ms`)
   }
 
   #kill(id: number): void {

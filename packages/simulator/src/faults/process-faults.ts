@@ -1,8 +1,10 @@
-/** Process faults: brokers are killed, lose power or their disk, shut down cleanly, or are suspended. All of them return. */
+/**
+ * Process faults: brokers are killed, lose power or their disk, shut down cleanly, or are suspended. Every broker eventually comes back.
+ */
 import { checkpointedDirectories, type LogFile, logFilesOf, logPaths } from '../checkers/replica-logs.ts'
 import type { Fault, FaultHost } from './fault.ts'
 
-/** Duration of each sync, and the time for which syncs are slow before the power fails. */
+/** The duration of each slow fsync, and the time for which fsyncs are slow before the power fails. */
 const SLOW_SYNC_MS = 200
 
 export class ProcessFaults {
@@ -50,7 +52,7 @@ export class ProcessFaults {
     const [lost, torn] = power ? damage(before, logFilesOf(cluster.disk(id))) : [false, false]
     if (lost) events.count('lost bytes')
     if (torn) events.count('torn bytes')
-    const what = [lost ? ', and bytes of its logs' : '', torn ? ', and has torn ones' : ''].join('')
+    const what = [lost ? ', and loses bytes of its logs' : '', torn ? ', and has torn writes' : ''].join('')
     log(`broker ${id} ${power ? 'loses its power' : 'is killed'}${what}`)
   }
 
@@ -91,7 +93,7 @@ export class ProcessFaults {
     const { cluster, events, log } = this.#host
     if (cluster.serving(id) === null) return
     events.count('stop')
-    log(`broker ${id} is asked to stop`)
+    log(`broker ${id} begins a clean shutdown`)
     void cluster.endBroker(id).then(() => {
       if (cluster.isRunning(id)) return
       log(`broker ${id} has stopped`)
@@ -99,7 +101,7 @@ export class ProcessFaults {
     })
   }
 
-  /** Suspends the process. If it has lost its lease, another broker leads meanwhile, even if the process continues soon. */
+  /** Suspends the process. If it also loses its lease, another broker becomes leader, even if the process resumes soon. */
   #pause(id: number, { losesLease }: { losesLease: boolean }): void {
     const { cluster, events, log, later } = this.#host
     if (cluster.serving(id) === null) return
@@ -116,7 +118,7 @@ export class ProcessFaults {
     if (cluster.serving(id) === null) return
     events.count('memory given back')
     cluster.takeMemory(id)
-    log(`broker ${id} has its newest records in its files alone`)
+    log(`the recent records of broker ${id} are evicted from memory`)
   }
 
   #loseDisk(id: number): void {
@@ -140,7 +142,7 @@ export class ProcessFaults {
   }
 }
 
-/** Describes the damage of a crash to logs: missing bytes, and changed or new ones. */
+/** Classifies the damage that a crash did to the logs: whether bytes are missing, and whether bytes were changed or added. */
 export function damage(before: readonly LogFile[], after: readonly LogFile[]): [isLost: boolean, isTorn: boolean] {
   const left = new Map(after.map(({ path, bytes }) => [path, bytes]))
   const both = before.map(({ path, bytes }) => [bytes, left.get(path) ?? Buffer.alloc(0)] as const)

@@ -1,6 +1,6 @@
 /**
- * Metadata store faults: the store is unreachable from one broker, is down or slow for all, or expires the session of a live broker. Also
- * clock skew.
+ * Metadata store faults: the store is unreachable from one broker, is down or slow for all brokers, or expires the session of a live
+ * broker. This file also injects clock skew.
  */
 import type { Fault, FaultHost } from './fault.ts'
 
@@ -48,7 +48,7 @@ export class StoreFaults {
     events.count('store cut')
     cluster.cutFromStore(id)
     const endMs = later(() => cluster.healToStore(id))
-    log(`broker ${id} does not reach the store until ${endMs}`)
+    log(`broker ${id} cannot reach the metadata store until ${endMs}`)
   }
 
   /**
@@ -69,10 +69,10 @@ export class StoreFaults {
     })
   }
 
-  /** The same, while traffic from the other brokers is stalled in the network. It arrives after a new leader is elected. */
+  /** Like `#replaceUnawares`, but traffic from the other brokers stalls in the network and arrives only after a new leader is elected. */
   #replaceDuringStall(chosenId: number): void {
     const { cluster, random, after, log, pick } = this.#host
-    // Coordinators depend most on fetches as proof of leadership.
+    // Prefer a coordinator, because coordinators rely most on follower fetches as proof that they are still the leader.
     const partitions = cluster.image.topicsByName.get('__consumer_offsets')?.partitions ?? []
     const coordinators = partitions.map(({ leader }) => leader).filter((leader) => leader >= 0)
     const id = coordinators.length > 0 ? pick(coordinators) : chosenId
@@ -89,7 +89,7 @@ export class StoreFaults {
     const leftMs = (): number => Math.max(0, endMs - cluster.time.monotonicMs())
     for (const sender of senders) cluster.network.delay(sender, `broker-${id}`, leftMs)
     after(stallMs + FETCH_PERIOD_MS, () => cluster.healToStore(id))
-    log(`bytes from other brokers to broker ${id} stall until ${endMs}, and it is replaced meanwhile`)
+    log(`traffic from other brokers to broker ${id} stalls until ${endMs}, and its leaderships move meanwhile`)
   }
 
   #down(): void {
@@ -130,7 +130,7 @@ export class StoreFaults {
     this.#host.log(`the clock of ${name} jumps by ${byMs} ms`)
   }
 
-  /** Small errors are as frequent as large ones. */
+  /** Returns a random clock error. Small errors are as likely as large ones. */
   #wrong(): number {
     const offMsMax = this.#host.pick([2_000, CLOCK_OFF_MS_MAX])
     return this.#host.random.below(2 * offMsMax) - offMsMax

@@ -59,13 +59,13 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'fetch-overtaken',
     focus: 'replication',
-    what: 'A request starts while an earlier Fetch of its connection waits, so the later response has the older state',
+    what: 'A request is handled while an earlier Fetch on its connection is still waiting, so the later response shows older state',
     edits: overtaken(1),
   },
   {
     name: 'produce-overtaken',
     focus: 'replication',
-    what: 'A request that reads starts while an earlier Produce of its connection waits, and misses the acknowledged record',
+    what: 'A read request is handled while an earlier Produce on its connection is still waiting, and misses the acknowledged record',
     edits: overtaken(0),
   },
   {
@@ -112,7 +112,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'truncation-by-last-epoch-alone',
     focus: 'replication',
-    what: 'KIP-279: leader and follower compare where the follower’s last epoch ends, not which epoch both of them have',
+    what: 'KIP-279: the divergence check compares only where the follower’s last epoch ends, not which epoch both logs share',
     edits: [DIVERGENCE_BY_OFFSET_ALONE, CUT_WITHOUT_OWN_EPOCHS],
   },
   {
@@ -297,7 +297,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'retry-acknowledged-at-once',
     focus: 'replication',
-    what: 'A producer’s retry is acknowledged before the first copy is committed',
+    what: 'A producer’s retry is acknowledged before the original batch is committed',
     edits: [
       {
         file: LEADER_APPENDS,
@@ -309,7 +309,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'same-epoch-after-return',
     focus: 'packages/broker/src/cluster/controller/acknowledged.test.ts',
-    what: 'A single replica that has lost unsynced records in a crash continues in the epoch in which it wrote them',
+    what: 'A sole replica that lost unsynced records in a crash continues in the leader epoch in which it wrote them',
     edits: [
       {
         file: LIVENESS,
@@ -321,7 +321,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'committed-offset-lost-at-fail-over',
     focus: 'groups',
-    what: 'A new coordinator loads its log only up to its lagging high watermark, not to the end',
+    what: 'A new coordinator loads its log only up to its lagging high watermark, not up to the log end offset',
     edits: [
       {
         file: 'broker/src/coordinator/runtime/replay.ts',
@@ -350,7 +350,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'consumers-read-uncommitted',
     focus: 'replication',
-    what: 'Consumers get records above the high watermark',
+    what: 'Consumers receive records above the high watermark',
     edits: [
       {
         file: 'broker/src/partition/partition-reads.ts',
@@ -362,7 +362,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'no-follower-joins-under-load',
     focus: 'replication',
-    what: 'The high watermark never waits for a catching-up follower, so under steady load it never has all committed records',
+    what: 'The high watermark never waits for a catching-up follower, so under steady load that follower can never join the ISR',
     edits: [
       { file: REPLICAS, from: 'if (syncedOffset < end && this.isJoining(id, rules)) end = syncedOffset', to: '' },
     ],
@@ -406,7 +406,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'recovery-does-not-wait',
     focus: 'journal',
-    what: 'A replica in doubt leads before the other candidates have reported their logs',
+    what: 'A replica that may have lost records is elected before the other candidates have reported their logs',
     edits: [
       {
         file: 'broker/src/cluster/controller/election-scheduler.ts',
@@ -418,7 +418,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'log-with-hole-rejoins',
     focus: 'journal',
-    what: 'A replica that has lost a segment before its last one leads, or rejoins the ISR, without those records',
+    what: 'A replica that lost an older segment becomes leader, or rejoins the ISR, without the records of that segment',
     edits: [
       {
         file: 'storage/src/recovery/missing-segments.ts',
@@ -430,7 +430,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'stopped-leader-stays',
     focus: 'operations',
-    what: 'Under a new controller a fenced broker stays the leader, and an unclean election is "not needed"',
+    what: 'After a controller failover a fenced broker stays the leader, and an unclean election fails with ELECTION_NOT_NEEDED',
     edits: [
       {
         file: LIVENESS,
@@ -542,7 +542,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'records-before-coordinator-commits',
     focus: 'transactions',
-    what: 'A partition accepts transactional records before the coordinator has committed its addition to the transaction',
+    what: 'A partition accepts transactional records before the coordinator has durably added the partition to the transaction',
     edits: [
       {
         file: 'broker/src/coordinator/transaction/transaction-machine.ts',
@@ -556,7 +556,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'coordinator-drops-own-event',
     focus: 'transactions',
-    what: 'A coordinator that rejects requests also drops its own event to write markers, and never retries it',
+    what: 'A coordinator that is rejecting requests also drops its internal event to write markers, and never retries it',
     edits: [
       {
         file: 'broker/src/coordinator/transaction/transaction-coordinator.ts',
@@ -573,7 +573,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'marker-rejected-before-commit',
     focus: 'transactions',
-    what: 'A leader rejects a marker because of one that is not replicated yet, and the coordinator counts it as written',
+    what: 'A leader rejects a marker because of another, unreplicated marker, and the coordinator treats it as written',
     edits: [
       {
         file: 'broker/src/coordinator/transaction/write-markers.ts',
@@ -657,13 +657,13 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'copy-misses-marker',
     focus: 'interrupted-copy',
-    what: 'A replica whose copy was interrupted continues after a marker that compaction has removed: the transaction stays open there',
+    what: 'An interrupted new replica resumes after a marker that compaction has removed, so the transaction stays open on it',
     edits: [{ file: LEADER_ROLE, from: ' || this.#hasMissedMarker(position)', to: '' }],
   },
   {
     name: 'upper-bound-taken-for-lower',
     focus: 'interrupted-copy',
-    what: 'A new replica mistakes the offset below which its leader may lack tombstones for one below which it has no deleted records, so keys reappear',
+    what: 'A new replica treats the offset below which its leader may lack tombstones as its own clean offset, so deleted keys reappear',
     edits: [
       {
         file: FOLLOWER_ROLE,
@@ -676,7 +676,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'stale-high-watermark-drops-records',
     focus: 'operations',
-    what: 'A follower saves only records below its own high watermark before it truncates, although that is stale after a crash',
+    what: 'Before truncating, a follower saves only the records below its own high watermark, which is stale after a crash',
     edits: [
       {
         file: 'broker/src/partition/follower/lost-records.ts',
@@ -694,7 +694,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'copied-log-keeps-later-epochs',
     focus: 'operations',
-    what: 'An imported log has higher leader epochs than its partition gets, so replicas stay divergent',
+    what: 'An imported log has higher leader epochs than the controller assigns to its partition, so the replicas stay divergent',
     edits: [
       {
         file: 'broker/src/partition/storage/leading-epochs.ts',
@@ -796,7 +796,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'new-replicas-count-at-once',
     focus: 'operations',
-    what: 'A topic that gets more replicas rejects writes until they have caught up',
+    what: 'A topic whose replication factor is raised rejects writes until the new replicas have caught up',
     edits: [
       {
         file: 'metadata/src/image/metadata-image.ts',
@@ -900,7 +900,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'reference-appended-unchecked',
     focus: 'diskless',
-    what: 'A batch that was sent again during the upload of its first copy is appended twice to a diskless partition',
+    what: 'A batch that is retried while the original is being uploaded is appended twice to a diskless partition',
     edits: [
       {
         file: LEADER_APPENDS,
@@ -912,7 +912,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'objects-settled-too-late',
     focus: 'diskless',
-    what: 'Before shared objects are deleted, the leaders are queried before the candidate objects are determined',
+    what: 'The sweep of shared objects queries the leaders before it determines which objects are candidates for deletion',
     edits: [
       {
         file: OBJECT_SWEEP,
@@ -932,7 +932,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'merge-leaves-out-a-batch',
     focus: 'diskless',
-    what: 'The upload of a diskless segment starts after its first batch',
+    what: 'The upload of a diskless segment skips its first batch',
     edits: [
       {
         file: 'storage/src/diskless/merged-segment.ts',

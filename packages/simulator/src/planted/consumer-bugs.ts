@@ -8,7 +8,7 @@ export const CONSUMER_BUGS: readonly PlantedBug[] = [
   {
     name: 'transaction-commits-other-partitions',
     focus,
-    what: "With concurrency, a handler's transaction also has the offsets of other partitions, and moves them back",
+    what: "With concurrency, a handler's transaction also commits the offsets of other partitions, and moves them back",
     edits: [
       {
         file: `${GROUP}/transaction-offsets.ts`,
@@ -20,7 +20,7 @@ export const CONSUMER_BUGS: readonly PlantedBug[] = [
   {
     name: 'transactions-by-key',
     focus,
-    what: 'Transactions are accepted while records of one partition end out of order',
+    what: 'The consumer allows transactions although records of one partition can complete out of order',
     edits: [
       { file: `${GROUP}/transaction-offsets.ts`, from: 'if (!isKeyed || given !== undefined) return', to: 'return' },
     ],
@@ -46,7 +46,7 @@ export const CONSUMER_BUGS: readonly PlantedBug[] = [
   {
     name: 'timer-commits-running-record',
     focus,
-    what: 'A commit from a timer that an earlier handler has set counts the record of the running handler',
+    what: 'A commit from a timer that an earlier handler started includes the record of the handler that is still running',
     edits: [
       {
         file: `${GROUP}/handlers.ts`,
@@ -59,13 +59,13 @@ export const CONSUMER_BUGS: readonly PlantedBug[] = [
   {
     name: 'record-blamed-for-client-errors',
     focus,
-    what: 'A good record becomes a dead letter when the producer is fenced or the group rebalances',
+    what: 'A valid record is dead-lettered when the producer is fenced or the group rebalances',
     edits: [{ file: `${GROUP}/retries.ts`, from: 'const blame = blameOf(error)', to: "const blame = 'record'" }],
   },
   {
     name: 'keys-ignore-interrupt',
     focus,
-    what: 'A record that waits for its key begins after a stop, or after a pause has skipped an earlier one',
+    what: 'A record that is queued behind its key is still handled after a stop, or after a pause has skipped an earlier record',
     edits: [
       {
         file: `${GROUP}/keyed-handling.ts`,

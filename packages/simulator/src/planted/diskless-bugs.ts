@@ -9,7 +9,7 @@ export const DISKLESS_BUGS: readonly PlantedBug[] = [
   {
     name: 'sweep-deletes-first-objects',
     focus: 'tiered',
-    what: 'A sweep that began before its broker had a writer lists the objects after it has asked the leaders, and deletes them all',
+    what: 'A sweep that began before its broker had a writer lists the objects after querying the leaders, and deletes them all',
     edits: [
       {
         file: SWEEP,
@@ -47,7 +47,7 @@ export const DISKLESS_BUGS: readonly PlantedBug[] = [
   {
     name: 'merge-never-ends',
     focus: 'tiered',
-    what: 'A merge reads all its objects one by one within the timeout of its upload, so that every retry times out',
+    what: 'A merge reads its objects sequentially within the timeout of its upload, so every retry times out',
     edits: [
       { file: 'storage/src/diskless/merge-prefetch.ts', from: 'if (isCached(run)) continue', to: 'continue' },
       { file: 'storage/src/diskless/parallel-reads.ts', from: 'IN_FLIGHT_MAX = 16', to: 'IN_FLIGHT_MAX = 1' },

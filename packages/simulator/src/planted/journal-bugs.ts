@@ -28,7 +28,7 @@ export const JOURNAL_BUGS: readonly PlantedBug[] = [
   {
     name: 'truncated-batch-replayed',
     focus: MODEL,
-    what: 'A log keeps its incarnation through a truncation, and a replay brings back the removed batches',
+    what: 'A log keeps its incarnation id after a truncation, so a journal replay restores the truncated batches',
     edits: [{ file: LOG_WRITER, from: 'this.#options.disk.remove(incarnationFile)', to: '{}' }],
   },
   {
@@ -47,7 +47,7 @@ export const JOURNAL_BUGS: readonly PlantedBug[] = [
   {
     name: 'journal-round-waits-for-flush',
     focus: LOAD,
-    what: 'A log takes no journal round while its flush waits in the queue of fsyncs',
+    what: 'A log does not write to the journal while its own flush is waiting in the fsync queue',
     edits: [
       {
         file: LOG_WRITER,
@@ -78,7 +78,7 @@ export const JOURNAL_BUGS: readonly PlantedBug[] = [
   {
     name: 'deleted-log-retains-journal',
     focus: LOAD,
-    what: 'A journal file stays for an offline log until the log is opened again, which a removed one never is',
+    what: 'A journal file is retained for an offline log until that log is reopened, which never happens if the log was deleted',
     edits: [
       {
         file: 'storage/src/journal/journal-recovery.ts',
@@ -90,13 +90,13 @@ export const JOURNAL_BUGS: readonly PlantedBug[] = [
   {
     name: 'busy-log-starves-checkpoint',
     focus: LOAD,
-    what: 'A checkpoint waits for a log until it has no round of its own in progress',
+    what: 'A checkpoint waits for a log until the log has no fsync of its own in progress',
     edits: [{ file: LOG_WRITER, from: '?.isOwn && this.#flushedOffset < offset)', to: '?.isOwn)' }],
   },
   {
     name: 'segment-closed-before-flush',
     focus: LOAD,
-    what: 'An idle segment is closed while only the journal has its batches durably',
+    what: 'An idle segment is closed while its batches are durable only in the journal',
     edits: [{ file: 'storage/src/segment/open-segments.ts', from: ' && !segment.isInJournal', to: '' }],
   },
   {

@@ -13,7 +13,7 @@ export const LINK_BUGS: readonly PlantedBug[] = [
   {
     name: 'unknown-is-equal',
     focus: PROMOTION,
-    what: 'A promotion ignores what the comparison could not read',
+    what: 'A promotion ignores the resources that the comparison with the source could not read',
     edits: [
       {
         file: 'cli/src/commands/link-differences.ts',
@@ -37,7 +37,7 @@ export const LINK_BUGS: readonly PlantedBug[] = [
   {
     name: 'mirrored-offsets-never-rewind',
     focus: PROMOTION,
-    what: 'The offset of a group does not follow a reset in the source',
+    what: 'The mirrored offset of a group does not follow an offset reset in the source cluster',
     edits: [
       {
         file: 'broker/src/link/mirrored-offsets.ts',

@@ -10,7 +10,7 @@ import { assert } from '@ottla/base'
 const ROOT = new URL('../../../', import.meta.url).href
 
 export interface Edit {
-  /** Relative to packages/. */
+  /** The path of the file, relative to packages/. */
   readonly file: string
   readonly from: string
   readonly to: string
@@ -21,7 +21,7 @@ export interface PlantedBug {
   /** What the broker does wrong, in a sentence. */
   readonly what: string
   readonly edits: readonly Edit[]
-  /** The scenario of its area, or a file with model or property tests. */
+  /** The scenario that covers the bug's area, or a file with model or property tests. */
   readonly focus: string
 }
 
@@ -50,7 +50,10 @@ export function edited({ name, edits }: PlantedBug, { file, source }: { file: st
   let text = source
   for (const { from, to } of edits.filter((edit) => edit.file === file)) {
     const parts = text.split(from)
-    assert(parts.length === 2, `Cannot plant "${name}": ${file} has ${parts.length - 1} places that read: ${from}`)
+    assert(
+      parts.length === 2,
+      `Cannot plant "${name}": ${file} must contain this text exactly once, but contains it ${parts.length - 1} times: ${from}`,
+    )
     text = parts.join(to)
   }
   return text

@@ -20,7 +20,7 @@ test('every planted bug applies to the current source and yields valid code', ()
   assert.equal(new Set(PLANTED_BUGS.map(({ name }) => name)).size, PLANTED_BUGS.length)
 })
 
-test('a bug that no longer applies is reported, not skipped', () => {
+test('reports a planted bug whose edit no longer applies instead of skipping it', () => {
   const bug = { name: 'gone', what: '', focus: '', edits: [{ file: 'a.ts', from: 'two', to: 'three' }] }
   assert.equal(edited(bug, { file: 'a.ts', source: 'one two' }), 'one three')
   assert.throws(() => edited(bug, { file: 'a.ts', source: 'one' }), /Cannot plant "gone": a.ts has 0 places/)

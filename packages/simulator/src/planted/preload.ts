@@ -7,6 +7,6 @@ plant(bugOf(new URL(import.meta.url)))
 
 function bugOf({ searchParams }: URL) {
   const bug = PLANTED_BUGS.find(({ name }) => name === searchParams.get('bug'))
-  assert(bug !== undefined, 'The query names a planted bug')
+  assert(bug !== undefined, 'The query parameter "bug" must name a planted bug')
   return bug
 }

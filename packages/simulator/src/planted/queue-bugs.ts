@@ -5,7 +5,7 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
   {
     name: 'unprocessed-record-counts',
     focus: 'queues',
-    what: 'A record that no handler has seen uses up a delivery when it is released',
+    what: 'Releasing a record that no handler has seen still increments its delivery count',
     edits: [
       {
         file: 'client/src/consumer/share/ready-records.ts',
@@ -17,7 +17,7 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
   {
     name: 'finished-records-fill-the-window',
     focus: 'queues',
-    what: 'Finished records after a delayed one count as in flight, so the partition stalls',
+    what: 'Finished records that follow a delayed record are counted as in flight, so the partition stalls',
     edits: [
       {
         file: 'broker/src/share-partition/in-flight-records.ts',
@@ -41,7 +41,7 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
   {
     name: 'snapshot-slice-replaces-state',
     focus: 'queues',
-    what: 'A snapshot with a slice of the finished records drops those of the other slices',
+    what: 'A snapshot that contains one slice of the finished records drops the finished records of the other slices',
     edits: [
       {
         file: 'broker/src/coordinator/share/stored-records.ts',
@@ -53,7 +53,7 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
   {
     name: 'busy-worker-keeps-records',
     focus: 'queues',
-    what: 'A worker takes and keeps records that no free handler can start, while other workers are idle',
+    what: 'A worker acquires and holds records for which it has no free handler, while other workers are idle',
     edits: [
       {
         file: 'client/src/consumer/share/ready-records.ts',
@@ -66,7 +66,7 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
   {
     name: 'worker-reads-only-its-assignment',
     focus: 'queues',
-    what: 'Jobs wait for the busy worker that has their partition, while other workers are idle',
+    what: 'Jobs wait for the busy worker that is assigned their partition, while other workers are idle',
     edits: [
       {
         file: 'client/src/consumer/share-consumer.ts',
@@ -100,7 +100,7 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
   {
     name: 'new-topic-read-from-end',
     focus: 'queues',
-    what: 'A topic that is younger than the group is read from its end',
+    what: 'A topic that was created after the group is read from its end instead of its beginning',
     edits: [
       {
         file: 'broker/src/coordinator/group/share/share-epoch.ts',

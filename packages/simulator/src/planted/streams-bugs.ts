@@ -8,7 +8,7 @@ export const STREAMS_BUGS: readonly PlantedBug[] = [
   {
     name: 'streams-zombie-commits',
     focus,
-    what: 'A transaction names no member, so an instance that has lost its tasks can still commit',
+    what: 'A transactional offset commit omits the member id, so an instance that has lost its tasks can still commit',
     edits: [{ file: `${RUNTIME}/committer.ts`, from: 'memberId, generation, offsets', to: 'offsets' }],
   },
   {
@@ -20,7 +20,7 @@ export const STREAMS_BUGS: readonly PlantedBug[] = [
   {
     name: 'streams-state-before-commit',
     focus,
-    what: 'Changes reach the local copy before Kafka has committed them',
+    what: 'Changes are applied to the local state store before their transaction is committed',
     edits: [
       {
         file: `${RUNTIME}/committer.ts`,

@@ -57,7 +57,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   {
     name: 'upload-outlives-tiering',
     focus: 'tiered',
-    what: 'A writer continues after tiering was switched, beside its successor and in the same leader epoch',
+    what: 'After tiering is toggled, the old writer keeps running alongside its successor in the same leader epoch',
     edits: [
       { file: REMOTE_LOG, from: 'this.#isClosed = true', to: '' },
       {

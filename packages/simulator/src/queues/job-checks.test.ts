@@ -53,20 +53,20 @@ function outcomeOf(
   )
 }
 
-test('a job must not start early, or at all if its transaction has aborted', () => {
+test('reports a job that starts before it is due, or that starts although its transaction was aborted', () => {
   assert.deepEqual(kinds(checkAttempts(historyOf(job([attempt('accepted', [10_000, 10_001])])))), [])
   assert.deepEqual(kinds(checkAttempts(historyOf(job([attempt('accepted', [9_990, 10_001])])))), ['early'])
   const aborted = job([attempt('accepted', [10_000, 10_001])], { isAborted: true })
   assert.deepEqual(kinds(checkAttempts(historyOf(aborted))), ['aborted job'])
 })
 
-test('only an outage since the first delivery allows a job to run twice concurrently', () => {
+test('reports a job that runs twice concurrently, unless there was an outage since its first delivery', () => {
   const twice = job([attempt('accepted', [10_000, 19_000]), attempt('accepted', [15_000, 16_000])])
   assert.deepEqual(kinds(checkAttempts(historyOf(twice, 9_999 - RECOVERY_MS))), ['twice at once'])
   assert.deepEqual(kinds(checkAttempts(historyOf(twice, 10_000))), [])
 })
 
-test('an accepted job is redelivered only if its worker was killed before it could acknowledge', () => {
+test('reports the redelivery of an accepted job, unless its worker was killed before it could acknowledge', () => {
   const again = job([attempt('accepted', [10_000, 10_100]), attempt('accepted', [15_000, 16_000])])
   const [soon, later] = [10_200, 14_000].map((fromMs) => {
     const history = historyOf(again)
@@ -76,7 +76,7 @@ test('an accepted job is redelivered only if its worker was killed before it cou
   assert.deepEqual([soon, later], [[], ['redelivered']])
 })
 
-test('a job is archived only after handlers have seen its deliveries, unless some were lost in an outage', () => {
+test('reports a job that is archived before handlers have seen all its deliveries, unless an outage may have lost some', () => {
   const failed = attempt('released', [10_000, 10_001])
   assert.deepEqual(outcomeOf(historyOf(job([failed, failed])), { letter: USED_UP }), [])
   assert.deepEqual(outcomeOf(historyOf(job([failed])), { letter: USED_UP }), ['unseen deliveries'])
@@ -84,13 +84,13 @@ test('a job is archived only after handlers have seen its deliveries, unless som
   assert.deepEqual(outcomeOf(historyOf(job([failed])), { letter: null }), ['lost'])
 })
 
-test('no outage excuses a job that is neither accepted nor a dead letter', () => {
+test('reports a job that is neither accepted nor dead-lettered, even after an outage', () => {
   assert.deepEqual(outcomeOf(historyOf(job([]), 10_000)), ['lost'])
   assert.deepEqual(outcomeOf(historyOf(job([attempt('rejected', [10_000, 10_001])]), 10_000)), ['no dead letter'])
   assert.deepEqual(outcomeOf(historyOf(job([]), 10_000), { logStart: 1 }), ['expired'])
 })
 
-test('jobs are late if they wait while a worker is idle', () => {
+test('reports jobs as late if they wait while a worker is idle', () => {
   const jobs = [job([attempt('accepted', [20_000, 20_001])]), job([attempt('accepted', [20_000, 20_001])])]
   const shortage = { ...PLACE, worker: 'client-2', atMs: 10_000 + LATE_MS }
   const check = (fields: Partial<Shortage>, outageEndMs?: number): string[] =>
@@ -102,7 +102,7 @@ test('jobs are late if they wait while a worker is idle', () => {
   assert.deepEqual(check({}, 9_000), [])
 })
 
-test('the lag of a drained partition counts the jobs that are not due, and no others', () => {
+test('requires the lag of a drained partition to equal the number of jobs that are not due yet', () => {
   const jobs = [job([], { isFar: true }), job([attempt('accepted', [10_000, 10_001])])]
   const outcomes = [0, 1, 2, undefined].map((lag) => kinds([checkLag(jobs, { ...PLACE, lag })]))
   assert.deepEqual(outcomes, [['wrong lag'], [], ['stalled'], ['stalled']])

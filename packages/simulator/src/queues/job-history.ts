@@ -2,10 +2,10 @@
 import type { Place } from '../workloads/workload.ts'
 
 export interface Job extends Place {
-  /** The index in `JobHistory.jobs`, and the record's value. */
+  /** The job's index in `JobHistory.jobs`. It is also the value of the job's record. */
   readonly id: number
   readonly topicId: string
-  /** The time of the send, unless the job is delayed. */
+  /** The time at which the job is due. For a job without a delay, this is the time at which it was sent. */
   readonly dueMs: number
   /** Whether the job is due only long after the run. */
   readonly isFar: boolean
@@ -28,7 +28,7 @@ export interface Attempt {
   /** The earliest time at which the worker can have acquired the record. */
   readonly heldSinceMs: number
   readonly startMs: number
-  /** Infinity while the handler runs. */
+  /** The time at which the handler returned, or Infinity while it is running. */
   endMs: number
   outcome: 'running' | 'accepted' | 'released' | 'rejected' | 'killed'
 }
@@ -45,14 +45,14 @@ const ACK_MS_MAX = 1_000
 
 export class JobHistory {
   readonly jobs: Job[] = []
-  /** The last time at which a handler has started or ended. */
+  /** The last time at which any handler started or ended. */
   progressMs = 0
-  /** In these periods locks, responses and acknowledgements may be lost. */
+  /** The periods in which locks, responses and acknowledgements may be lost. */
   readonly #outages: Period[] = []
-  /** From the kill of each worker until its records are released at the latest. */
+  /** For each killed worker, the period from the kill to the latest time at which its records are released. */
   readonly #kills = new Map<string, Period>()
 
-  /** The caller sets `toMs` when the outage ends. */
+  /** Records the start of an outage. The caller sets `toMs` of the result when the outage ends. */
   beginOutage(fromMs: number): Period {
     const outage = { fromMs, toMs: Infinity }
     this.#outages.push(outage)
@@ -76,7 +76,7 @@ export class JobHistory {
     return this.#kills.values().some((kill) => kill.fromMs <= toMs && fromMs <= kill.toMs)
   }
 
-  /** Whether there is a reason why the broker may not have stored the outcome of the attempt. */
+  /** Whether an outage or a kill may have prevented the broker from storing the outcome of the attempt. */
   mayBeUnacknowledged({ worker, heldSinceMs, endMs }: Attempt): boolean {
     const killedMs = this.#kills.get(worker)?.fromMs ?? Infinity
     return killedMs <= endMs + ACK_MS_MAX || this.isDisturbed(heldSinceMs, endMs + ACK_MS_MAX)

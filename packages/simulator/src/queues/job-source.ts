@@ -1,4 +1,7 @@
-/** The producers of a run: single jobs, backlogs, transactions, and a schedule of delayed jobs. Each job says how its handler behaves. */
+/**
+ * The producers of a run. They send single jobs, backlogs, transactions, and a schedule of delayed jobs. Each job specifies how its handler
+ * behaves.
+ */
 import type { Random } from '@ottla/base'
 import { DELIVER_AT_HEADER } from '@ottla/broker/testing/internals.ts'
 import { Producer, type ProducerRecord } from '@ottla/client/producer'
@@ -29,7 +32,7 @@ export class JobSource {
     this.#producer = this.#newProducer({})
   }
 
-  /** Resolves when the load has ended, and every job has its outcome. */
+  /** Sends jobs. Resolves when the load has ended and every send has succeeded or failed. */
   async run(): Promise<void> {
     const { jobs } = this.#context.plan
     this.#sendSchedule()
@@ -83,7 +86,9 @@ export class JobSource {
     return { workMs, isInvalid, failures }
   }
 
-  /** The due times are in random order. As with cron, many jobs may have the same one. One undelayed job follows them. */
+  /**
+   * Sends delayed jobs with due times in random order, followed by one job without a delay. As with cron, many jobs may share a due time.
+   */
   #sendSchedule(): void {
     const { plan, trial } = this.#context
     const { scheduledCount, hasFarDelays } = plan.jobs

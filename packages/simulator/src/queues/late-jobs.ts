@@ -4,7 +4,7 @@ import { type Job, type JobHistory, jobName, seconds } from './job-history.ts'
 
 export const LATE_MS = 2_000
 
-/** An idle worker has received no job from a partition for `LATE_MS`. */
+/** A period of `LATE_MS` in which an idle worker received no job from a partition. */
 export interface Shortage extends Place {
   readonly worker: string
   readonly atMs: number
@@ -28,14 +28,14 @@ export function checkLateJobs(history: JobHistory, { jobs, shortages, lockMs }: 
     const late = waiting.filter((job) => !mayBeLocked(job))
     if (late.length === 0) continue
     return [
-      `late: at ${seconds(atMs)}, ${late.length} jobs of ${nameOf(shortage)} have waited for ${LATE_MS} ms, and ${worker} was free. ` +
+      `late: at ${seconds(atMs)}, ${late.length} jobs of ${nameOf(shortage)} have waited ${LATE_MS} ms while ${worker} was idle. ` +
         `The first is ${jobName(late[0]!)}`,
     ]
   }
   return []
 }
 
-/** Only a later attempt proves that the job was waiting, and not archived. */
+/** Whether the job was waiting during the whole period. Only a later attempt proves that it was waiting and had not been archived. */
 function waitsThroughout({ stored, dueMs, attempts }: Job, fromMs: number, toMs: number): boolean {
   const next = attempts.findIndex(({ startMs }) => startMs > toMs)
   if (stored === null || next < 0) return false

@@ -14,14 +14,14 @@ export interface DeadLetter {
 export interface FinalState {
   /** `share.delivery.count.limit` */
   readonly deliveriesMax: number
-  /** The first dead letter of each job, by its id. Null if the group has no topic for them. */
+  /** The first dead letter of each job, by job id. Null if the group has no dead-letter topic. */
   readonly letters: ReadonlyMap<number, DeadLetter> | null
   readonly logStartOffset: (job: Job) => number
   /** Whether a broker has logged that unfinished records were deleted. */
   readonly isDeletionReported: boolean
 }
 
-/** `jobs` are acknowledged, and in partitions where the group has finished all that is due. */
+/** Checks the outcomes of `jobs`, which must be acknowledged and belong to partitions in which the group has finished all due jobs. */
 export function checkOutcomes(
   history: JobHistory,
   { jobs, ...state }: FinalState & { jobs: readonly Job[] },
@@ -35,7 +35,7 @@ function checkOutcome(history: JobHistory, job: Job, state: FinalState): string 
   const name = `${jobName(job)}, after ${job.attempts.length} of ${deliveriesMax} attempts,`
   const isDeleted = job.stored!.offset < state.logStartOffset(job)
   if (isDeleted && (letters === null ? state.isDeletionReported : letter?.cause === 'deleted')) return null
-  // A letter without a value may be that of a former topic with this name.
+  // A dead letter without a value may belong to a job of a deleted topic with the same name, so it is not checked.
   if (letter !== undefined && letter.cause !== 'deleted')
     return checkLetter(history, { job, letter, deliveriesMax, name })
   if (hasOutcome(job, 'accepted')) return null
@@ -45,9 +45,9 @@ function checkOutcome(history: JobHistory, job: Job, state: FinalState): string 
     return `expired: ${name} was deleted from the log without a dead letter`
   }
   if (job.isFar) return null
-  if (isArchived) return `no dead letter: ${name} is archived without one`
+  if (isArchived) return `no dead letter: ${name} was archived without a dead letter`
   if (letters === null && mayHaveLostDeliveries(history, job, Infinity)) return null
-  return `lost: ${name} is finished for the group, but neither accepted nor a dead letter`
+  return `lost: ${name} is finished for the group, but was neither accepted nor dead-lettered`
 }
 
 function checkLetter(
@@ -55,7 +55,7 @@ function checkLetter(
   { job, letter, deliveriesMax, name }: { job: Job; letter: DeadLetter; deliveriesMax: number; name: string },
 ): string | null {
   if (letter.cause === 'rejected') {
-    return hasOutcome(job, 'rejected') ? null : `wrong dead letter: ${name} was rejected by no handler`
+    return hasOutcome(job, 'rejected') ? null : `wrong dead letter: ${name} was not rejected by any handler`
   }
   if (letter.deliveryCount < deliveriesMax) {
     return `wrong dead letter: ${name} was archived at delivery ${letter.deliveryCount}`

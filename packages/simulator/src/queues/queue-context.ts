@@ -1,4 +1,4 @@
-/** What the parts of a run share, and the names of its group and topics. */
+/** The state that the components of a run share, and the names of the run's group and topics. */
 import type { Client } from '@ottla/client'
 import type { SimulatedCluster } from '../cluster.ts'
 import type { Trial } from '../search/trial.ts'
@@ -7,9 +7,9 @@ import type { QueuePlan } from './queue-plan.ts'
 
 export const GROUP = 'workers'
 export const JOBS = 'jobs'
-/** Is created or recreated during a run. */
+/** A topic that is created or recreated during a run. */
 export const EXTRA = 'extra'
-/** Has delayed jobs at consecutive offsets. */
+/** A topic with delayed jobs at consecutive offsets. */
 export const SCHEDULED = 'scheduled'
 export const DEAD_LETTERS = 'dlq.workers'
 
@@ -18,14 +18,14 @@ export interface QueueContext {
   readonly trial: Trial
   readonly plan: QueuePlan
   readonly history: JobHistory
-  /** Used by producers and operators. */
+  /** The client that producers and operators use. */
   readonly client: Client
-  /** Aborts when the load ends: no jobs are sent, nothing is changed, and slow handlers return. */
+  /** Aborts when the load ends. After that, producers send no jobs, operators change nothing, and slow handlers return. */
   readonly draining: AbortSignal
   readonly anomalies: string[]
 }
 
-/** Resolves with false, at once, if the load ends. */
+/** Sleeps for `ms`. Resolves with false as soon as the load ends. */
 export async function pause({ cluster, draining }: QueueContext, ms: number): Promise<boolean> {
   await cluster.time.sleep(ms, { signal: draining }).catch(() => undefined)
   return !draining.aborted

@@ -2,12 +2,12 @@
 import type { Trial } from '../search/trial.ts'
 
 const SCHEDULED_JOBS = 200
-/** If half of them are due only after the run, the finished ones need two slices of a snapshot. */
+/** With this many jobs, of which half are due only after the run, a snapshot needs two slices for the finished jobs. */
 const SLICED_JOBS = 1_200
 
 export type QueuePlan = ReturnType<typeof queuePlan>
 
-/** `areSnapshotsSmall`: whether the run has lowered the knob `share.snapshot-runs-max`. */
+/** Draws the plan of a run. `areSnapshotsSmall` is true if the run has lowered the knob `share.snapshot-runs-max`. */
 export function queuePlan(trial: Trial, areSnapshotsSmall: boolean) {
   const workers = {
     count: trial.pick('workers:count', [1, 2, 3, 3, 4]),
@@ -69,7 +69,7 @@ function jobsOf(trial: Trial, areSnapshotsSmall: boolean) {
     hasTransactions: trial.has('jobs:transactions', 4),
     hasDelays,
     hasFarDelays: (hasDelays || scheduledCount > 0) && !trial.has('delays:near-only', 3),
-    /** Delayed jobs in a topic of their own. */
+    /** The number of delayed jobs that are sent to a separate topic. */
     scheduledCount,
   }
 }

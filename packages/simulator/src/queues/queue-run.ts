@@ -22,17 +22,17 @@ import { jobPlaces, logStartOffset, readDeadLetters, readLags } from './queue-st
 import { TopicOperator } from './topic-operator.ts'
 import { WorkerFleet } from './worker-fleet.ts'
 
-/** Delayed jobs are due by the leader's clock, and the checkers know only the true time. */
+/** Clock faults are excluded, because delayed jobs become due by the leader's clock while the checkers know only the true time. */
 const EXCLUDED_FAULTS = ['broker-clock', 'client-clock']
 const STEP_MS = 250
 /** How long the load continues after the cluster has recovered. */
 const CALM_MS = 12_000
-/** For the recovery of the cluster, and for the outcome of all sends. */
+/** The timeout for the cluster to recover, and for all sends to complete. */
 const WAIT_MS_MAX = 60_000
-/** Beyond the end of a dead worker's session and locks. */
+/** The extra time to wait after the session and the locks of a dead worker have expired. */
 const STALL_MARGIN_MS = 4_000
 
-/** Wall clocks count whole milliseconds. */
+/** Wall clocks have a resolution of one millisecond. */
 const CLOCK_RESOLUTION_MS = 1
 
 export async function runQueue(trial: Trial): Promise<string[]> {
@@ -90,7 +90,7 @@ class QueueRun {
     while ((await this.#readLags()).size < jobPlaces(this.#context.cluster).length)
   }
 
-  /** Resolves when the cluster has recovered. */
+  /** Injects faults, and resolves when the cluster has recovered from them. */
   async #injectFaults(): Promise<void> {
     const { cluster, trial, history } = this.#context
     const outage = history.beginOutage(this.#nowMs)
@@ -114,7 +114,7 @@ class QueueRun {
     outage.toMs = this.#nowMs
   }
 
-  /** Resolves with the lags when they show that the queue is drained, or when handlers have had nothing to do for long. */
+  /** Waits until the lags show that the queue is drained, or until the handlers have been idle for a long time. Resolves with the lags. */
   async #drain(): Promise<ReadonlyMap<string, number>> {
     const { cluster, history, plan } = this.#context
     const lastDueMs = Math.max(this.#nowMs, ...history.jobs.map(({ dueMs, isFar }) => (isFar ? 0 : dueMs)))
@@ -159,12 +159,12 @@ class QueueRun {
     anomalies.push(
       ...checkLateJobs(history, { jobs: owed, shortages: this.#fleet.shortages, lockMs: plan.group.lockMs }),
     )
-    // Retention changes the lag at any time.
+    // Skip this check if retention is enabled, because retention can change the lag at any time.
     if (plan.topics.retentionMs >= 0) return
     anomalies.push(...checkLibraryLag(lags, await cluster.time.until(listGroupOffsets(client, GROUP))))
   }
 
-  /** Excludes the jobs of deleted topics. */
+  /** Returns the jobs, excluding those of deleted topics. */
   #currentJobs(): Job[] {
     const { cluster, history } = this.#context
     return history.jobs.filter(({ topicId }) => cluster.image.topicsById.has(topicId))
@@ -194,7 +194,7 @@ class QueueRun {
     for (const endMs = this.#nowMs + ms; this.#nowMs < endMs; ) await this.#step()
   }
 
-  /** Throws if the caller has waited beyond its deadline. */
+  /** Advances the time by one step. Throws if the caller's deadline has passed. */
   async #step(deadlineMs = Infinity): Promise<void> {
     const { cluster, trial, history } = this.#context
     const fromMs = this.#nowMs
@@ -238,7 +238,7 @@ function checkRepeat(
   const again = `started again on ${next.worker} at ${seconds(next.startMs)}`
   if (next.startMs < before.endMs) {
     if (history.isDisturbed(before.heldSinceMs, next.startMs)) return null
-    return `twice at once: ${jobName(job)} runs on ${before.worker} since ${seconds(before.startMs)}, and ${again}`
+    return `twice at once: ${jobName(job)} has been running on ${before.worker} since ${seconds(before.startMs)}, and ${again}`
   }
   const isFinished = before.outcome === 'accepted' || before.outcome === 'rejected'
   if (!isFinished || history.mayBeUnacknowledged(before)) return null
@@ -246,13 +246,13 @@ function checkRepeat(
 }
 
 interface Lag extends Place {
-  /** Undefined if the broker does not report it. */
+  /** The lag, or undefined if the broker does not report it. */
   readonly lag: number | undefined
 }
 
 /**
- * Compares a group's lag with the jobs that are left. When the queue is drained, only jobs that are due after the run may count. Pure.
- * `jobs` are those that the log has, or may have. Returns the anomaly for a partition that should be drained.
+ * Compares a group's lag in a partition that should be drained with the remaining jobs: the lag may include only jobs that are due after
+ * the run. `jobs` are the jobs that are, or may be, in the log. Returns the anomaly, or null. Pure.
  */
 export function checkLag(jobs: readonly Job[], { lag, ...place }: Lag): string | null {
   const far = jobs.filter((job) => job.isFar && isAt(place)(job))
@@ -266,7 +266,7 @@ export function checkLag(jobs: readonly Job[], { lag, ...place }: Lag): string |
   return `stalled: ${nameOf(place)} has a lag of ${lag}. ${far.length} jobs are not due yet, and ${unseen.length} due ones have reached no handler`
 }
 
-/** The lag that applications and `ottla group describe` see must be the broker's. */
+/** Checks that the lag that applications and `ottla group describe` see equals the lag that the broker reports. */
 function checkLibraryLag(lags: ReadonlyMap<string, number>, listed: readonly (Place & { lag: number })[]): string[] {
   return listed
     .filter((row) => row.lag !== (lags.get(nameOf(row)) ?? row.lag))

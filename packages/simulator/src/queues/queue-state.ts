@@ -17,7 +17,7 @@ export function jobPlaces({ image }: SimulatedCluster): Place[] {
   return topics.flatMap(({ name, partitions }) => partitions.map(({ index }) => ({ topic: name, partition: index })))
 }
 
-/** The broker's count of unfinished records, by the name of the partition. Partitions whose lag is unknown are missing. */
+/** Returns the broker's count of unfinished records, by partition name. Partitions with an unknown lag are omitted. */
 export async function readLags({ client }: QueueContext): Promise<Map<string, number>> {
   const answer = await new Coordinator(client, GROUP)
     .ask({
@@ -55,10 +55,10 @@ export function readDeadLetters({ cluster, history }: QueueContext): Map<number,
       job.stored !== null &&
       job.stored.offset >= first &&
       job.stored.offset <= last
-    // A letter has no value if the broker could not read the job.
+    // A dead letter has no value if the broker could not read the job's record.
     const ids = value ? [Number(value)] : history.jobs.filter(isMeant).map(({ id }) => id)
     const cause = (['rejected', 'deleted'] as const).find((word) => header('message').includes(word)) ?? 'exhausted'
-    // A timestamp is rounded down to a millisecond.
+    // Add 1 ms, because record timestamps are rounded down to whole milliseconds.
     const letter = {
       atMs: timestamp + 1 - wallOffsetMs,
       deliveryCount: Number(header('delivery.count')),

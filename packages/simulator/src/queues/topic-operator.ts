@@ -1,4 +1,7 @@
-/** What an operator does to the topics of a queue under load: creates, recreates, grows and trims them, and breaks the dead-letter topic. */
+/**
+ * An operator who changes the topics of a queue under load: creates and recreates them, adds partitions, deletes records, and makes the
+ * dead-letter topic reject writes.
+ */
 import type { Random } from '@ottla/base'
 import { createPartitions, createTopics, deleteRecords, deleteTopics } from '@ottla/client/admin'
 import { isAt } from '../workloads/workload.ts'
@@ -63,7 +66,7 @@ export class TopicOperator {
     await createPartitions(client, [{ name: JOBS, total }])
   }
 
-  /** Deletes the oldest records of a partition, as far as handlers have accepted them. */
+  /** Deletes the oldest records of a partition, up to the first job that no handler has accepted. */
   async #trim(): Promise<void> {
     const { cluster, client, history, trial } = this.#context
     const place = {
@@ -79,10 +82,13 @@ export class TopicOperator {
     await deleteRecords(client, [{ ...place, beforeOffset }])
   }
 
-  /** A compacted topic rejects records without a key. Jobs that wait for their letters count against the limit of locks, so this is an outage. */
+  /**
+   * Makes the dead-letter topic reject writes by compacting it: a compacted topic rejects records without a key. This is treated as an
+   * outage, because jobs that wait for their dead letters count against the lock limit.
+   */
   async #breakDeadLetters(): Promise<void> {
     const { cluster, history, plan, trial } = this.#context
-    // A request that fails in another outage might leave the topic broken.
+    // Skip this during another outage, in which a failed request might leave the topic broken.
     if (history.isDisturbed(cluster.time.monotonicMs(), Infinity)) return
     const resource = { type: 'topic', name: DEAD_LETTERS } as const
     const outage = history.beginOutage(cluster.time.monotonicMs())

@@ -14,7 +14,7 @@ export class WorkerFleet {
   readonly shortages: Shortage[] = []
   readonly #context: QueueContext
   readonly #random: Random
-  /** Includes workers that have exited. */
+  /** All workers, including those that have exited. */
   readonly #workers: Worker[] = []
   #wantedCount: number
 
@@ -25,7 +25,7 @@ export class WorkerFleet {
     this.#replenish()
   }
 
-  /** Resolves when the load has ended. From then on a worker runs that subscribes to all topics. */
+  /** Manages the workers, and resolves when the load has ended. From then on, at least one worker subscribes to all topics. */
   async run(): Promise<void> {
     const { areRolledOut, areScaled, areKilled, pauseMsMax, count } = this.#context.plan.workers
     const changes = [
@@ -43,7 +43,7 @@ export class WorkerFleet {
     if (this.#live.every(({ topics }) => topics.length < topicCount)) this.#start()
   }
 
-  /** Call it several times per second. */
+  /** Samples the workers for starvation. It must be called several times per second. */
   observe(): void {
     const { cluster, plan } = this.#context
     const atMs = cluster.time.monotonicMs()
@@ -66,7 +66,7 @@ export class WorkerFleet {
     return this.#workers.filter(({ hasExited }) => !hasExited)
   }
 
-  /** A new topic is in the workers' configuration from the start, or gets there when it exists. */
+  /** The topics to which a new worker subscribes. A new topic is either included from the start, or added once it exists. */
   get #topics(): string[] {
     const { cluster, plan, trial } = this.#context
     const hasExtra =

@@ -16,7 +16,7 @@ const GRACE_MS = 6_000
 const WORK_STEP_MS = 400
 
 export class Worker {
-  /** Also the name of the worker's host. */
+  /** The name of the worker, which is also the name of its host. */
   readonly name: string
   readonly topics: readonly string[]
   /** The time from which the worker holds no records. */
@@ -30,7 +30,7 @@ export class Worker {
   #client: Client | null = null
   #consumer: ShareConsumer | null = null
   #freeSinceMs = Infinity
-  /** The last time at which a handler had waited for its record. The worker has acquired all that it holds since then. */
+  /** The last time at which a handler had to wait for a record. All records that the worker holds were acquired after this time. */
   #heldSinceMs = 0
 
   constructor(context: QueueContext, topics: readonly string[]) {
@@ -51,7 +51,7 @@ export class Worker {
     return this.releasedMs < Infinity
   }
 
-  /** Since when `forEach` has had a free handler without a break. Infinity if it has none. */
+  /** The time since which `forEach` has continuously had a free handler, or Infinity if no handler is free. */
   get freeSinceMs(): number {
     return this.#stopping.signal.aborted ? Infinity : this.#freeSinceMs
   }
@@ -61,8 +61,8 @@ export class Worker {
   }
 
   /**
-   * The partitions that have had nothing for a free handler since `sinceMs`. A worker reads all partitions of its topics that are `assigned`
-   * to any worker. Only calls of this method observe them.
+   * Returns the partitions that have delivered no job to a free handler since `sinceMs`. A worker reads every partition of its topics that
+   * is `assigned` to any worker. The partitions are observed only during calls of this method.
    */
   quietPlaces(sinceMs: number, assigned: readonly Place[]): Place[] {
     const assignment = assigned.filter(({ topic }) => this.assignment.length > 0 && this.topics.includes(topic))
@@ -73,7 +73,7 @@ export class Worker {
     return assignment.filter((place) => this.#quietSinceMs.get(nameOf(place))! <= sinceMs)
   }
 
-  /** SIGTERM, and SIGKILL after the grace period. */
+  /** Stops the worker as an orchestrator does: with SIGTERM, and with SIGKILL after the grace period. */
   async stop(): Promise<void> {
     const { cluster, trial } = this.#context
     trial.log(`${this.name} stops gracefully`)
@@ -84,7 +84,7 @@ export class Worker {
     timer.cancel()
   }
 
-  /** If the host is lost, the brokers see no reset, and the locks have to expire. */
+  /** Kills the worker. If its host is lost too, the brokers see no connection reset, so its locks are held until they expire. */
   kill({ isHostLost }: { readonly isHostLost: boolean }): void {
     if (this.hasExited) return
     const { cluster, trial, history, plan } = this.#context
@@ -101,7 +101,7 @@ export class Worker {
     if (this.hasExited) return
     this.releasedMs = this.#nowMs + holdsMs
     this.#context.cluster.clients.crash(this.name)
-    // Promise reactions of a killed process still run, and could open new connections.
+    // Abort explicitly, because the promise callbacks of a killed process still run and could open new connections.
     this.#stopping.abort()
     void this.#client?.[Symbol.asyncDispose]()
     this.#exited.resolve()

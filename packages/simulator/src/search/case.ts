@@ -4,27 +4,27 @@ export interface Case {
   /** A scenario, or the path of a file with model or property tests. */
   readonly focus: string
   readonly seed: number
-  /** Default: that of the scenario. */
+  /** The simulated time with faults. Defaults to the scenario's value. */
   readonly faultsMs?: number
   /** Features that shrinking has switched off. */
   readonly without?: readonly string[]
-  /** The known fault whose features stay on. */
+  /** The name of the known fault whose features stay enabled. */
   readonly known?: string
   /** The planted bug. */
   readonly plant?: string
 }
 
 export interface Result {
-  /** For a test file, with the seed that failed. */
+  /** The case that ran. For a test file, it contains the seed that failed. */
   readonly case: Case
-  /** Each as `kind: details`. */
+  /** The anomalies, each in the form `kind: details`. */
   readonly anomalies: readonly string[]
-  /** Empty if there was no anomaly, unless it was requested. */
+  /** The transcript of the run. It is empty if there was no anomaly, unless it was explicitly requested. */
   readonly transcript: readonly string[]
   readonly features: readonly string[]
   readonly counts: { readonly [event: string]: number }
   readonly pairs: readonly string[]
-  /** Includes process startup if this was the first run. For a test file, the elapsed time. */
+  /** The CPU time of the run, including process startup for the first run of a process. For a test file, this is the elapsed time. */
   readonly cpuMs: number
 }
 

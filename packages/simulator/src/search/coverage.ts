@@ -11,7 +11,7 @@ export interface Totals {
 }
 
 export class Coverage {
-  /** By scenario. */
+  /** The totals of each scenario. */
   readonly totals = new Map<string, Totals>()
   readonly counts = new Map<string, number>()
   readonly #pairs = new Set<string>()
@@ -45,7 +45,10 @@ export class Coverage {
     return [...new Set(expected)].filter((event) => !this.counts.get(event))
   }
 
-  /** The pairs of states that one scenario has both reached, but never in quick succession on one broker. */
+  /**
+   * Counts the pairs of states that occurred, and lists the pairs whose states a scenario reached, but never in quick succession on one
+   * broker.
+   */
   get pairs(): { readonly met: number; readonly neverMet: readonly string[] } {
     const possible = [...this.#reached.values()].flatMap((states) => {
       return [...states].flatMap((one) => [...states].filter((other) => one < other).map((other) => pairOf(one, other)))

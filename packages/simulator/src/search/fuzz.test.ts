@@ -15,7 +15,7 @@ function scenario(count: number, anomalies: (features: readonly string[], faults
   return { ran, shrunk: async () => await shrink(await run({ focus: 'x', seed: 1, faultsMs: 8_000 }), run) }
 }
 
-test('shrinking leaves the features and the time that the failure needs', async () => {
+test('shrinking keeps only the features and the fault duration that the failure needs', async () => {
   const { shrunk } = scenario(16, (on, ms) =>
     on.includes('f2') && on.includes('f11') && ms >= 1_400 ? ['lost: x'] : [],
   )
@@ -23,7 +23,7 @@ test('shrinking leaves the features and the time that the failure needs', async 
   assert.deepEqual([features, one.faultsMs], [['f2', 'f11'], 1_500])
 })
 
-test('shrinking does not slip to another kind of anomaly', async () => {
+test('shrinking does not switch to a different kind of anomaly', async () => {
   const { features, anomalies } = await scenario(4, (on) => [on.includes('f1') ? 'lost: x' : 'stuck: y']).shrunk()
   assert.deepEqual([features, anomalies], [['f1'], ['lost: x']])
 })
@@ -34,7 +34,7 @@ test('shrinking ends after a bounded number of runs', async () => {
   assert.equal(ran.length, 1 + SHRINK_RUNS_MAX)
 })
 
-test('the replay command quotes what a shell would split', () => {
+test('the replay command quotes arguments that a shell would split', () => {
   assert.equal(replayCommand({ focus: 'log', seed: 7 }), 'npm run fuzz -- --focus log --seed 7')
   assert.equal(
     replayCommand({ focus: 'a', seed: 0, faultsMs: 5, plant: 'b', without: ['fault:kill', "it's"] }),

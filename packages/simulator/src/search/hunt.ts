@@ -8,19 +8,19 @@ import { Worker } from './worker.ts'
 
 export interface Target {
   readonly name: string
-  /** The scenarios of its area. */
+  /** The scenarios that cover the target's area. */
   readonly focuses: readonly string[]
   readonly common: Pick<Case, 'plant' | 'known'>
   readonly anomaly: RegExp
 }
 
 export interface HuntOptions extends Pick<SearchOptions, 'from' | 'durationMs' | 'runsMax' | 'jobs' | 'common'> {
-  /** Default: those of each target. */
+  /** The scenarios to search. Null selects each target's own scenarios. */
   readonly focuses: readonly string[] | null
   readonly print: (line: string) => void
 }
 
-/** A process also crashes if an edit no longer applies to the source. */
+/** A crash does not count as finding the bug, because a process also crashes if an edit no longer applies to the source. */
 const NO_CRASH = /^(?!crash:)/
 const ANOMALY_CHARACTERS_MAX = 110
 
@@ -73,7 +73,7 @@ async function find(target: Target, { options, control }: { options: HuntOptions
     coverage,
     onFailure: async (failed) => {
       if (!failed.anomalies.some((text) => target.anomaly.test(text))) return true
-      // A case that also fails without the target has found something else.
+      // If the case also fails without the target, it has found a different bug.
       const { plant: _plant, known: _known, ...plain } = failed.case
       if ((await control.run(plain)).anomalies.length > 0) {
         options.print(`Fails without ${target.name} too: ${replayCommand(plain)}`)

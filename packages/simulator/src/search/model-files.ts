@@ -7,7 +7,7 @@ const IMPORTS_SEEDS = /from '(@ottla\/base|\.\.?)\/testing\/(seeds|fast-check)\.
 /** These files test the seeds themselves, or run scenarios that the search runs directly. */
 const EXCLUDED = ['packages/base/src/testing/seeds.test.ts', 'packages/simulator/**']
 
-/** Paths in the repository. */
+/** Returns the paths of these files, relative to the repository root. */
 export function modelFiles(): string[] {
   return globSync('packages/*/src/**/*.test.ts', { cwd: REPOSITORY_ROOT, exclude: EXCLUDED })
     .filter((path) => IMPORTS_SEEDS.test(readFileSync(join(REPOSITORY_ROOT, path), 'utf8')))

@@ -4,10 +4,10 @@ import type { Scenario } from './scenario.ts'
 import { SCENARIOS } from './scenarios.ts'
 import { Trial } from './trial.ts'
 
-/** Never rejects for a scenario that exists: every failure is an anomaly. */
+/** Runs the case. It never rejects if the scenario exists: every failure is returned as an anomaly. */
 export async function runCase(one: Case): Promise<Omit<Result, 'cpuMs'>> {
   const scenario = SCENARIOS.find(({ name }) => name === one.focus)
-  if (scenario === undefined) throw new Error(`There is no scenario "${one.focus}"`)
+  if (scenario === undefined) throw new Error(`Unknown scenario "${one.focus}"`)
   const without = [...(one.without ?? []), ...featuresOfKnownFaults(scenario, one.known)]
   const trial = new Trial({ seed: one.seed, scenario: one.focus, faultsMs: one.faultsMs ?? scenario.faultsMs, without })
   const anomalies = await scenario.run(trial).catch((error: Error) => [`exception: ${error.stack}`])
@@ -23,7 +23,7 @@ export async function runCase(one: Case): Promise<Omit<Result, 'cpuMs'>> {
   }
 }
 
-/** Two faults may share a feature, which stays on if one of them is wanted. */
+/** Returns the features to disable. Two known faults may share a feature, which stays enabled if one of them is the wanted fault. */
 function featuresOfKnownFaults({ knownFaults }: Scenario, wanted: string | undefined): string[] {
   const kept = knownFaults.find(({ name }) => name === wanted)?.features ?? []
   return knownFaults.flatMap(({ features }) => features).filter((feature) => !kept.includes(feature))

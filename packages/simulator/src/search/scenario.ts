@@ -6,7 +6,7 @@ export interface Scenario {
   readonly name: string
   /** One line for `--list`. */
   readonly summary: string
-  /** The default for the simulated time with faults. */
+  /** The default duration of fault injection, in simulated time. */
   readonly faultsMs: number
   /** The probed states and counted events that many runs must reach. The search reports those that no run has reached. */
   readonly expected: readonly string[]
@@ -24,7 +24,7 @@ export interface KnownFault {
   /** What goes wrong for a user. */
   readonly summary: string
   readonly features: readonly string[]
-  /** The scenario of its area, if several list it. */
+  /** The scenario that covers the fault's area, if several scenarios list the fault. */
   readonly focus?: string
   /** Matches the anomaly that the fault causes. */
   readonly anomaly: RegExp

@@ -32,13 +32,13 @@ async function assertNoAnomaly(cases: readonly Case[]): Promise<void> {
 }
 
 for (const { name: focus } of SCENARIOS) {
-  test(`${focus}: the fixed seeds, and those that have failed once, find no anomaly`, async () => {
+  test(`${focus}: the fixed seeds and the regression seeds find no anomaly`, async () => {
     const fixed = Array.from({ length: SEEDS }, (_, index) => ({ focus, seed: index + 1 }))
     await assertNoAnomaly([...fixed, ...regressions().filter((one) => one.focus === focus)])
   })
 }
 
-test('a case gives the same run in a new process as in one that has run other cases', async () => {
+test('a case produces the same run in a fresh process as in a process that has run other cases', async () => {
   using fresh = new Worker()
   for (const { name: focus } of SCENARIOS) {
     const run = async (worker: Worker) => ({ ...(await worker.run({ focus, seed: 1 }, { isReplay: true })), cpuMs: 0 })
@@ -48,7 +48,7 @@ test('a case gives the same run in a new process as in one that has run other ca
   }
 })
 
-test('each listed seed, planted bug and known fault names a scenario or a test file that exists', () => {
+test('every regression seed, planted bug and known fault refers to an existing scenario or test file', () => {
   const names = SCENARIOS.map(({ name }) => name)
   const files = [...modelFiles(), 'packages/base/src/testing/seeds.test.ts']
   const naming = [...regressions(), ...PLANTED_BUGS, ...SCENARIOS.flatMap(({ knownFaults }) => knownFaults)]
@@ -58,7 +58,7 @@ test('each listed seed, planted bug and known fault names a scenario or a test f
   assert.deepEqual(stale, [])
 })
 
-test('a scenario expects each probed state and branch, so that the search reports those that it never reaches', () => {
+test('every probed state and branch is expected by some scenario, so that the search reports it if it is never reached', () => {
   const expected = new Set(SCENARIOS.flatMap(({ expected }) => expected))
   const probes = PROBE_TABLES.flatMap(({ states, branches }) => [...states, ...branches])
   assert.deepEqual(

@@ -12,17 +12,17 @@ export interface SearchOptions {
   readonly common: Omit<Case, 'focus' | 'seed'>
   /** The first seed of each focus. */
   readonly from: number
-  /** No run begins after this time. */
+  /** The time budget of the search. No new run starts after it has elapsed. */
   readonly durationMs: number
   /** The maximum number of runs per focus. */
   readonly runsMax: number
   readonly jobs: number
   readonly coverage: Coverage
-  /** May use the worker, for example to shrink. Resolves with true if the search should continue. */
+  /** Called for each failure. It may use the worker, for example to shrink the case. Resolves with true if the search should continue. */
   readonly onFailure: (failed: Result, worker: Worker) => Promise<boolean>
 }
 
-/** A test file runs consecutive seeds from the first one, always fewer than this. */
+/** An upper bound on the number of consecutive seeds that one run of a test file uses. */
 const SEEDS_PER_FILE = 1_000
 
 export async function search(options: SearchOptions): Promise<void> {
@@ -32,7 +32,7 @@ export async function search(options: SearchOptions): Promise<void> {
   const files = focuses.includes(MODELS) ? modelFiles() : []
   let isStopped = false
 
-  /** Counts runs in flight too, so that several workers do not all choose the same focus. */
+  /** The cost includes runs in flight, so that several workers do not all choose the same focus. */
   const costOf = (focus: string): number => {
     const { runs, cpuMs } = coverage.totalsOf(isTestFile(focus) ? MODELS : focus)
     return ((cpuMs + 1) / (runs + 1)) * begun.get(focus)!

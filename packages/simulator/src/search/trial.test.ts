@@ -11,7 +11,7 @@ function choices(seed: number, without: readonly string[] = []) {
   return { ...made, features: [...trial.features] }
 }
 
-test('a feature is on in its share of runs, and only a value other than the plain one is a feature', () => {
+test('a feature is enabled in the configured fraction of runs, and only a non-default value is recorded as a feature', () => {
   const all = SEEDS.map((seed) => choices(seed))
   const count = all.filter(({ has }) => has).length
   assert.ok(count > 70 && count < 130, `${count} of 300`)
@@ -21,7 +21,7 @@ test('a feature is on in its share of runs, and only a value other than the plai
   }
 })
 
-test('switching a feature off changes no other choice', () => {
+test('disabling a feature changes no other random choice', () => {
   for (const seed of SEEDS) {
     const { has, some } = choices(seed)
     const { features: _, ...without } = choices(seed, ['pick', 'a'])

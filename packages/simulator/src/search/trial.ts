@@ -9,7 +9,7 @@ import type { Clock } from '@ottla/base/time'
 
 export interface TrialOptions {
   readonly seed: number
-  /** Makes the choices for one seed differ between scenarios. */
+  /** The name of the scenario. It makes the choices for one seed differ between scenarios. */
   readonly scenario?: string
   /** The simulated time with faults. */
   readonly faultsMs: number
@@ -44,18 +44,18 @@ export class Trial {
     return seededRandom(`${stream} of ${this.#scenario} ${this.seed}`)
   }
 
-  /** Whether the run has the feature, as one run in `oneIn` does. */
+  /** Returns whether this run has the feature. One in `oneIn` runs has it. */
   has(feature: string, oneIn = 2): boolean {
     return this.random(feature).below(oneIn) === 0 && this.#enable(feature)
   }
 
-  /** One of the values. The first is the plain one, which the run uses if the feature is off. */
+  /** Picks one of the values. The first value is the default, which the run uses if the feature is disabled. */
   pick<const T>(feature: string, values: readonly [T, ...T[]]): T {
     const index = this.random(feature).below(values.length)
     return values[values[index] !== values[0] && this.#enable(feature) ? index : 0]!
   }
 
-  /** `count` of the features, or fewer if some of the chosen ones are off (swarm testing: Groce et al., ISSTA 2012). */
+  /** Picks `count` of the features, or fewer if some of the chosen features are disabled (swarm testing: Groce et al., ISSTA 2012). */
   some<Feature extends string>(features: readonly Feature[], count: number): Feature[] {
     return [...new Set(features)]
       .map((feature) => ({ feature, rank: this.random(feature).float() }))

@@ -6,7 +6,7 @@ import type { Case, Result } from './case.ts'
 
 export interface Job {
   readonly case: Case
-  /** With the transcript of a run without anomalies, and with the stacks of errors, which cost time. */
+  /** Whether to include the transcript even if the run has no anomalies, and to capture error stacks, which is slow. */
   readonly isVerbose: boolean
 }
 

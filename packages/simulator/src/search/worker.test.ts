@@ -13,13 +13,13 @@ function testFile(t: TestContext, source: string): string {
   return path
 }
 
-test('a test file that throws after its first test is an anomaly', async (t) => {
+test('reports an anomaly if a test file throws after declaring its first test', async (t) => {
   using worker = new Worker()
   const { anomalies } = await worker.run({ focus: testFile(t, "test('t'); throw new Error('half loaded')"), seed: 1 })
   assert.match(anomalies.join(), /^test failed/)
 })
 
-test('a replay reproduces a failure that names no seed', async (t) => {
+test('a replay reproduces a failure that does not report its seed', async (t) => {
   const source = `
     import { eachSeed } from '${import.meta.resolve('@ottla/base/testing/seeds.ts')}'
     test('t', () => eachSeed({ file: import.meta.url, count: 10 }, (seed) => {

@@ -11,7 +11,7 @@ import type { Job } from './worker-main.ts'
 
 /** Runs create many short-lived objects. A larger young generation avoids copying most of them. */
 const NODE_FLAGS = ['--max-semi-space-size=32']
-/** In real time, and more by the simulated time with faults. Far more than a run needs on a busy machine. */
+/** The timeout of a run in real time, to which the simulated fault duration is added. It is far more than a run needs on a busy machine. */
 const RUN_MS_MAX = 300_000
 const STDERR_CHARACTERS_MAX = 4_000
 const TEST_OUTPUT_BYTES_MAX = 64 * 1024 * 1024
@@ -21,16 +21,16 @@ export class Worker implements Disposable {
   #child: ChildProcess | null = null
   #stderr = ''
 
-  /** All cases run with the planted bug. */
+  /** If `plant` is given, all cases run with that planted bug. */
   constructor(plant?: string) {
     this.#plant = plant
   }
 
-  /** A test file runs the seeds from that of the case on. With `isReplay`, it first runs that seed alone. */
+  /** Runs a case. A test file runs consecutive seeds, starting at the case's seed. With `isReplay`, it first runs that seed alone. */
   async run(one: Case, { isReplay = false } = {}): Promise<Result> {
     if (!isTestFile(one.focus)) return await this.#simulate({ case: one, isVerbose: isReplay })
     const result = await runTestFile(one, { isReplay, plant: this.#plant })
-    // An uncaught error, a crash or a hang names no seed, so its case has only the first seed of the run.
+    // An uncaught error, a crash or a hang does not report its seed, so its case contains only the first seed of the run.
     return isReplay && result.anomalies.length === 0
       ? await runTestFile(one, { isReplay: false, plant: this.#plant })
       : result
@@ -54,7 +54,7 @@ export class Worker implements Disposable {
     const timeoutMs = RUN_MS_MAX + (job.case.faultsMs ?? 0)
     const timer = setTimeout(() => fail(`hang: the run did not end within ${timeoutMs} ms of real time`), timeoutMs)
     child.once('message', resolve).once('close', onClose)
-    // If the process has gone, `close` reports it.
+    // Ignore send errors: if the process has exited, the `close` event reports it.
     child.send(job, () => undefined)
     const result = await promise
     clearTimeout(timer)
@@ -84,7 +84,7 @@ function runTestFile(
   { isReplay, plant }: { isReplay: boolean; plant: string | undefined },
 ): Promise<Result> {
   const startMs = systemClock.monotonicMs()
-  // A test runner that finds NODE_TEST_CONTEXT reports to its parent's runner instead of its output.
+  // A test runner that inherits NODE_TEST_CONTEXT reports to the parent runner instead of printing its results.
   const { NODE_TEST_CONTEXT: _, ...inherited } = process.env
   const env = { ...inherited, [isReplay ? 'TEST_SEED' : 'TEST_SEEDS_FROM']: String(one.seed) }
   const planting =

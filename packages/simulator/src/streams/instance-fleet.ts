@@ -9,7 +9,7 @@ import type { Trial } from '../search/trial.ts'
 export const SESSION_TIMEOUT_MS = 1_500
 const LIFE_MS_MAX = 4_000
 const ABSENCE_MS_MAX = 1_500
-/** The wait for the next transaction of an instance, at which a fault is aimed. */
+/** The maximum time to wait for an instance's next transaction, so that a fault can hit that transaction. */
 const AIM_MS_MAX = 300
 const ENDS = ['kill', 'kill', 'lost-directory', 'stop', 'pause', 'pause'] as const
 const CHANGELOG_CONFIGS = { 'segment.ms': '1000', 'min.cleanable.dirty.ratio': '0.01' }
@@ -19,7 +19,7 @@ export interface Started {
   readonly stop: AbortController
   readonly counts: ReturnType<typeof faultApplication>['counts']
   running: RunningStreams | null
-  /** Resolves when the instance has stopped. A killed one never stops. */
+  /** Resolves when the instance has stopped. It never resolves for a killed instance. */
   readonly ended: Promise<void>
   isKilled: boolean
   isSending: () => boolean

@@ -75,14 +75,14 @@ async function run(trial: Trial): Promise<string[]> {
   const wrongState = await time.until(checkQueries(instances, expected))
   for (const { stop } of instances) stop.abort()
   await time.until(Promise.all(instances.map(({ ended }) => ended)))
-  // No instance may have written anything more.
+  // Verify that no instance has written additional output.
   const difference = compareOutput(await time.until(readOutput(client)), expected)
   await time.until(client[Symbol.asyncDispose]())
   await cluster[Symbol.asyncDispose]()
   return [...fleet.anomalies, ...wrongState, ...(difference === null ? [] : [`wrong output: ${difference.text}`])]
 }
 
-/** The producer outlasts all faults, so the input is known exactly. */
+/** Produces the input. The producer retries for longer than all faults last, so the input is known exactly. */
 async function produce(client: Client, { trial, payments }: { trial: Trial; payments: Payments }): Promise<void> {
   const { timers, clock } = client.ports
   const random = trial.random('bursts')
@@ -103,7 +103,7 @@ async function awaitOutput(client: Client, { expected, fleet }: { expected: Outp
   for (const endMs = clock.monotonicMs() + RECOVERY_MS_MAX; ; ) {
     await timers.sleep(CHECK_INTERVAL_MS)
     if (fleet.anomalies.length > 0) return fleet.anomalies[0]!
-    // The brokers may still be recovering.
+    // Ignore read errors, because the brokers may still be recovering.
     const difference = compareOutput(await readOutput(client).catch(() => new Map()), expected)
     if (difference === null) return null
     if (difference.kind === 'wrong') return `wrong output: ${difference.text}`
@@ -111,7 +111,7 @@ async function awaitOutput(client: Client, { expected, fleet }: { expected: Outp
   }
 }
 
-/** One instance queries a few keys, wherever their partitions are. */
+/** Queries a few keys through one instance, regardless of which instances host their partitions. */
 async function checkQueries(instances: readonly Started[], expected: Output): Promise<string[]> {
   const instance = instances.find(({ running }) => running !== null)
   if (instance === undefined) return []

@@ -46,7 +46,7 @@ export async function tieredFixture({
     state,
     held: (id: number): Partition =>
       [...(cluster.serving(id)?.partitions() ?? [])].find(({ topicName }) => topicName === TOPIC)!,
-    /** Each record fills more than half of a segment. */
+    /** Produces `count` records. Each record fills more than half of a segment. */
     async put(count: number, name = ''): Promise<void> {
       for (let i = 0; i < count; i++) {
         const value = `${name}${sent++} `.padEnd(600, '.')

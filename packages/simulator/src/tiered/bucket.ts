@@ -40,7 +40,7 @@ export class Bucket {
     }
   }
 
-  /** The keys of the shared objects that the ledger of their broker does not have in quarantine. */
+  /** Returns the keys of the shared objects that are not quarantined in their broker's ledger. */
   async unquarantinedKeys(): Promise<string[]> {
     const { clusterId } = this.#cluster.image
     const ledgers = new DeletedObjects({ store: this.#store, clusterId: () => clusterId })
@@ -53,7 +53,7 @@ export class Bucket {
     return keys
   }
 
-  /** Null if the partition has none, or if a part of it is missing. */
+  /** Returns the partition's manifest, or null if it has none or a part of it is missing. */
   async manifest(topicId: string): Promise<Manifest | null> {
     const manifests = new ManifestObjects({
       store: this.#store,

@@ -1,6 +1,7 @@
 /**
- * Faults after which the parts of a cluster disagree about the past: a backup is restored against a newer bucket, the bucket or a manifest
- * is rolled back, objects are lost, a broker is replaced while its old process keeps running, and a copy of the cluster starts beside it.
+ * Faults that leave the parts of a cluster with inconsistent histories: a backup is restored against a newer bucket, the bucket or a
+ * manifest is rolled back, objects are lost, a broker is replaced while its old process keeps running, or a clone of the cluster starts
+ * alongside it.
  */
 
 import type { Client } from '@ottla/client'
@@ -31,9 +32,9 @@ const COPY_REQUEST = { timeoutMs: 2000 }
 /** The age of a backup when it is restored. */
 const BACKUP_AGE_MS_MAX = 8000
 const RESTORE_MS = 100
-/** Each needs CPU time until the faults end. */
+/** The number of replaced processes is limited, because each of them uses CPU time until the faults end. */
 const OLD_PROCESSES_MAX = 2
-/** Longer than a restored leader waits for its manifest. */
+/** The duration of the outage, which is longer than a restored leader waits for its manifest. */
 const OUTAGE_AFTER_RESTORE_MS = 7000
 /** After a restore, the bucket's newer records survive only if the leader reads an intact manifest before it reuses their offsets. */
 const HINDER_RESTORE = ['remote.comparison-timed-out', 'manifest rolled back', 'manifest lost', 'bucket rolled back']
@@ -66,7 +67,7 @@ export class Disasters {
       ['manifest-rollback', onTopic((topic) => this.#rollBackManifest(topic))],
       ['lost-manifest', onTopic((topic) => this.#loseManifest(topic))],
     ]
-    // In production, an idle leader checks its manifest less often than a run lasts.
+    // With the production interval, an idle leader would not check its manifest even once during a run.
     const isChecked = this.#host.cluster.probes!.of(0, () => false).knob('remote.orphan-scan-interval-ms') !== undefined
     return [
       ...(isChecked ? ofManifests : []),
@@ -120,24 +121,24 @@ export class Disasters {
   }
 
   #copyCluster(): void {
-    // A rollback may remove the lease.
+    // Do not combine this with a bucket rollback, which may remove the lease.
     if (this.#hasCopy || this.#trial.features.has('disaster:bucket-rollback')) return
     this.#hasCopy = true
     void new ClusterCopy(this.#host).run(() => this.#report('cluster copied', 'the copy starts on the same bucket'))
   }
 
-  /** Records in the backup or the bucket must survive. */
+  /** Records the restore in the topic's history: records that are in the backup or in the bucket must survive. */
   async #keepAfterRestore(topic: TopicLoad, backupEndOffset: number): Promise<void> {
     const copiedEndOffset = (await this.#bucket.manifest(topic.id))?.segments.at(-1)?.endOffset ?? 0
     const isHindered = (): boolean => HINDER_RESTORE.some((event) => this.#trial.counts.has(event))
     topic.history.rollBack({ backupEndOffset, copiedEndOffset, isHindered })
     this.#report(
       'backup restored',
-      `it has ${topic.name} up to ${backupEndOffset}, the bucket up to ${copiedEndOffset}`,
+      `the backup has ${topic.name} up to offset ${backupEndOffset}, the bucket up to ${copiedEndOffset}`,
     )
   }
 
-  /** The machine is unreachable except from the bucket, and an empty one gets its `node.id` (docs/operate/production.md). */
+  /** Cuts a machine off from everything except the bucket, and gives its `node.id` to an empty machine (docs/operate/production.md). */
   #replaceProcess(id: number): void {
     const { cluster, start, later, atTheEnd } = this.#host
     if (this.#oldProcesses === OLD_PROCESSES_MAX || cluster.serving(id) === null || !this.#processes.isSpare(id)) return
@@ -147,7 +148,7 @@ export class Disasters {
     this.#report('process replaced', `the old process of broker ${id} keeps running, and reaches only the bucket`)
   }
 
-  /** As after a failover to a replica of the bucket that lags. */
+  /** Rolls the bucket back, as a failover to a lagging replica of the bucket would. */
   async #rollBackBucket(): Promise<void> {
     const ageMs = this.#host.random.below(BACKUP_AGE_MS_MAX)
     const copy = await this.#bucket.copy()
@@ -166,7 +167,7 @@ export class Disasters {
     if (copy.size === 0) return
     this.#host.after(ageMs, async () => {
       await this.#bucket.write(copy)
-      this.#report('manifest rolled back', `that of ${topic.name}, by ${ageMs} ms`)
+      this.#report('manifest rolled back', `for ${topic.name}, by ${ageMs} ms`)
     })
   }
 
@@ -216,7 +217,7 @@ class ClusterCopy {
   #lease = { content: '', sinceMs: Number.NEGATIVE_INFINITY }
   #isEnded = false
 
-  /** Takes the snapshot. The copy ends with the faults. */
+  /** Takes the snapshot from which the clone starts. The clone stops when the faults end. */
   constructor(host: FaultHost) {
     this.#host = host
     this.#random = host.random
@@ -240,7 +241,7 @@ class ClusterCopy {
     }
   }
 
-  /** Empty if there is none. */
+  /** Returns the content of the lease object, or an empty string if there is none. */
   async #readLease(): Promise<string> {
     const { cluster } = this.#host
     const content = [...(await new Bucket(cluster).copy(LEASE_PREFIX)).values()].join()

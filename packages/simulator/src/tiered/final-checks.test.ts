@@ -19,7 +19,7 @@ function kindOf(changes: Partial<PartitionView>): string | undefined {
   return unfinishedWork({ ...AT_REST, ...changes })?.split(':')[0]
 }
 
-test('reports each kind of unfinished work', () => {
+test('reports each kind of unfinished background work', () => {
   assert.equal(kindOf({}), undefined)
   assert.equal(kindOf({ leader: { ...LEADER, highWatermark: 24 } }), 'stuck')
   assert.equal(kindOf({ segments: [FIRST] }), 'lost')
@@ -29,7 +29,7 @@ test('reports each kind of unfinished work', () => {
   assert.equal(kindOf({ followers: [{ ...LEADER, baseOffsets: [0, 10, 20] }] }), 'not deleted')
 })
 
-test('a follower may start later than its leader only where a deletion was requested', () => {
+test('allows a follower’s log start offset to exceed its leader’s only if a deletion was requested', () => {
   const followers = [{ ...LEADER, logStartOffset: 5 }]
   assert.equal(kindOf({ followers }), 'diverged')
   assert.equal(kindOf({ followers, deletableTo: 5 }), undefined)

@@ -14,14 +14,17 @@ import { type Reading, rangesOf } from './record-history.ts'
 import type { TieredPlan } from './tiered-plan.ts'
 import type { TopicLoad } from './topic-load.ts'
 
-/** The timeout of each step. A request that gets no response from the store takes up to 30 s, and the operator may wait for two. */
+/**
+ * The timeout of each step. A request that gets no response from the store takes up to 30 s, and the operator may wait for two such
+ * requests.
+ */
 const WAIT_MS_MAX = 100_000
 const POLL_MS = 250
-/** Longer than any pause between two runs of a periodic task. */
+/** The observation period, which is longer than any pause between two runs of a periodic task. */
 const GROWTH_PERIOD_MS = 6000
 const GROWTH_PERIODS = 4
 
-/** Ends the checks, as the later ones depend on the one that has failed. */
+/** An error that ends the checks, because later checks depend on the one that failed. */
 export class Anomaly extends Error {}
 
 export interface FinalChecksOptions {
@@ -42,18 +45,20 @@ export class FinalChecks {
     this.#topics = options.operator.topics
   }
 
-  /** Rejects with Anomaly. The caller advances the time. */
+  /** Runs the checks, and rejects with an Anomaly if one fails. The caller advances the time. */
   async run(): Promise<void> {
     const { cluster, plan, operator, trial } = this.#options
     await this.#await(() => (operator.isBusy ? 'stuck: an admin request does not succeed' : null))
-    await this.#await(() => this.#first((topic) => (topic.isProducing ? 'stuck: a send does not end' : null)))
+    await this.#await(() => this.#first((topic) => (topic.isProducing ? 'stuck: a send does not complete' : null)))
     if (plan.quirk !== null) await this.#checkGrowth()
     await this.#within(operator.finish(), 'stuck: the final admin requests do not succeed')
     await this.#await(() => this.#first((topic) => this.#replication(topic)))
     // After an unclean election or a restore, the log may end before the offset up to which a consumer reads.
     if (plan.isUnclean || trial.counts.has('backup restored')) for (const topic of this.#topics) topic.abortReading()
     await this.#await(() => this.#first((topic) => (topic.isReading ? 'stuck: a consumer makes no progress' : null)))
-    await Promise.all(this.#topics.map((topic) => this.#within(sendOne(topic), `stuck: ${topic.name} takes no record`)))
+    await Promise.all(
+      this.#topics.map((topic) => this.#within(sendOne(topic), `stuck: ${topic.name} does not accept records`)),
+    )
     await this.#await(() => (cluster.objects.lateRequests > 0 ? 'stuck: requests are still in flight' : null))
     await this.#awaitRest()
     const first = await Promise.all(this.#topics.map((topic) => this.#checkRecords(topic)))
@@ -65,7 +70,9 @@ export class FinalChecks {
     await this.#awaitRest()
   }
 
-  /** Lets each of the other replicas lead. It takes over the manifest, and must serve the same records as the first leader. */
+  /**
+   * Makes each of the other replicas the leader in turn. Each takes over the manifest, and must serve the same records as the first leader.
+   */
   async #checkFollowers(
     topic: TopicLoad,
     first: { readonly leader: number; readonly reading: Reading },
@@ -76,13 +83,15 @@ export class FinalChecks {
         return topic.replica(id)?.isLeader ? null : `stuck: broker ${id} does not become the leader of ${topic.name}`
       })
       await this.#await(() => this.#pendingWork(topic))
-      // Also after unclean elections.
+      // The leaders must agree even after unclean elections.
       const offsets = topic.history.differences(first.reading, await this.#checkRecords(topic))
       if (offsets.length > 0) throw new Anomaly(`diverged: two leaders of ${topic.name} differ at ${rangesOf(offsets)}`)
     }
   }
 
-  /** A store that brokers cannot use must not fill up while nothing is produced. Then the operator repairs the store. */
+  /**
+   * Checks that an incompatible object store does not keep growing while nothing is produced. Afterwards the operator repairs the store.
+   */
   async #checkGrowth(): Promise<void> {
     const { cluster, trial } = this.#options
     const counts = [(await this.#bucket.keys()).length]
@@ -111,7 +120,7 @@ export class FinalChecks {
   #replication(topic: TopicLoad): string | null {
     const { cluster } = this.#options
     const down = cluster.ids.find((id) => cluster.serving(id) === null)
-    if (down !== undefined) return `stuck: broker ${down} does not serve`
+    if (down !== undefined) return `stuck: broker ${down} is not serving`
     const { replicas, isr, leader, removingReplicas = [] } = topic.state
     const isWhole = isr.length === replicas.length && removingReplicas.length === 0 && topic.replica(leader)?.isLeader
     return isWhole ? null : `stuck: the replicas do not recover: ${JSON.stringify(topic.state)}`
@@ -121,16 +130,17 @@ export class FinalChecks {
     const shared = await (this.#isShortened('diskless.quarantine-ms')
       ? this.#bucket.keys(this.#bucket.sharedPrefix)
       : this.#bucket.unquarantinedKeys())
-    if (shared.length > 0) return `orphaned: ${shared.length} shared objects stay after the merge, such as ${shared[0]}`
+    if (shared.length > 0)
+      return `orphaned: ${shared.length} shared objects remain after the merge, such as ${shared[0]}`
     if (!this.#isShortened('remote.deleted-topic-delay-ms')) return null
     for (const { id, name } of this.#options.operator.deletedTopics) {
       const { length } = await this.#bucket.keys(this.#bucket.prefixOf(id))
-      if (length > 0) return `orphaned: ${length} objects of the deleted topic ${name} stay`
+      if (length > 0) return `orphaned: ${length} objects of the deleted topic ${name} remain`
     }
     return null
   }
 
-  /** Whether this run is long enough for a timer that takes hours in production. */
+  /** Whether this run has shortened a timer that takes hours in production, so that it fires during the run. */
   #isShortened(knob: KnobName): boolean {
     return this.#options.trial.features.has(`knob:${knob}`)
   }
@@ -179,7 +189,7 @@ export class FinalChecks {
     return null
   }
 
-  /** Waits until `pending` returns null. What it returns at the timeout is the anomaly. */
+  /** Waits until `pending` returns null. On timeout, its last result is reported as the anomaly. */
   async #await(pending: () => string | null | Promise<string | null>): Promise<void> {
     const { time } = this.#options.cluster
     const endMs = time.monotonicMs() + WAIT_MS_MAX
@@ -233,9 +243,9 @@ export interface PartitionView {
   readonly isDiskless: boolean
   readonly leader: ReplicaView
   readonly followers: readonly ReplicaView[]
-  /** A follower's log start offset may be ahead up to here: a former leader may have deleted more before it failed. */
+  /** The offset up to which a follower's log start offset may be ahead, because a former leader may have deleted more before it failed. */
   readonly deletableTo: number
-  /** What the manifest lists. */
+  /** The segments that the manifest lists. */
   readonly segments: readonly { readonly name: string; readonly startOffset: number; readonly endOffset: number }[]
   readonly chapters: readonly { readonly name: string }[]
   /** The names of the partition's objects in the bucket. */
@@ -243,8 +253,8 @@ export interface PartitionView {
 }
 
 /**
- * Decides whether replication, uploads, merges and deletions have finished for a partition that gets no more records. Pure.
- * The first piece of work that has not finished, as an anomaly; null if there is none. `local.retention.bytes` is 1.
+ * Checks whether replication, uploads, merges and deletions have finished for a partition that receives no more records. Returns the first
+ * unfinished task as an anomaly, or null if there is none. Assumes that `local.retention.bytes` is 1. Pure.
  */
 export function unfinishedWork(view: PartitionView): string | null {
   const { isDiskless, leader, followers, segments, deletableTo } = view
@@ -260,7 +270,7 @@ export function unfinishedWork(view: PartitionView): string | null {
   if (segments.some(({ endOffset }) => endOffset <= logStartOffset)) {
     return `not deleted: the manifest has segments below the log start offset ${logStartOffset}`
   }
-  // The last closed segment stays while the active one is empty.
+  // A broker retains its last closed segment while the active segment is empty.
   const keeper = [leader, ...followers].find(({ baseOffsets }) => (baseOffsets[2] ?? Infinity) <= copiedTo)
   if (keeper !== undefined) return `not deleted: broker ${keeper.id} keeps uploaded segments at ${keeper.baseOffsets}`
   const startsElsewhere = ({ logStartOffset: own }: ReplicaView): boolean => {

@@ -17,7 +17,7 @@ import type { Trial } from '../search/trial.ts'
 import type { Configs, TieredPlan, TopicPlan, UntieredMode } from './tiered-plan.ts'
 import { TopicLoad } from './topic-load.ts'
 
-/** Null removes a setting. */
+/** Configuration changes by name. A null value removes the setting. */
 type Changes = { readonly [name: string]: string | null }
 
 /** An action on one topic. */
@@ -32,7 +32,7 @@ export interface OperatorOptions {
 
 const COPY_DISABLED = { 'remote.log.copy.disable': 'true', 'local.retention.bytes': null }
 const COPY_ENABLED = { 'remote.log.copy.disable': null, 'local.retention.bytes': '3000' }
-/** None of these loses a record. The broker rejects some of them, depending on the topic. */
+/** Configuration changes that lose no records. The broker rejects some of them, depending on the topic. */
 const TOPIC_CHANGES: readonly Changes[] = [
   { 'local.retention.bytes': '1' },
   { 'local.retention.bytes': '10000' },
@@ -50,21 +50,21 @@ const BROKER_CHANGES: readonly Changes[] = [
   { 'diskless.cache.bytes': null },
 ]
 const DISABLED = { 'remote.storage.enable': 'false', 'remote.log.delete.on.disable': 'true' }
-/** Each has a policy, as the default of the brokers may become `compact`. */
+/** Each mode sets `cleanup.policy` explicitly, because the brokers' default may change to `compact`. */
 const UNTIERED: Readonly<Record<UntieredMode, Configs>> = {
   keep: { 'cleanup.policy': 'delete' },
   retention: { 'cleanup.policy': 'delete', 'retention.bytes': '3000' },
   compact: { 'cleanup.policy': 'compact' },
 }
-/** Longer than any upload that succeeds. */
+/** A delay that is longer than any successful upload takes. */
 const DRAIN_MS = 6000
 /** With these faults a request may get no response, and is retried only after its timeout. */
 const HANGING_FAULTS = ['fault:failing-object-store', 'fault:object-store-outage']
 const REQUEST_TIMEOUT_MS = 31_000
-/** After the faults, everything is copied and then read from the bucket. */
+/** The settings after the faults. They make the brokers upload everything, so that it is read from the bucket. */
 const FINAL = { 'remote.log.copy.disable': null, 'local.retention.bytes': '1', 'remote.copy.lag.ms': null }
 const UNTIERED_MS_MAX = [500, 3000, 8000] as const
-/** So that the bucket has some segments. */
+/** The number of records to wait for before tiering is disabled, so that the bucket has some segments. */
 const RECORDS_BEFORE_DISABLING = 30
 const REQUEST = { timeoutMs: 4000 }
 const RETRY_BACKOFF_MS = 500
@@ -115,7 +115,7 @@ export class Operator {
     this.#track(this.#options.cluster.time.sleep(plan.createdAfterMs).then(() => this.#create(plan)))
   }
 
-  /** No new actions begin, and the clients stop. */
+  /** Stops the clients, and prevents new actions from starting. */
   stop(): void {
     this.#isStopped = true
     for (const topic of this.topics) topic.stop()
@@ -135,7 +135,7 @@ export class Operator {
     }
   }
 
-  /** Tries once to let this replica lead. */
+  /** Makes one attempt to move the leadership to this replica. */
   async moveLeader(topic: TopicLoad, leader: number): Promise<void> {
     const { replicas, removingReplicas = [], addingReplicas = [] } = topic.state
     if (addingReplicas.length > 0) return
@@ -201,7 +201,7 @@ export class Operator {
     await this.#create({ ...topic.plan, untiered: null })
   }
 
-  /** Deletes what only the bucket has. Tiering is enabled again after some seconds. */
+  /** Disables tiering, which deletes the records that are only in the bucket. Tiering is enabled again after some seconds. */
   async #disableTiering(topic: TopicLoad, random: Random): Promise<void> {
     const { trial, cluster } = this.#options
     if (topic.untiered !== null || topic.sent < RECORDS_BEFORE_DISABLING) return
@@ -209,7 +209,7 @@ export class Operator {
     if (topic.wasTieringDisabled && !trial.has('tiering-disabled-again', 4)) return
     const mode = pick(random, ['keep', 'retention', 'compact'] as const)
     const forMs = random.below(pick(random, UNTIERED_MS_MAX))
-    // The broker must reject this for a diskless topic, so it explains no loss there.
+    // The broker must reject this change for a diskless topic, so it does not excuse any data loss there.
     const disabled = { ...DISABLED, ...UNTIERED[mode] }
     if (topic.plan.isDiskless) return void (await this.#configure(topic.name, disabled))
     topic.untiered = mode
@@ -226,7 +226,7 @@ export class Operator {
     })
   }
 
-  /** Faults can delay the deletion of a topic's objects for any time, so this waits for their end first. */
+  /** Faults can delay the deletion of a topic's objects indefinitely, so this method first waits for the faults to end. */
   async #awaitCleanup(): Promise<void> {
     await this.#retry(async () => this.#isStopped)
     await this.#drain(2 * DRAIN_MS)
@@ -238,7 +238,7 @@ export class Operator {
     return cluster.time.sleep(forMs + (mayHang ? REQUEST_TIMEOUT_MS : 0))
   }
 
-  /** Without tiering, the partition starts where the local log of its leader does. */
+  /** Without tiering, the partition's log start offset is the local log start offset of its leader. */
   async #enableTieringAfter(topic: TopicLoad, untiered: () => Promise<void>): Promise<void> {
     const endDeletions = topic.history.allowAnyDeletion()
     await untiered()
@@ -269,7 +269,7 @@ export class Operator {
     return shuffled(random, this.#options.cluster.ids).slice(0, count)
   }
 
-  /** Also elects the first of the replicas, if it is in the ISR. */
+  /** Reassigns the partition, and elects the first of the replicas if it is in the ISR. */
   async #reassign(topic: TopicLoad, replicas: readonly number[]): Promise<void> {
     const { client, trial } = this.#options
     const [outcome] = await alterPartitionReassignments(client, [{ ...topic.place, replicas }], REQUEST).catch(() => [])
@@ -277,7 +277,7 @@ export class Operator {
     await electLeaders(client, 'preferred', { ...REQUEST, partitions: [topic.place] }).catch(() => [])
   }
 
-  /** `name`: of the topic, or empty for all brokers. Resolves with whether the change is certain. */
+  /** Alters the configuration of the topic `name`, or of all brokers if `name` is empty. Resolves with true if the change is confirmed. */
   async #configure(name: string, values: Changes): Promise<boolean> {
     const { client, trial } = this.#options
     const changes = Object.entries(values).map(([setting, value]) => {
@@ -291,7 +291,7 @@ export class Operator {
   }
 }
 
-/** The first attempt leaves the cleanup policy to the brokers, which fails while their default is `compact`. */
+/** The first attempt omits the cleanup policy, so it fails while the brokers' default is `compact`. */
 function tieredConfigs({ retentionBytes }: TopicPlan, attempts: number): Changes {
   return {
     'remote.storage.enable': 'true',

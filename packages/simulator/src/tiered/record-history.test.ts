@@ -16,7 +16,7 @@ function read(history: RecordHistory, offsets: readonly number[], from = 0): Rea
   return reading
 }
 
-test('reports acknowledged records that the last consumer does not get', () => {
+test('reports acknowledged records that the final consumer does not receive', () => {
   const history = historyOf(5)
   assert.deepEqual(history.check(read(history, [0, 1, 2, 3, 4]), 0), [])
   assert.deepEqual(history.check(read(history, [0, 1]), 0), ['lost: the acknowledged records at 2-4 cannot be read'])
@@ -27,7 +27,7 @@ test('accepts a missing record that compaction may have removed', () => {
   assert.deepEqual(history.check(read(history, [0, 2]), 0), [])
 })
 
-test('a deletion explains a gap only if it was requested before the consumer passed the gap', () => {
+test('accepts a gap only if its deletion was requested before the consumer skipped it', () => {
   const history = historyOf(6)
   history.allowDeletion(2)
   read(history, [2, 3])
@@ -37,7 +37,7 @@ test('a deletion explains a gap only if it was requested before the consumer pas
   assert.deepEqual(history.anomalies, ['skip: a consumer has skipped 2-4 without an error'])
 })
 
-test('the log start offset must be between what was deleted and what may be deleted', () => {
+test('requires the log start offset to lie between the confirmed and the requested deletion offsets', () => {
   const history = historyOf(4)
   history.allowDeletion(2)
   history.deletedTo = 1
@@ -49,7 +49,7 @@ test('the log start offset must be between what was deleted and what may be dele
   assert.match(history.check(read(history, [], 4), 4)[0]!, /^lost/)
 })
 
-test('reports another record at an acknowledged offset, and a consumer that goes back', () => {
+test('reports a different record at an acknowledged offset, and a consumer that rewinds', () => {
   const history = historyOf(2)
   history.read(read(history, [0, 1]), { offset: 1, name: 'other' })
   assert.deepEqual(
@@ -58,7 +58,7 @@ test('reports another record at an acknowledged offset, and a consumer that goes
   )
 })
 
-test('after a restore, only offsets from the given one on may be used again', () => {
+test('after a restore, allows offsets to be reused only from the restored end offset on', () => {
   const history = historyOf(4)
   const inFlight = history.send({ name: 'old', isSupersedable: false })
   history.rollBack({ backupEndOffset: 1, copiedEndOffset: 2, isHindered: () => false })
@@ -69,14 +69,14 @@ test('after a restore, only offsets from the given one on may be used again', ()
   assert.equal(history.anomalies[0], 'lost: offset 1 was acknowledged for two records')
 })
 
-test('a hindered restore excuses the loss of what only the bucket had, but not of what the backup had', () => {
+test('if a restore could not read the manifest, tolerates the loss of records only in the bucket, but not of records in the backup', () => {
   const history = historyOf(4)
   history.rollBack({ backupEndOffset: 2, copiedEndOffset: 4, isHindered: () => true })
   assert.deepEqual(history.check(read(history, [0, 1]), 0), [])
   assert.deepEqual(history.check(read(history, [0]), 0), ['lost: the acknowledged records at 1 cannot be read'])
 })
 
-test('two leaders may differ only in records that compaction can remove', () => {
+test('allows two leaders to differ only in records that compaction can remove', () => {
   const history = historyOf(3)
   history.send({ name: '3', isSupersedable: true })
   assert.deepEqual(history.differences(read(history, [0, 1, 2]), read(history, [0, 2, 3])), [1])

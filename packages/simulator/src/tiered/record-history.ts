@@ -4,7 +4,7 @@
  */
 
 export interface SentRecord {
-  /** Identifies the value. */
+  /** A name that identifies the record's value. */
   readonly name: string
   /** Whether a later record may have the same key, so that compaction may remove this one. */
   readonly isSupersedable: boolean
@@ -14,7 +14,7 @@ export interface SentRecord {
 interface Gap {
   readonly from: number
   readonly to: number
-  /** `deletableTo` at that time. */
+  /** The value of `deletableTo` at the time when the consumer skipped the offsets. */
   readonly deletableTo: number
 }
 
@@ -34,7 +34,7 @@ export interface Restore {
 }
 
 export class RecordHistory {
-  /** Records below this offset were deleted for certain. */
+  /** Records below this offset are known to be deleted. */
   deletedTo = 0
   /** While this is set, any record may be deleted. */
   #isUnbounded = false
@@ -54,7 +54,7 @@ export class RecordHistory {
     return this.#isUnbounded ? Number.POSITIVE_INFINITY : this.#deletableTo
   }
 
-  /** The acknowledged records that no restore has lost. */
+  /** The acknowledged records, excluding those that a restore has lost. */
   get #acknowledged(): Map<number, SentRecord> {
     if (this.#isRestoreHindered()) for (const offset of this.#bucketOnly.splice(0)) this.#records.delete(offset)
     return this.#records
@@ -69,7 +69,7 @@ export class RecordHistory {
     this.#deletableTo = Math.max(this.#deletableTo, beforeOffset)
   }
 
-  /** Any record may be deleted until the returned function is called with the offset that the deletions cannot have passed. */
+  /** Allows any record to be deleted until the returned function is called. Its argument is an upper bound on the deleted offsets. */
   allowAnyDeletion(): (beforeOffset: number) => void {
     this.#isUnbounded = true
     return (beforeOffset) => {
@@ -78,7 +78,7 @@ export class RecordHistory {
     }
   }
 
-  /** Returns the function to call when the record is acknowledged. */
+  /** Registers a sent record, and returns the function to call when it is acknowledged. */
   send(record: SentRecord): (offset: number) => void {
     const generation = this.#generation
     if (record.isSupersedable) this.#supersedable.add(record.name)
@@ -91,8 +91,8 @@ export class RecordHistory {
   }
 
   /**
-   * The cluster was restored from a backup: records that neither it nor the bucket has are lost, and their offsets may be used again. So are
-   * those that only the bucket has, once `isHindered` is true. Requests and readings that are in flight are ignored.
+   * Handles a restore from a backup. Records that are neither in the backup nor in the bucket are lost, and their offsets may be reused.
+   * Once `isHindered` is true, the same applies to records that are only in the bucket. Requests and readings in flight are ignored.
    */
   rollBack({ backupEndOffset, copiedEndOffset, isHindered }: Restore): void {
     this.#anomalies.push(...this.#readings.flatMap((reading) => this.#checkReading(reading)))
@@ -120,7 +120,9 @@ export class RecordHistory {
     reading.position = offset + 1
   }
 
-  /** The anomalies of all readings. `last` has read the whole partition, which begins at `startOffset`, after all faults. */
+  /**
+   * Returns the anomalies of all readings. `last` must have read the whole partition, from `startOffset` on, after all faults have ended.
+   */
   check(last: Reading, startOffset: number): string[] {
     const lost = this.#required(startOffset, Number.POSITIVE_INFINITY).filter((offset) => !last.records.has(offset))
     return [
@@ -131,8 +133,8 @@ export class RecordHistory {
   }
 
   /**
-   * The offsets at which two leaders have served different records. A requested deletion may have gone further on the second one, and each
-   * replica compacts its own log.
+   * Returns the offsets at which two leaders served different records. It allows for a requested deletion that went further on the second
+   * leader, and for each replica compacting its own log.
    */
   differences(first: Reading, second: Reading): number[] {
     const [secondStart = Number.POSITIVE_INFINITY] = second.records.keys()
@@ -144,7 +146,7 @@ export class RecordHistory {
     })
   }
 
-  /** What is wrong so far. */
+  /** The anomalies found so far. */
   get anomalies(): string[] {
     return [...new Set([...this.#anomalies, ...this.#readings.flatMap((reading) => this.#checkReading(reading))])]
   }
@@ -175,7 +177,7 @@ export class RecordHistory {
   }
 }
 
-/** For example `1-3, 7`. */
+/** Formats offsets as ranges, for example `1-3, 7`. */
 export function rangesOf(offsets: readonly number[]): string {
   const ranges: [first: number, last: number][] = []
   for (const offset of offsets.toSorted((left, right) => left - right)) {

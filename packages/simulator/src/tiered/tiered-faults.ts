@@ -31,7 +31,7 @@ const DISASTER_ONE_IN: { readonly [name: string]: number } = {
   'any-lost-disk': 1,
 }
 const OTHER_DISASTER_ONE_IN = 6
-/** When a disaster occurs first, in shares of the time with faults. These need long to show their consequences. */
+/** The range in which a disaster first occurs, as fractions of the fault duration. These disasters take long to show their consequences. */
 const FIRST_SHARES: { readonly [name: string]: readonly [number, number] } = {
   'replaced-process': [0, 0.2],
   'restored-backup': [0.05, 0.4],
@@ -43,7 +43,7 @@ export interface TieredFaultsOptions {
   readonly trial: Trial
   readonly plan: TieredPlan
   readonly operator: Operator
-  /** The operations of this run. As faults they also begin right after probed states. */
+  /** The operations of this run. They are scheduled like faults, so they can also begin right after a probed state. */
   readonly operations: readonly Operation[]
 }
 
@@ -62,7 +62,7 @@ export function tieredFaults(host: FaultHost, options: TieredFaultsOptions): rea
     ...offer('operations', triggered),
   ]
   const disasters = disastersOf(host, options)
-  // Each occurs at least once, early enough to have consequences. Most need records in the bucket first.
+  // Each disaster occurs at least once, and early enough to have consequences. Most of them need records in the bucket first.
   for (const [name, begin] of disasters) {
     const random = trial.random(`first ${name}`)
     const id = host.cluster.ids[random.below(plan.brokers)]!
@@ -82,7 +82,7 @@ function disastersOf(host: FaultHost, options: TieredFaultsOptions): readonly Fa
   return all.filter(([name]) => plan.has(`disaster:${name}`, DISASTER_ONE_IN[name] ?? OTHER_DISASTER_ONE_IN))
 }
 
-/** May lose the last replica of some records. */
+/** Replaces the broker's disk with an empty one. This may lose the last replica of some records. */
 function loseDisk({ cluster, log, later, start }: FaultHost, id: number): void {
   if (cluster.isRunning(id)) cluster.crashBroker(id, { power: true })
   cluster.replaceDisk(id)

@@ -1,4 +1,7 @@
-/** What a trial of the tiered scenario draws before it begins: brokers, settings, topics and the properties of the object store. */
+/**
+ * The random choices that a trial of the tiered scenario makes before it begins: brokers, settings, topics and the properties of the object
+ * store.
+ */
 import { TIERED_BROKER } from '@ottla/broker/testing/tiered-broker.ts'
 import type { ObjectOperation, ObjectQuirk } from '../faults/failing-objects.ts'
 import type { Trial } from '../search/trial.ts'
@@ -35,12 +38,12 @@ export type UntieredMode = 'keep' | 'retention' | 'compact'
 
 export interface TopicPlan {
   readonly isDiskless: boolean
-  /** When the topic is created, from the beginning of the faults. */
+  /** The delay from the start of the faults to the creation of the topic. */
   readonly createdAfterMs: number
   /** Set if the topic has records before tiering is enabled. */
   readonly untiered: { readonly mode: UntieredMode; readonly forMs: number } | null
   readonly replicationFactor: number
-  /** When a topic with two replicas gets a third one, after its creation. */
+  /** The delay from the creation of a topic with two replicas until it gets a third replica. */
   readonly replicaAddedAfterMs: number | null
   /** `retention.bytes`; null for no limit. */
   readonly retentionBytes: number | null
@@ -48,16 +51,16 @@ export interface TopicPlan {
 }
 
 export interface TieredPlan {
-  /** For the features that are drawn later. */
+  /** Draws the features that are chosen later during the run. */
   readonly has: HasFeature
   readonly brokers: number
   readonly settings: Configs
-  /** Unclean elections are allowed and any disk may be lost, so acknowledged records may be lost too. */
+  /** Whether unclean elections are allowed and any disk may be lost, in which case acknowledged records may be lost too. */
   readonly isUnclean: boolean
   readonly topics: readonly TopicPlan[]
   /** The latency of the object store during the whole run. */
   readonly latencyMs: Readonly<Record<ObjectOperation, number>>
-  /** Only while there are faults, as the uploads would not catch up. */
+  /** The extra latency of a segment upload. It applies only during the faults, because the uploads would otherwise never catch up. */
   readonly segmentUploadMs: number
   readonly listPageLength: number
   readonly quirk: ObjectQuirk | null
@@ -74,7 +77,9 @@ const SETTINGS = {
 const CLEAN = { 'min.insync.replicas': '2' }
 const UNCLEAN = { 'min.insync.replicas': '1', 'unclean.leader.election.enable': 'true' }
 const RETENTION_BYTES = 30_000
-/** With the smallest request timeout of the probes, this is as slow for one merge as 100 ms are with the production defaults. */
+/**
+ * With the smallest request timeout that the probes choose, this latency slows a merge as much as 100 ms does with the production defaults.
+ */
 const SLOW_GET_MS = 400
 const SLOW_LIST_MS = 2000
 const SEGMENT_UPLOAD_MS = 1500
@@ -146,14 +151,14 @@ type HasFeature = (feature: string, oneIn?: number) => boolean
 
 interface Emphasis {
   readonly always: readonly string[]
-  /** In every second run. */
+  /** The features that are enabled in every second run. */
   readonly often?: readonly string[]
   readonly never: readonly string[]
 }
 
 /**
- * Most runs emphasize one area: they always have its features, and lack those that would undo its states before they matter. If all
- * features were drawn independently, hardly any run would have the five or six that a rare state needs.
+ * Draws the emphasis of a run. Most runs emphasize one area: they always have its features, and lack the features that would undo its
+ * states too early. If all features were drawn independently, hardly any run would have the five or six features that a rare state needs.
  */
 function drawEmphasis(trial: Trial): HasFeature {
   const name = CHOICES[trial.random('emphasis').below(CHOICES.length)] ?? null

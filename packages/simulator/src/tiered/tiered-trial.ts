@@ -19,15 +19,15 @@ import { rackOf } from './topic-load.ts'
 const STEP_MS = 250
 const OPERATION_PAUSE_MS_MAX = 2500
 const FREQUENT_OPERATION_PAUSE_MS_MAX = 300
-/** The share of runs in which the object store fails requests from the start, and the share of these requests. */
+/** The fraction of runs in which the object store fails requests from the start, and the fraction of requests that fail. */
 const FLAKY_ONE_IN = 4
 const FLAKY_REQUESTS_ONE_IN = 5
 const LATE_REQUEST_MS_MAX = 10_000
 const ROLLBACKS = /^disaster:(.*-rollback|restored-backup|lost-manifest)$/
-/** The states that may trigger faults. Those of replication are far more frequent, and would crowd these out. */
+/** The states that may trigger faults. Replication states are excluded, because they are far more frequent and would crowd these out. */
 const TRIGGERS = new Set<StateName>([...REMOTE_PROBES.states, 'partition.leading', 'cleaner.compacted'])
 
-/** Resolves with the anomalies. */
+/** Runs one trial and returns the anomalies that the checkers found. */
 export async function runTieredTrial(trial: Trial): Promise<readonly string[]> {
   const plan = planOf(trial)
   const { brokers, settings, latencyMs, listPageLength, quirk } = plan
@@ -57,7 +57,7 @@ class TieredTrial {
   /** The number of log lines that were read, by broker. */
   readonly #linesRead = new Map<number, number>()
   readonly #leaderEpochs = new Map<string, number>()
-  /** By topic id, at the last check. */
+  /** The state of each manifest at the last check, by topic id. */
   readonly #manifests = new Map<string, { readonly leaderEpoch: number; readonly endOffset: number }>()
   readonly #mistakes: string[] = []
   #truncations = 0
@@ -98,7 +98,7 @@ class TieredTrial {
     faults.heal()
     cluster.objects.segmentUploadMs = 0
     cluster.objects.oneFailsIn = 0
-    // Lets faults that end asynchronously do so.
+    // Give faults that end asynchronously time to end.
     await cluster.time.sleep(1)
     await new FinalChecks(options).run()
   }
@@ -155,7 +155,10 @@ class TieredTrial {
     }
   }
 
-  /** Conditional writes keep a delayed request from bringing an earlier manifest back. Only a disaster may do that. */
+  /**
+   * Checks that no manifest moves back. Conditional writes prevent a delayed request from restoring an earlier manifest, so only a disaster
+   * may do that.
+   */
   async #inspectManifests(): Promise<void> {
     const { cluster, trial } = this.#options
     if ([...trial.features].some((feature) => ROLLBACKS.test(feature))) return

@@ -31,12 +31,14 @@ export class TopicLoad {
   readonly id: string
   readonly plan: TopicPlan
   readonly history = new RecordHistory()
-  /** Set from the request that disables tiering until the response to the one that enables it. */
+  /**
+   * The mode of the topic from the request that disables tiering until the response to the request that enables it again. Otherwise null.
+   */
   untiered: UntieredMode | null
   wasTieringDisabled = false
-  /** Objects were lost, so the operator has to delete the records below this offset. Infinity: all records. */
+  /** The offset below which the operator has to delete records because objects were lost. Infinity means all records. */
   damagedTo = 0
-  /** The highest leader epoch before a backup was restored. Clients ignore the leaders of lower ones. */
+  /** The highest leader epoch before a backup was restored. Clients ignore leaders with lower epochs. */
   forgottenEpoch = -1
   readonly #options: TopicLoadOptions
   readonly #producer: Producer
@@ -70,7 +72,7 @@ export class TopicLoad {
     return this.#options.cluster.image.topicsById.get(this.id)!.partitions[0]!
   }
 
-  /** No offset is higher, as the producer is idempotent. */
+  /** The number of records sent. Because the producer is idempotent, no offset can exceed it. */
   get sent(): number {
     return this.#sent
   }
@@ -83,7 +85,7 @@ export class TopicLoad {
     return this.#isReading
   }
 
-  /** Undefined if the broker does not serve, or has no replica. */
+  /** Returns the broker's replica, or undefined if the broker is not serving or has no replica. */
   replica(id: number): Partition | undefined {
     const { cluster } = this.#options
     const broker = cluster.ids.includes(id) ? cluster.serving(id) : null
@@ -91,8 +93,8 @@ export class TopicLoad {
   }
 
   /**
-   * Asks for a leader epoch above `forgottenEpoch`, and returns whether the partition has one. This has the same effect on the clients as the
-   * restart that docs/operate/disaster-recovery.md asks for after a restore.
+   * Requests a leader epoch above `forgottenEpoch`, and returns whether the partition has reached one. This has the same effect on the
+   * clients as the restart that docs/operate/disaster-recovery.md prescribes after a restore.
    */
   passForgottenEpoch(): boolean {
     const { leader, leaderEpoch } = this.state
@@ -113,7 +115,7 @@ export class TopicLoad {
     this.#consuming = this.#consume()
   }
 
-  /** No new sends and readings begin. */
+  /** Prevents new sends and readings from starting. */
   stop(): void {
     this.#isStopped = true
   }
@@ -150,7 +152,7 @@ export class TopicLoad {
     return this.#isUpdating && this.untiered === 'compact' && this.#options.trial.has('compaction-before-tiering', 1)
   }
 
-  /** Reads up to the current end. `rack`: prefers the replica there. */
+  /** Reads up to the current log end offset. With `rack`, the consumer prefers the replica in that rack. */
   async read(from: number | 'beginning', options: { signal: AbortSignal; rack?: string }): Promise<Reading> {
     const { signal, rack = '' } = options
     const assignments = [{ ...this.place, from, until: 'end' } as const]
@@ -203,7 +205,7 @@ function paddedValue(number: number, bytes: number): string {
   return `${number} `.padEnd(bytes, '.')
 }
 
-/** The number and the size of an intact value. */
+/** Returns a name for an intact value, made of its number and its size. */
 function nameOf(value: string): string {
   const number = Number.parseInt(value, 10)
   return value === paddedValue(number, value.length) ? `${number}, ${value.length} bytes` : 'corrupt'

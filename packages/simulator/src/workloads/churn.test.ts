@@ -22,12 +22,12 @@ function kinds(records: readonly Seen[], bounds: Partial<Bounds>, ...readings: r
   return checkBounded(log, { startOffset: 2, deletedTo: 0, ...bounds }, all).map((anomaly) => anomaly.split(':')[0]!)
 }
 
-test('accepts records missing at the log start, whether a reader saw or skipped them, or part of their segment remains', () => {
+test('accepts deleted records at the log start, whether a reader saw or skipped them, even if part of their segment remains', () => {
   assert.deepEqual(kinds(seen(2, 3), {}, reading(seen(0, 1, 2, 3)), reading(seen(0, 2, 3)), reading(seen(2, 3))), [])
   assert.deepEqual(kinds(seen(1, 2, 3), { deletedTo: 2 }, reading(seen(2, 3))), [])
 })
 
-test('gaps after the start, moved and duplicated records, and undone deletions are reported', () => {
+test('reports gaps after the log start offset, moved and duplicated records, and undone deletions', () => {
   assert.deepEqual(kinds(seen(2), {}), ['lost'])
   assert.deepEqual(kinds(seen(1, 3), { startOffset: 1 }), ['hole', 'lost'])
   assert.deepEqual(kinds([...seen(2), { offset: 3, value: 'v3' }, { offset: 4, value: 'v3' }], {}), ['duplicate'])
@@ -35,7 +35,7 @@ test('gaps after the start, moved and duplicated records, and undone deletions a
   assert.deepEqual(kinds(seen(2, 3), { deletedTo: 3 }), ['deletion undone'])
 })
 
-test('a reader that skips existing records, goes back, reads other records or stops early is reported', () => {
+test('reports a reader that skips existing records, rewinds, reads records that are not in the log, or stops early', () => {
   assert.deepEqual(kinds(seen(2, 3), {}, reading(seen(0, 1, 3))), ['poll skip'])
   assert.deepEqual(kinds(seen(2, 3), {}, reading(seen(2, 3, 2))), ['poll back'])
   assert.deepEqual(kinds(seen(2, 3), {}, reading([...seen(2), { offset: 3, value: 'x' }])), ['read ahead'])

@@ -38,7 +38,7 @@ export class Churn implements Workload {
   readonly #random: Random
   readonly #calm = new AbortController()
   readonly #running: Promise<void>
-  /** By broker, when the run has ended. */
+  /** The log start offset of each broker at the end of the run. */
   readonly #startOffsets = new Map<number, number>()
   /** The cluster has confirmed that the records below this offset are deleted. */
   #deletedTo = 0
@@ -57,16 +57,16 @@ export class Churn implements Workload {
   }
 
   unrest(): string | null {
-    return this.#isChanging ? 'a request of the operator has no outcome' : null
+    return this.#isChanging ? 'an admin request is still in flight' : null
   }
 
-  /** Whichever broker leads, deleted records stay deleted. */
+  /** Checks that deleted records stay deleted, whichever broker leads. */
   look(): void {
     const { place, startOffset } = this.#options
     const start = startOffset()
     this.#highestStart = Math.max(this.#highestStart, start ?? 0)
     if (start === null || start >= this.#deletedTo) return
-    this.#undone ??= `deletion undone: ${nameOf(place)} starts at ${start} again, after ${this.#deletedTo}`
+    this.#undone ??= `deletion undone: the log start offset of ${nameOf(place)} moved back to ${start} from ${this.#deletedTo}`
   }
 
   check(): string[] {
@@ -95,7 +95,7 @@ export class Churn implements Workload {
       await time.sleep(1 + this.#random.below(PAUSE_MS_MAX), { signal }).catch(() => undefined)
       if (signal.aborted) break
       const change = this.#random.below(3) === 0 ? this.#configure() : this.#deleteRecords()
-      await change.catch((error: Error) => log(`a request of the operator has an unknown outcome: ${error.message}`))
+      await change.catch((error: Error) => log(`an admin request has an unknown outcome: ${error.message}`))
     }
     this.#isChanging = false
   }
@@ -144,7 +144,10 @@ export function checkBounded(
   known: { sent: readonly Sent[]; readings: readonly Reading[] },
 ): string[] {
   const { startOffset, deletedTo, highestStart = 0 } = bounds
-  const told = deletedTo > startOffset ? [`deletion undone: it begins at ${startOffset}, ${deletedTo} was said`] : []
+  const told =
+    deletedTo > startOffset
+      ? [`deletion undone: the log starts at ${startOffset}, although ${deletedTo} was confirmed`]
+      : []
   const left = log.records.filter(({ offset }) => offset >= startOffset)
   const sent = known.sent.filter(isAt(log))
   const read = known.readings
@@ -160,10 +163,13 @@ function misplaced(left: FinalLog['records'], startOffset: number, sent: readonl
   const holes = hole < 0 ? [] : [`hole: ${left[hole]!.offset} follows ${left[hole - 1]!.offset}`]
   const wrong = sent.flatMap(({ value, offset }) => {
     const found = offsets.get(value) ?? []
-    if (found.length > 1) return [`duplicate: it is at ${found.join(' and ')}`]
+    if (found.length > 1) return [`duplicate: a record is stored at offsets ${found.join(' and ')}`]
     if (offset === null || (offset < startOffset && found.length === 0)) return []
-    if (found.length === 0) return [`lost: acknowledged at ${offset}, at or behind the start ${startOffset}`]
-    return found[0] === offset ? [] : [`moved: acknowledged at ${offset}, is at ${found[0]}`]
+    if (found.length === 0)
+      return [`lost: a record was acknowledged at offset ${offset}, at or after the log start offset ${startOffset}`]
+    return found[0] === offset
+      ? []
+      : [`moved: a record was acknowledged at offset ${offset} but is stored at ${found[0]}`]
   })
   return [...holes, ...wrong.slice(0, TOLD_MAX)]
 }
@@ -172,10 +178,11 @@ function misread(log: FinalLog, startOffset: number, { consumer, records, error 
   if (error !== null) return [`ended: ${consumer}: ${error.message}`]
   for (const [i, { offset }] of records.entries()) {
     const next = i === 0 ? 0 : records[i - 1]!.offset + 1
-    if (offset < next) return [`poll back: ${consumer} read ${offset} where ${next} was next`]
-    if (offset > next && offset > startOffset) return [`poll skip: ${consumer} read ${offset} where ${next} was next`]
+    if (offset < next) return [`poll back: ${consumer} read offset ${offset} instead of ${next}`]
+    if (offset > next && offset > startOffset)
+      return [`poll skip: ${consumer} read offset ${offset} instead of ${next}`]
   }
   const values = new Map(log.records.map(({ offset, value }) => [offset, value]))
   const unlike = records.find(({ offset, value }) => (values.get(offset) ?? value) !== value)
-  return unlike === undefined ? [] : [`read ahead: ${consumer} read something else at ${unlike.offset}`]
+  return unlike === undefined ? [] : [`read ahead: ${consumer} read a different record at offset ${unlike.offset}`]
 }

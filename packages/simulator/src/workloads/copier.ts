@@ -24,7 +24,7 @@ export interface CopierOptions extends Pick<LateCopyOptions, 'network' | 'broker
   readonly protocol: 'classic' | 'consumer'
   readonly group: string
   readonly transactionalId: string
-  /** Broker outages often last longer than this. */
+  /** The producer's delivery timeout. Broker outages often last longer than this. */
   readonly deliveryTimeoutMs: number
   readonly from: string
   /** The output topic, with the same number of partitions. */
@@ -102,11 +102,11 @@ export class Copier {
       try {
         return await this.#copy(this.#consumer, this.#producer)
       } catch (error) {
-        // A consumer that has ended rejects with the same error each time.
+        // Stop retrying if the error repeats, because a closed consumer rejects with the same error each time.
         if (error === before || error instanceof ProducerFencedError || this.#stop.signal.aborted) throw error
         before = error
         if (error instanceof DeliveryTimeoutError) this.#options.events.count('commit without an answer')
-        this.#options.log(`${this.#host} copies again what it has failed to: ${(error as Error).message}`)
+        this.#options.log(`${this.#host} retries a failed copy: ${(error as Error).message}`)
         await this.#options.time.sleep(RETRY_MS)
       }
     }
@@ -129,7 +129,7 @@ export class Copier {
     )
   }
 
-  /** The commit is next. Its response, and those to its retries, may be lost for longer than the application waits. */
+  /** Called right before the commit. May drop the responses to the commit and its retries for longer than the application waits. */
   #mayMissTheOutcome(): void {
     const { random, calm, time, deliveryTimeoutMs } = this.#options
     if (calm.aborted || random.below(UNHEARD_ONE_IN) > 0) return
@@ -144,7 +144,7 @@ export class Copier {
   #failed(error: Error): void {
     if (this.#isEnded || this.#stop.signal.aborted) return
     this.#options.events.count(error instanceof ProducerFencedError ? 'copier fenced' : 'copier failed')
-    this.#options.log(`${this.#host} copies no more: ${error.message}`)
+    this.#options.log(`${this.#host} stops copying: ${error.message}`)
     this.crash()
   }
 }

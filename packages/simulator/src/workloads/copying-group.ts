@@ -37,7 +37,7 @@ export class CopyingGroup implements Workload {
   readonly #stop = new AbortController()
   readonly #copiers = new Set<Copier>()
   readonly #running: Promise<void>[]
-  /** The value at the last check. */
+  /** The log start offset at the last check. */
   #startOffset = 0
 
   constructor(options: CopyingGroupOptions) {
@@ -128,13 +128,13 @@ export function wrongRemains(original: CommittedLog, copy: CommittedLog): string
   return wrongCopy(original, { ...copy, records: copy.records.filter(({ value }) => left.has(value)) })
 }
 
-/** The first difference. */
+/** Compares the copy with the original, and reports the first difference. */
 export function wrongCopy(original: CommittedLog, copy: CommittedLog): string[] {
   const due = original.records.map(({ value }) => `${COPY}${value}`)
   const values = copy.records.map(({ value }) => value)
   const at = Array.from({ length: Math.max(due.length, values.length) }).findIndex((_, i) => due[i] !== values[i])
   if (at < 0) return []
   const isAgain = values.indexOf(values[at]!) < at
-  const what = `${nameOf(copy)} has ${values[at]} where ${due[at]} was due`
+  const what = `${nameOf(copy)} has ${values[at]} instead of ${due[at]}`
   return [`${isAgain && values[at] !== undefined ? 'duplicate' : 'torn'}: ${what}`]
 }

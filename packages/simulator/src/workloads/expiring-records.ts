@@ -17,13 +17,13 @@ export interface ExpiringRecordsOptions {
   readonly client: Client
   /** No other workload writes to this partition. The leader assigns the timestamps, and retains records for `RETENTION_MS`. */
   readonly place: Place
-  /** Longer than retention needs to find and delete what has expired. */
+  /** A time that is longer than retention needs to find and delete expired segments. */
   readonly deletionMsMax: number
-  /** −1: no broker leads. */
+  /** Returns the leader's id, or −1 if there is no leader. */
   readonly leaderId: () => number
-  /** Changes with each process of the broker, and with its clock. */
+  /** Returns a string that changes when the broker restarts or its clock jumps. */
   readonly lifeOf: (brokerId: number) => string
-  /** Null if the broker does not serve. */
+  /** Returns the state of the broker's log, or null if the broker is not serving. */
   readonly logOn: (brokerId: number) => { readonly isOffline: boolean; readonly segments: number } | null
   /** Fills the broker's disk. Returns a function that frees the space, or null if the disk is already full. */
   readonly fillDisk: (brokerId: number) => (() => void) | null
@@ -34,9 +34,9 @@ export const RETENTION_MS = 2_000
 const PAUSE_MS_MAX = 1_500
 const RECORDS = 12
 const RECORD_BYTES = 400
-/** So that the records need several segments. */
+/** The segment size is small, so that the records span several segments. */
 export const SEGMENT_BYTES = 2_000
-/** Shorter than a controller needs to elect another leader. */
+/** The polling interval, which is shorter than a controller needs to elect another leader. */
 const LOOK_MS = 20
 const TIMEOUTS = { deliveryTimeoutMs: 3_000, requestTimeoutMs: 1_000 }
 
@@ -87,12 +87,12 @@ export class ExpiringRecords implements Workload {
     }
   }
 
-  /** Returns whether all in-sync replicas have all records. */
+  /** Writes the records, and returns whether all in-sync replicas have all of them. */
   async #write(producer: Producer): Promise<boolean> {
     const { topic, partition } = this.#options.place
     const value = Buffer.alloc(RECORD_BYTES, 'x')
     try {
-      // One batch each: segments end between batches.
+      // Send one batch per record, because a segment can roll only between batches.
       for (let i = 0; i < RECORDS; i++) await producer.send(topic, { partition, value })
       return true
     } catch {
@@ -118,7 +118,8 @@ export class ExpiringRecords implements Workload {
       if (leaderId() !== brokerId) return
     }
     events.count('expired on a full disk')
-    if (replica!.segments > 1) this.#anomalies.push(`not deleted: ${what}: ${replica!.segments} segments have expired`)
+    if (replica!.segments > 1)
+      this.#anomalies.push(`not deleted: ${what}: ${replica!.segments} expired segments remain`)
   }
 
   async #pause(delayMs: number): Promise<void> {

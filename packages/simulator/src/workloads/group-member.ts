@@ -140,7 +140,7 @@ export class GroupMember {
   #failed(error: Error): void {
     if (this.#isEnded || this.#stop.signal.aborted) return
     this.#options.events.count('member failed')
-    this.#options.log(`${this.#host} reads no more for group ${this.#options.history.group}: ${error.message}`)
+    this.#options.log(`${this.#host} stops consuming for group ${this.#options.history.group}: ${error.message}`)
     this.crash()
   }
 }

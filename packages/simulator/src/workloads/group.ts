@@ -28,14 +28,14 @@ export interface GroupOptions {
   readonly events: Events
   readonly places: readonly Place[]
   readonly log: (line: string) => void
-  /** Fetches the committed offsets at the end. */
+  /** The client that fetches the committed offsets at the end. */
   readonly client: Client
   /** The partition's high watermark on its leader. */
   readonly highWatermark: (place: Place) => number
 }
 
 const SLOTS = 2
-/** With only two members, a joining member never sees another member revoke partitions for a third. */
+/** Three members are needed: with only two, a joining member never sees another member revoke partitions for a third. */
 const SLOTS_OF_BOTH = 3
 const ABSENCE_MS_MAX = 1_500
 const LIFE_MS_MAX = 5_000
@@ -50,7 +50,7 @@ export class Group implements Workload {
   #committed: readonly (Place & { readonly offset: number })[] = []
   readonly #members = new Set<GroupMember>()
   readonly #running: Promise<void>[] = []
-  /** Aborted when everything has healed. */
+  /** Aborted when all faults have healed. */
   readonly #calm = new AbortController()
   readonly #stop = new AbortController()
 
@@ -72,7 +72,8 @@ export class Group implements Workload {
     for (const place of this.#options.places) {
       const offset = this.#committed.find(isAt(place))?.offset ?? 0
       const end = this.#options.highWatermark(place)
-      if (offset < end) return `group ${this.#history.group} has committed ${offset} of ${end} of ${nameOf(place)}`
+      if (offset < end)
+        return `group ${this.#history.group} has committed offset ${offset} of ${end} in ${nameOf(place)}`
     }
     return null
   }
@@ -88,7 +89,7 @@ export class Group implements Workload {
     await Promise.all(this.#running)
   }
 
-  /** Runs successive members, with gaps between them. The last one stays. */
+  /** Runs one member after another, with pauses between them. The last member keeps running. */
   async #keepMembers(random: Random): Promise<void> {
     const { time, clients, network, brokers, events, places, log, protocol: ofGroup } = this.#options
     const ways = ofGroup === 'both' ? { network, brokers } : null

@@ -25,7 +25,7 @@ export interface HeartbeatAnswer {
 
 export type HeartbeatProtocol = 'consumer' | 'streams'
 
-/** Longer than any run, so that no member is removed for being slow. */
+/** The timeout is longer than any run, so that no member is removed for being slow. */
 const REBALANCE_TIMEOUT_MS = 300_000
 const JOIN_EPOCH = 0
 

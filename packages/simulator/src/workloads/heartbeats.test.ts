@@ -8,10 +8,10 @@ test('reports a partition assigned to a second member while the first still owns
   const ownership = new Ownership()
   ownership.told('a', ['p'], at(0))
   ownership.told('b', ['p'], at(SESSION_MS - 1))
-  assert.deepEqual(ownership.anomalies, ['two owners: b was given p, which a has and did not give up'])
+  assert.deepEqual(ownership.anomalies, ['two owners: b was assigned p, which a still owns'])
 })
 
-test('a partition may be reassigned once its owner revoked it, left, was fenced, or missed heartbeats for a session', () => {
+test('allows a partition to be reassigned once its owner has revoked it, left, been fenced, or exceeded the session timeout', () => {
   const ownership = new Ownership()
   ownership.told('a', ['p'], at(0))
   ownership.gaveUp('a', 'p')
@@ -24,7 +24,7 @@ test('a partition may be reassigned once its owner revoked it, left, was fenced,
   assert.deepEqual(ownership.anomalies, [])
 })
 
-test('a partition with several owners is counted once', () => {
+test('counts a partition with several owners only once', () => {
   const ownership = new Ownership()
   ownership.told('a', ['p', 'q'], at(0))
   ownership.told('b', ['p'], at(SESSION_MS))
@@ -38,11 +38,11 @@ test('reports a member that is removed although its last heartbeat was accepted 
   ownership.told('a', [], at(0))
   ownership.thrownOut('a', { error: 'FENCED_MEMBER_EPOCH', ...at(900) })
   assert.deepEqual(ownership.anomalies, [
-    'thrown out: a was answered FENCED_MEMBER_EPOCH, 900 ms after a heartbeat that was taken',
+    'thrown out: a received FENCED_MEMBER_EPOCH only 900 ms after an accepted heartbeat',
   ])
 })
 
-test('a leave request with an unknown outcome may take effect on another coordinator, and only there', () => {
+test('allows a leave request with an unknown outcome to take effect later, but only on a different coordinator', () => {
   const anomalies = (isLeaveInDoubt: boolean, coordinatorId: number): number => {
     const ownership = new Ownership()
     ownership.told('a', ['p'], { ...at(0), isLeaveInDoubt })

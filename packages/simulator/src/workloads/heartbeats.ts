@@ -49,7 +49,7 @@ export class Heartbeats implements Workload {
   readonly #options: HeartbeatsOptions
   readonly #ownership = new Ownership()
   readonly #stop = new AbortController()
-  /** Aborted when everything has healed. */
+  /** Aborted when all faults have healed. */
   readonly #calm = new AbortController()
   readonly #running: Promise<void>[]
 
@@ -72,7 +72,7 @@ export class Heartbeats implements Workload {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    this.#stop.abort(new Error('The run is over'))
+    this.#stop.abort(new Error('The run has ended'))
     await Promise.all(this.#running)
   }
 
@@ -108,7 +108,7 @@ interface MemberOptions extends HeartbeatsOptions {
   readonly host: string
   readonly client: Client
   readonly random: Random
-  /** Decides how the member leaves and rejoins. */
+  /** The random stream that decides how the member leaves and rejoins. */
   readonly habits: Random
   readonly signal: AbortSignal
   readonly ownership: Ownership
@@ -118,7 +118,7 @@ class Member {
   readonly #options: MemberOptions
   readonly #id: string
   readonly #coordinator: Coordinator
-  /** By topic id and partition number. The value is the time at which a pending revocation completes. */
+  /** The owned partitions, keyed by topic id and partition number. The value is the time at which a pending revocation completes. */
   readonly #owned = new Map<string, number>()
   #epoch = JOIN_EPOCH
   /** The member epoch at the last leave request that failed. A rejoin that returns this epoch has not replaced the leave in the log. */
@@ -146,7 +146,7 @@ class Member {
     if (answer === null) this.#epochAtFailedLeave = epoch
   }
 
-  /** Returns false if the heartbeat must be retried. */
+  /** Sends one heartbeat. Returns false if it must be retried. */
   async #beat(): Promise<boolean> {
     const { nowMs, ownership, host } = this.#options
     const sentMs = nowMs()
@@ -180,7 +180,7 @@ class Member {
 
   #isOut(error: string): void {
     const { nowMs, ownership, host, log } = this.#options
-    log(`${host} is thrown out of group ${groupOf(this.#options)}: ${error}`)
+    log(`${host} is removed from group ${groupOf(this.#options)}: ${error}`)
     ownership.thrownOut(host, { error, nowMs: nowMs(), coordinatorId: this.#coordinator.nodeId! })
     this.#owned.clear()
     this.#epoch = JOIN_EPOCH
@@ -200,11 +200,11 @@ class Member {
 
 interface Owner {
   readonly partitions: Set<string>
-  /** When the member sent its last answered heartbeat. The coordinator received it at this time or later. */
+  /** The time at which the member sent its last heartbeat that got a response. The coordinator received it at this time or later. */
   readonly heardMs: number
-  /** The broker that answered that heartbeat. */
+  /** The broker that responded to that heartbeat. */
   readonly coordinatorId: number
-  /** A leave request of the member has an unknown outcome, and no later write has replaced it. */
+  /** Whether a leave request of the member has an unknown outcome, and no later write has superseded it. */
   readonly isLeaveInDoubt: boolean
 }
 
@@ -248,7 +248,7 @@ export class Ownership {
       owned.add(partition)
       for (const [other, owner] of this.#members) {
         if (other === member || !owner.partitions.has(partition) || mayBeRemoved(owner, response)) continue
-        this.anomalies.push(`two owners: ${member} was given ${partition}, which ${other} has and did not give up`)
+        this.anomalies.push(`two owners: ${member} was assigned ${partition}, which ${other} still owns`)
       }
     }
   }
@@ -268,11 +268,14 @@ export class Ownership {
     this.#members.delete(member)
     if (own === undefined || mayBeRemoved(own, response)) return
     const spokeMs = Math.round(nowMs - own.heardMs)
-    this.anomalies.push(`thrown out: ${member} was answered ${error}, ${spokeMs} ms after a heartbeat that was taken`)
+    this.anomalies.push(`thrown out: ${member} received ${error} only ${spokeMs} ms after an accepted heartbeat`)
   }
 }
 
-/** On the coordinator that accepted the rejoin, a delayed leave request is not an excuse: the coordinator must reject it as stale. */
+/**
+ * Whether the owner may have been removed from the group. A delayed leave request does not justify this on the coordinator that accepted
+ * the rejoin, which must reject the request as stale.
+ */
 function mayBeRemoved(owner: Owner, { nowMs, coordinatorId }: Response): boolean {
   return nowMs - owner.heardMs >= SESSION_MS || (owner.isLeaveInDoubt && coordinatorId !== owner.coordinatorId)
 }

@@ -14,7 +14,7 @@ import type { FinalLogs, Place, Workload } from './workload.ts'
 export interface LastReplicaOptions {
   readonly time: FakeTime
   readonly seed: number | string
-  /** Exempt from faults. */
+  /** A client that is exempt from faults. */
   readonly client: Client
   readonly events: Events
   readonly log: (line: string) => void
@@ -25,11 +25,11 @@ export interface LastReplicaOptions {
   readonly inSync: (place: Place) => readonly number[]
   /** Shuts the broker down cleanly. */
   readonly stop: (brokerId: number) => Promise<void>
-  /** With `kill -9`. */
+  /** Kills the broker, as `kill -9` does. */
   readonly kill: (brokerId: number) => void
   /** The values of the records that the broker has saved before it truncated them. */
   readonly savedValues: (brokerId: number, place: Place) => readonly string[]
-  /** With an empty disk if the old one is lost. */
+  /** Starts the broker, with an empty disk if `isDiskLost` is set. */
   readonly start: (brokerId: number, options: { isDiskLost: boolean }) => Promise<void>
   /** Whether the cluster survives the loss of a disk. */
   readonly losesDisks: boolean
@@ -40,11 +40,11 @@ export interface LastReplicaOptions {
 }
 
 const PLACE: Place = { topic: 'last-replica', partition: 0 }
-/** Long enough for clients and brokers to reconnect. */
+/** The minimum time without faults, which is long enough for clients and brokers to reconnect. */
 const CALM_MS_MIN = 3_000
 const LOOK_MS = 100
 const TIMEOUT_MS = 10_000
-/** The delay between two broker restarts. Shorter than the session timeout, for which an election waits. */
+/** The delay between two broker restarts. It is shorter than the session timeout, which is how long an election waits for a replica. */
 const START_PAUSE_MS_MAX = 1_000
 const TIMEOUTS = { deliveryTimeoutMs: TIMEOUT_MS, requestTimeoutMs: 2_000 }
 
@@ -57,9 +57,9 @@ export class LastReplica implements Workload {
   #finalStart = 0
   /** The last replica, if it has returned with its disk. */
   #returned: number | null = null
-  /** An election was answered with ELECTION_NOT_NEEDED while the stopped broker was the leader. */
+  /** Whether an election failed with ELECTION_NOT_NEEDED while the stopped broker was still the leader. */
   #wasNotNeeded = false
-  #left = 'no last replica has been lost'
+  #left = 'the last in-sync replica has not been lost yet'
   #running: Promise<void> = Promise.resolve()
 
   constructor(options: LastReplicaOptions) {
@@ -69,7 +69,7 @@ export class LastReplica implements Workload {
 
   calmDown(): void {
     this.#running = this.#run().catch((error: Error) => {
-      this.#left = `a last replica is lost: ${error.message}`
+      this.#left = `the loss of the last in-sync replica could not be simulated: ${error.message}`
     })
   }
 
@@ -89,7 +89,7 @@ export class LastReplica implements Workload {
     if (this.#returned !== null && !this.#options.savedValues(this.#returned, PLACE).includes('of the last')) {
       return [`truncated without a copy: broker ${this.#returned} had the committed record "of the last"`]
     }
-    return gone.map((value) => `unclean loss: a live replica had the record "${value}", which is gone`)
+    return gone.map((value) => `unclean loss: the record "${value}" is missing, although a live replica had it`)
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -125,7 +125,7 @@ export class LastReplica implements Workload {
     if (this.#options.deletesRecords) await this.#deleteBelow(offset! + this.#random.below(2))
     await stop(most)
     await send('of the last')
-    // After a crash its high watermark is stale.
+    // If the broker is killed instead, its checkpointed high watermark is stale.
     if (this.#random.below(2) === 0) await stop(last)
     else this.#options.kill(last)
     const returning = [least, most, ...(isDiskLost ? [last] : [])].toSorted(() => this.#random.below(3) - 1)
@@ -138,7 +138,7 @@ export class LastReplica implements Workload {
     log(`broker ${leaderOf(PLACE)} leads ${PLACE.topic} after an unclean election`)
     if (!isDiskLost) await start(last, { isDiskLost })
     if (!isDiskLost) this.#returned = last
-    // Only then do all replicas have the leader's records.
+    // Wait for a full ISR, because only then do all replicas have the leader's records.
     await this.#until(() => inSync(PLACE).length === brokers.length)
     this.#finalStart = this.#options.logStartOffset(PLACE) ?? 0
   }

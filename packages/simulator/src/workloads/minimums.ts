@@ -44,7 +44,7 @@ export class Minimums implements Workload {
   }
 
   unrest(): string | null {
-    return this.#isRestored ? null : `${this.#options.topic} does not have the default of ${NAME} again`
+    return this.#isRestored ? null : `${NAME} of ${this.#options.topic} is not reset to the default yet`
   }
 
   check(): string[] {

@@ -6,7 +6,7 @@
 import { assert, type Random, seededRandom } from '@ottla/base'
 import type { MemoryNetwork } from '@ottla/base/network'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
-// Loaded before the run, so that the first link costs no real time in it.
+// The link code is loaded before the run, so that creating the first link takes no real time during the run.
 import '@ottla/broker/testing/internals.ts'
 import { BrokerFixture } from '@ottla/broker/testing/broker-fixture.ts'
 import type { Partition } from '@ottla/broker/testing/internals.ts'
@@ -25,7 +25,7 @@ export interface MirrorOptions {
   /** A client of the destination cluster. Exempt from faults. */
   readonly client: Client
   readonly network: MemoryNetwork
-  /** Undefined if the leader does not serve. */
+  /** Returns the leader replica, or undefined if the leader is not serving. */
   readonly leading: (place: Place) => Partition | undefined
   /** The bytes of the partition's log on each broker, when all have stopped. */
   readonly finalLogs: (place: Place) => readonly Buffer[]
@@ -51,7 +51,7 @@ export class Mirror implements Workload {
   readonly #stop = new AbortController()
   readonly #running: Promise<void>
   readonly #isPromoted: boolean
-  #left = 'the source still gets records'
+  #left = 'the source topic is still receiving records'
   /** The final log of the source, by partition. */
   #wanted: readonly Buffer[] = []
 
@@ -116,7 +116,7 @@ export class Mirror implements Workload {
       { 'bootstrap.servers': `${SOURCE}:9092`, topics: TOPIC, 'interval.ms': '1000' },
     )
     await this.#write()
-    this.#left = 'a mirror lacks records'
+    this.#left = 'the mirror has not caught up'
     await this.#until(() => PLACES.every((place) => this.#isCopied(place)))
     this.#wanted = await Promise.all(PLACES.map(async (place) => await this.#bytesOf(place)))
     events.count('mirrored')
@@ -157,7 +157,7 @@ export class Mirror implements Workload {
 
   #sourceOf({ partition: index }: Place): Partition {
     const found = this.#source.broker.partitions().find((one) => one.topicName === TOPIC && one.index === index)
-    assert(found !== undefined, 'The source has the partition')
+    assert(found !== undefined, 'The source broker must host the partition')
     return found
   }
 
@@ -179,7 +179,7 @@ export class Mirror implements Workload {
   }
 
   async #promote(): Promise<void> {
-    this.#left = 'a mirror is not promoted'
+    this.#left = 'the mirror is not promoted yet'
     const { client, events } = this.#options
     await this.#set({ type: 'topic', name: TOPIC }, { 'mirror.promote': 'caught-up' })
     await using producer = new Producer(client, { deliveryTimeoutMs: TIMEOUT_MS })

@@ -24,11 +24,11 @@ export interface MixedRequestsOptions {
   readonly time: FakeTime
   readonly client: Client
   readonly place: Place
-  /** −1 if there is none. */
+  /** Returns the leader's id, or −1 if there is no leader. */
   readonly leaderOf: (place: Place) => number
 }
 
-/** The connections of these lanes carry nothing else. */
+/** The connections of these lanes carry no other requests. */
 const OBSERVER: Lane = 'reader 1001'
 const WRITER: Lane = 'producer 1001'
 const PAUSE_MS_MAX = 200
@@ -36,7 +36,7 @@ const BURST_MAX = 6
 const FETCH_WAIT_MS = 150
 const TIMEOUT_MS = 4_000
 const BYTES_MAX = 1_000
-/** Version 12 is the last one of Produce and Fetch that names topics. */
+/** Version 12 is the last version of Produce and Fetch that identifies topics by name. */
 const CALL = { timeoutMs: TIMEOUT_MS, versionMax: 12 }
 const LATEST = -1
 const APIS = ['Produce', 'Fetch', 'ListOffsets', 'Metadata', 'ApiVersions'] as const
@@ -48,13 +48,13 @@ interface Observation {
   readonly featuresEpoch?: number
 }
 
-/** The highest values that a connection has shown, by their description. */
+/** The highest value of each kind that the responses on a connection have contained, keyed by its description. */
 type Highest = Map<string, { readonly value: number; readonly api: string }>
 
 /** What the requests of a burst have in common. */
 interface Burst {
   readonly connection: BrokerConnection
-  /** The broker leads in this epoch, and rejects reads in any other. */
+  /** The epoch in which the broker leads. It rejects reads with any other epoch. */
   readonly leaderEpoch: number
   readonly fetchOffset: number
 }
@@ -99,7 +99,7 @@ export class MixedRequests implements Workload {
     while (!signal.aborted) {
       const id = leaderOf(place)
       const connection = id < 0 ? null : await client.connections.to(id, lane, { signal }).catch(() => null)
-      // Faults end connections, and let requests time out.
+      // Ignore errors, because faults close connections and make requests time out.
       if (connection !== null) await send(connection, id).catch(() => undefined)
       await pause(time, 1 + this.#random.below(PAUSE_MS_MAX), signal)
     }

@@ -19,27 +19,33 @@ test('reports a reader that saw a key but missed its earlier tombstone', () => {
   assert.deepEqual(kinds([put(1, 'b'), put(3, 'c')], ALL, [1, 3]), [])
 })
 
-test('accepts a tombstone after the reader’s end, an unacknowledged tombstone, and a rewritten key', () => {
+test('accepts a key whose tombstone is beyond the reader’s end offset or unacknowledged, and a key that was written again', () => {
   assert.deepEqual(kinds([put(0, 'a'), put(1, 'b')], ALL, [0, 1]), [])
   assert.deepEqual(kinds([put(0, 'a'), put(3, 'c')], [{ key: 'a', isDeletion: true, offset: null }], [0, 3]), [])
   assert.deepEqual(kinds([put(3, 'a')], ALL, [3]), [])
 })
 
-test('a reader that has seen an aborted key is reported', () => {
+test('reports a reader that saw a key from an aborted transaction', () => {
   assert.deepEqual(kinds([put(0, 'x')], [], [0]), ['aborted read'])
 })
 
-test('records that were served although the files no longer had them are reported, but not newer ones', () => {
+test('reports records that were served after compaction had removed them from the files, but not newer records', () => {
   assert.deepEqual(kinds([put(1, 'b'), put(3, 'c')], ALL, [3]), ['superseded'])
   assert.deepEqual(kinds([put(1, 'b'), put(3, 'c')], ALL, [1]), [])
 })
 
-test('reports a replica that missed a tombstone or a transaction marker, even if its log ends before it', () => {
+test('reports a replica that missed a tombstone or a transaction marker, even if its log ends before that record', () => {
   const log = { topic: 't', partition: 0, open: [], records: [{ offset: 0, key: 'a', value: '0' }] }
   const written = { writes: ALL, abortedKeys: ABORTED }
-  assert.match(checkReplica(log, 2, written).join(), /^deleted key: "a" of 0, which was deleted at 2, .* in t-0 on 2$/)
+  assert.match(
+    checkReplica(log, 2, written).join(),
+    /^deleted key: "a" at offset 0 is visible despite its tombstone at 2 in t-0 on 2$/,
+  )
   const deleted = { ...log, records: [...log.records, { offset: 2, key: 'a', value: DELETED }] }
   assert.deepEqual(checkReplica(deleted, 2, written), [])
   const open = { ...deleted, open: [{ offset: 3, key: 'x', value: '1' }] }
-  assert.match(checkReplica(open, 2, written).join(), /^hanging: the transaction at 3 has no end in t-0 on 2$/)
+  assert.match(
+    checkReplica(open, 2, written).join(),
+    /^hanging: the transaction at offset 3 has no marker in t-0 on 2$/,
+  )
 })

@@ -17,7 +17,7 @@ import type { Events } from '../checkers/events.ts'
 import { TRANSACTION_TIMEOUT_MS } from './transaction-requests.ts'
 import { nameOf, OWN_HEADER, type Place, type Seen, type Workload } from './workload.ts'
 
-/** Stands for the value of a tombstone. */
+/** The placeholder for the value of a tombstone. */
 export const DELETED = 'deleted'
 
 export interface NewestValuesOptions {
@@ -27,11 +27,11 @@ export interface NewestValuesOptions {
   readonly place: Place
   readonly writer: Client
   readonly reader: Client
-  /** −1: no broker leads. */
+  /** Returns the leader's id, or −1 if there is no leader. */
   readonly leaderId: () => number
   /** Identifies the leader, its incarnation and its clock. A read is checked only while this value is unchanged. */
   readonly leadership: () => string
-  /** The offsets that the leader's files have now. */
+  /** Returns the offsets that are currently in the leader's files. */
   readonly stored: () => ReadonlySet<number>
   /** The log of each replica by its broker, when all brokers have stopped. */
   readonly replicas: () => ReadonlyMap<number, CommittedLog>
@@ -45,7 +45,7 @@ const ENTITIES_MAX = 4
 const TRANSACTION_PAUSE_MS_MAX = 2_000
 const TRANSACTION_MS_MAX = 1_500
 const ABORTED_ONE_IN = 2
-/** Small, so that a reader needs several fetches. */
+/** The fetch size is small, so that a reader needs several fetches. */
 const FETCH_BYTES_MAX = 400
 /** The pauses usually add up to less than `DELETE_RETENTION_MS`. */
 const READ_PAUSE_MS_MAX = 150
@@ -78,9 +78,11 @@ export class NewestValues implements Workload {
     this.#calm.abort()
   }
 
-  /** A transaction that begins late would still be open when the brokers stop. */
+  /**
+   * The workload is not quiescent while a writer runs, because a transaction that begins late would still be open when the brokers stop.
+   */
   unrest(): string | null {
-    return this.#writers === 0 ? null : 'a compacted topic is still written to'
+    return this.#writers === 0 ? null : 'a compacted topic is still receiving writes'
   }
 
   check(): string[] {
@@ -91,7 +93,7 @@ export class NewestValues implements Workload {
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#calm.abort()
-    this.#stop.abort(new Error('The run is over'))
+    this.#stop.abort(new Error('The run has ended'))
     await Promise.all(this.#running)
   }
 
@@ -135,7 +137,7 @@ export class NewestValues implements Workload {
       const transacting = producer.transaction(async (transaction) => {
         await transaction.send(place.topic, { partition: place.partition, key, value: `${number}` })
         await pause(time, this.#random.below(TRANSACTION_MS_MAX), signal)
-        if (isAborted) throw new Error('The program has failed')
+        if (isAborted) throw new Error('The application has failed')
         events.count('map written')
       })
       await transacting.catch(() => undefined)
@@ -182,7 +184,7 @@ async function pause(time: FakeTime, delayMs: number, signal: AbortSignal): Prom
 export interface Write {
   readonly key: string
   readonly isDeletion: boolean
-  /** Null if it was not acknowledged. */
+  /** The offset of the record, or null if it was not acknowledged. */
   offset: number | null
 }
 
@@ -199,7 +201,7 @@ interface NewestReading {
   readonly storedBefore: ReadonlySet<number>
 }
 
-/** Compares maps of a compacted topic, those of its readers and those of its replicas, with what was written. Pure. */
+/** Compares the key-value map that a reader built from a compacted topic with what was written. Pure. */
 export function checkNewest({ records, storedBefore }: NewestReading, written: Written): string[] {
   const endOffset = (records.at(-1)?.offset ?? -1) + 1
   const wrong = undead({ records, endOffset }, written).map((told) => `${told} by a reader`)
@@ -207,10 +209,10 @@ export function checkNewest({ records, storedBefore }: NewestReading, written: W
   const gone = records.find(({ offset }) => offset <= storedEnd && !storedBefore.has(offset))
   return gone === undefined
     ? wrong
-    : [...wrong, `superseded: a reader was served ${gone.offset}, which compaction had removed`]
+    : [...wrong, `superseded: a reader received offset ${gone.offset}, which compaction had removed`]
 }
 
-/** One replica at the end of a run. Any of them may lead next. */
+/** Checks one replica at the end of a run. Every replica is checked, because any of them may become the next leader. */
 export function checkReplica({ records, open, ...place }: CommittedLog, brokerId: number, written: Written): string[] {
   const read = records.map(({ offset, key, value }: Seen) => ({
     offset,
@@ -218,7 +220,7 @@ export function checkReplica({ records, open, ...place }: CommittedLog, brokerId
     isDeletion: value === DELETED,
   }))
   const wrong = undead({ records: read, endOffset: Number.POSITIVE_INFINITY }, written)
-  const hanging = open.slice(0, 1).map(({ offset }) => `hanging: the transaction at ${offset} has no end`)
+  const hanging = open.slice(0, 1).map(({ offset }) => `hanging: the transaction at offset ${offset} has no marker`)
   return [...wrong, ...hanging].map((told) => `${told} in ${nameOf(place)} on ${brokerId}`)
 }
 
@@ -235,8 +237,11 @@ function undead(
   const deleted = writes.flatMap(({ key, isDeletion, offset }) => {
     const at = map.get(key)
     if (!isDeletion || offset === null || at === undefined || offset < at || offset >= endOffset) return []
-    return [`deleted key: "${key}" of ${at}, which was deleted at ${offset}, is seen`]
+    return [`deleted key: "${key}" at offset ${at} is visible despite its tombstone at ${offset}`]
   })
   const aborted = [...map].filter(([key]) => abortedKeys.has(key))
-  return [...deleted, ...aborted.map(([key, at]) => `aborted read: "${key}" of ${at}, which was aborted, is seen`)]
+  return [
+    ...deleted,
+    ...aborted.map(([key, at]) => `aborted read: "${key}" at offset ${at} is visible although it was aborted`),
+  ]
 }

@@ -14,7 +14,7 @@ import type { Place, Workload } from './workload.ts'
 export interface AwayPartitionOptions {
   readonly time: FakeTime
   readonly seed: number | string
-  /** Exempt from faults. */
+  /** A client that is exempt from faults. */
   readonly client: Client
   readonly events: Events
   readonly log: (line: string) => void
@@ -31,9 +31,9 @@ export interface AwayPartitionOptions {
 
 const AWAY: Place = { topic: 'away', partition: 0 }
 const NEAR = 'near'
-/** Long enough for clients and brokers to reconnect. */
+/** The minimum time without faults, which is long enough for clients and brokers to reconnect. */
 const CALM_MS_MIN = 3_000
-/** The markers may need a new coordinator, and slow syncs. */
+/** The time for which consumers may be blocked. Writing the markers may require a coordinator failover and slow fsyncs. */
 const HELD_UP_MS_MAX = 10_000
 const LOOK_MS = 100
 const TIMEOUT_MS = 10_000
@@ -43,7 +43,7 @@ export class AwayPartition implements Workload {
   readonly #random: Random
   readonly #anomalies: string[] = []
   readonly #stop = new AbortController()
-  #left = 'no partition has been offline'
+  #left = 'no partition has been taken offline yet'
   #running: Promise<void> = Promise.resolve()
 
   constructor(options: AwayPartitionOptions) {
@@ -82,7 +82,7 @@ export class AwayPartition implements Workload {
   async #leaveOneOut(): Promise<void> {
     const { client, brokers, leaderOf, stop, start, log, time } = this.#options
     const away = brokers[this.#random.below(brokers.length)]!
-    // Each broker leads one of the others, and one of them coordinates the transaction, too.
+    // Each broker leads one of the other partitions, so one of these leaders is also the transaction coordinator.
     const assignments = brokers.map((id) => [id, ...brokers.filter((other) => other !== id)])
     const others = assignments.map((_, partition): Place => ({ topic: NEAR, partition }))
     const places = [...others, AWAY]
@@ -104,7 +104,7 @@ export class AwayPartition implements Workload {
     const write = (place: Place, value: string) => () => requests.produce(place, { values: [value], baseSequence: 0 })
     await this.#done(() => requests.begin(false))
     for (const place of places) await this.#done(write(place, 'first'))
-    log(`broker ${away} stops before a transaction is committed that has a partition there`)
+    log(`broker ${away} stops before the commit of a transaction that includes its partition`)
     await stop(away)
     await this.#until(() => others.every((place) => leaderOf(place) >= 0 && leaderOf(place) !== away))
     const outcome = await this.#commit(requests)
@@ -114,7 +114,10 @@ export class AwayPartition implements Workload {
     await this.#until(() => places.every((place) => leaderOf(place) >= 0 && this.#options.isStable(place)))
   }
 
-  /** Unknown if the coordinator cannot store the decision: an operator may have left its partition with two replicas. */
+  /**
+   * Commits the transaction. The outcome is unknown if the coordinator cannot store the decision, which can happen because an operator may
+   * have left its partition with two replicas.
+   */
   async #commit(requests: TransactionRequests): Promise<'committed' | 'aborted' | 'unknown'> {
     const { time } = this.#options
     const end = (isCommit: boolean) => requests.end(isCommit).catch(() => null)
@@ -123,18 +126,18 @@ export class AwayPartition implements Workload {
     await this.#until(async () => {
       const error = await end(true)
       if (error === 'NONE') outcome = 'committed'
-      // Where the coordinator has moved to a broker whose clock is ahead, the transaction may have timed out.
+      // If the coordinator has moved to a broker whose clock is ahead, the transaction may have timed out.
       else if (error === 'PRODUCER_FENCED' && (await end(false)) === 'NONE') outcome = 'aborted'
       return outcome !== 'unknown' || time.monotonicMs() > endMs
     })
     return outcome
   }
 
-  /** A transaction that began now could not end before the unavailable partition has its marker. */
+  /** Checks that no new transaction can begin, because it could not end before the offline partition has received its marker. */
   async #beginNext(writes: readonly (() => Promise<ErrorName>)[]): Promise<void> {
     for (const write of writes) {
       if ((await write().catch(() => null)) !== 'NONE') continue
-      this.#anomalies.push('held up: a transaction has begun while a marker of the one before is missing')
+      this.#anomalies.push('held up: a transaction began while a marker of the previous transaction was missing')
     }
   }
 

@@ -17,7 +17,7 @@ import type { Place, Workload } from './workload.ts'
 export interface OffsetRegisterOptions {
   readonly trial: Trial
   readonly time: FakeTime
-  /** The writer and the reader. */
+  /** The clients of the writer and of the reader. */
   readonly first: Client
   readonly steady: Client
   readonly brokers: readonly number[]
@@ -28,9 +28,9 @@ export interface OffsetRegisterOptions {
 const GROUP = 'register'
 const PAUSE_MS_MAX = 150
 const TIMEOUT_MS = 1_000
-/** A request that waits longer was sent too early to show a stale response. */
+/** The timeout is short, because a request that waits longer was sent too early to reveal a stale response. */
 const READ_TIMEOUT_MS = 300
-/** The last version for one group. */
+/** The last OffsetFetch version that queries a single group. */
 const VERSION_MAX = 7
 
 export class OffsetRegister implements Workload {
@@ -77,7 +77,7 @@ export class OffsetRegister implements Workload {
     }
   }
 
-  /** According to the metadata store; −1 if there is none. */
+  /** Returns the coordinator according to the metadata store, or −1 if there is none. */
   #coordinatorId(): number {
     const partition = partitionOfKey(GROUP, Number(SETTINGS['offsets.topic.num.partitions']))
     return this.#options.leaderOf({ topic: '__consumer_offsets', partition })

@@ -16,7 +16,7 @@ export interface PipelineOptions {
   readonly seed: number | string
   readonly client: Client
   readonly place: Place
-  /** −1 if there is none. */
+  /** Returns the leader's id, or −1 if there is no leader. */
   readonly leaderOf: (place: Place) => number
 }
 
@@ -27,7 +27,7 @@ const BURST = 10
 const BURST_PAUSE_MS_MAX = 1_500
 const TIMEOUT_MS = 4_000
 const BATCH_BYTES_MAX = 1_000
-/** The last version that names topics. */
+/** The last Produce version that identifies topics by name. */
 const BY_NAME = { versionMax: 12 }
 
 export class Pipeline implements Workload {
@@ -47,11 +47,11 @@ export class Pipeline implements Workload {
   }
 
   calmDown(): void {
-    this.#stop.abort(new Error('No more is sent'))
+    this.#stop.abort(new Error('The workload has stopped sending'))
   }
 
   unrest(): string | null {
-    return this.#underWay === 0 ? null : `${this.#underWay} requests of the pipeline have no answer`
+    return this.#underWay === 0 ? null : `${this.#underWay} pipelined requests are still in flight`
   }
 
   check(): string[] {
@@ -87,7 +87,7 @@ export class Pipeline implements Workload {
       const { errorCode, baseOffset } = responses[0]!.partitionResponses[0]!
       if (errorCode === 0) this.#storedAt(connection, { number, offset: baseOffset })
     } catch {
-      // The connection was lost, or the broker has not answered in time.
+      // The connection was lost, or the request timed out.
     } finally {
       this.#underWay--
     }

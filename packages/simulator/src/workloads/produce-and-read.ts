@@ -15,10 +15,10 @@ import { isAt, nameOf, OWN_HEADER, type Place, type Seen, seenOf } from './workl
 /** One record passed to a producer. `offset` is set once it is acknowledged. */
 export interface Sent extends Place {
   readonly producer: string
-  /** Increases from 0 for each producer and partition. */
+  /** The sequence number of the record, which counts up from 0 for each producer and partition. */
   readonly number: number
   readonly value: string
-  /** Null if the record has no key. */
+  /** The key, or null if the record has none. */
   readonly key: string | null
   readonly acks: 'all' | 1
   offset: number | null
@@ -40,7 +40,7 @@ export interface Reading extends Place {
 const BURST_MAX = 5
 const TOMBSTONES_ONE_IN = 8
 const VALUE_BYTES_MAX = 300
-/** Shorter than a run, so that some deliveries time out. */
+/** The delivery timeout is shorter than a run, so that some deliveries time out. */
 const DELIVERY_TIMEOUT_MS = 15_000
 const REQUEST_TIMEOUT_MS = 4_000
 const REOPEN_PAUSE_MS = 200
@@ -53,7 +53,7 @@ export interface ReadOptions {
   readonly rack?: string
   readonly leavesOff?: boolean
   readonly isolation?: Isolation
-  /** Skips records that were deleted from the start of the log. */
+  /** Whether the reader skips records that were deleted from the start of the log. */
   readonly skipsWhatIsGone?: boolean
 }
 
@@ -78,7 +78,7 @@ export interface ProduceAndReadOptions {
   readonly pauseMsMax: number
   /** The maximum wait time of the readers' fetches. */
   readonly fetchWaitMs: number
-  /** A record was acknowledged with acks=all, or was read. */
+  /** Called when a record was acknowledged with acks=all, or was read. */
   readonly onExposed?: (place: Place, offset: number) => void
 }
 
@@ -100,7 +100,7 @@ export class ProduceAndRead {
     this.#random = options.random
   }
 
-  /** Records without an outcome. */
+  /** The number of records whose send has neither succeeded nor failed yet. */
   get unsettled(): number {
     return this.#unsettled
   }
@@ -143,7 +143,7 @@ export class ProduceAndRead {
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.endProducing()
-    this.#stop.abort(new Error('The run is over'))
+    this.#stop.abort(new Error('The run has ended'))
     for (const producer of this.#producers) await producer[Symbol.asyncDispose]()
     await Promise.all(this.#running)
   }
@@ -230,7 +230,7 @@ export class ProduceAndRead {
         reading.records.push(seenOf(record))
         this.#options.onExposed?.(reading, record.offset)
         if (--left > 0) continue
-        // The consumer's own position is after the batch, and the next consumer does not exist yet.
+        // Track the position here, because the consumer's own position is already after the batch and the next consumer does not exist yet.
         reading.position = () => record.offset + 1
         return
       }

@@ -2,15 +2,15 @@
  * The history of a share group's consumers, and its invariants: a finished record stays finished, no record is held by two consumers at
  * once or delivered too early, and no record is lost.
  *
- * A consumer does not always know the outcome of its requests. So it is certain to hold a record only up to the last answered request of
- * its session; a record may be finished even if the response is missing; and a lost response may have contained records.
+ * A consumer does not always know the outcome of its requests. So it is known to hold a record only up to the last request of its session
+ * that got a response. A record may be finished even if the response is missing, and a lost response may have contained records.
  */
 import { nameOf, type Place } from './workload.ts'
 
 /** One session of a consumer at a broker. */
 export interface QueueSession {
   readonly member: string
-  /** When the last request was sent that the broker has answered. */
+  /** The send time of the last request to which the broker responded. */
   heardMs: number
 }
 
@@ -42,7 +42,7 @@ export const DELIVERIES_MAX = 10
 
 export class QueueHistory {
   readonly #deliveries = new Map<string, Delivery[]>()
-  /** Fetches without a response, which may have acquired records. */
+  /** The number of fetches that got no response and may have acquired records. */
   readonly #unanswered = new Map<string, number>()
 
   delivered(delivery: Delivery): void {
@@ -63,12 +63,12 @@ export class QueueHistory {
     return isFinal || deliveries.length + (this.#unanswered.get(nameOf(place)) ?? 0) >= DELIVERIES_MAX
   }
 
-  /** How many records are finished for certain. */
+  /** The number of records that are known to be finished. */
   get finishedCount(): number {
     return this.#deliveries.values().reduce((sum, deliveries) => sum + (deliveries.some(isStored) ? 1 : 0), 0)
   }
 
-  /** Call at the end, when the last responses are known. */
+  /** Returns the anomalies. It must be called at the end of the run, when the last responses are known. */
   check(): string[] {
     return Array.from(this.#deliveries)
       .flatMap(([key, deliveries]) => {
@@ -87,8 +87,8 @@ function isStored({ said }: Delivery): boolean {
 }
 
 /**
- * What is wrong with two deliveries of a record; null if nothing. A leader that has lost the partition may deliver a record once more, but
- * its consumers cannot finish it. So only deliveries of one leadership are compared.
+ * Describes the conflict between two deliveries of a record, or returns null if there is none. A deposed leader may deliver a record once
+ * more, but its consumers cannot finish it. So only deliveries by the same leader are compared.
  */
 function conflict(one: Delivery, next: Delivery): string | null {
   if (one.leadership === null || one.leadership !== next.leadership) return null
@@ -96,5 +96,5 @@ function conflict(one: Delivery, next: Delivery): string | null {
   const isDone = isStored(one) && said!.heardMs! < next.sentMs
   if (isDone) return `delivered to ${next.session.member} after ${session.member} had finished it`
   const heldUntilMs = Math.min(session.heardMs, sentMs + lockMs, said?.sentMs ?? Infinity)
-  return next.receivedMs < heldUntilMs ? `with ${session.member} and ${next.session.member} at a time` : null
+  return next.receivedMs < heldUntilMs ? `held by ${session.member} and ${next.session.member} at the same time` : null
 }

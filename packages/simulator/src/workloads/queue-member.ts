@@ -124,7 +124,7 @@ export class QueueMember {
         this.#assigned,
         (partition) => client.metadata.leader(topic, partition)?.leaderId ?? -1,
       )
-      // No fetch fails for a partition without a leader, so nothing else would discover its next one.
+      // Refresh the metadata explicitly: a partition without a leader is not fetched, so no fetch error would trigger a refresh.
       if (byLeader.has(-1)) await client.metadata.refresh({ signal }).catch(() => undefined)
       for (const nodeId of new Set([...byLeader.keys(), ...this.#sessions.keys()])) {
         if (nodeId < 0 || signal.aborted) continue
@@ -221,7 +221,7 @@ export class QueueMember {
     const rows = answer.responses.flatMap(({ partitions }) => partitions)
     for (const delivery of said) {
       const code = rows.find(({ partitionIndex }) => partitionIndex === delivery.partition)?.acknowledgeErrorCode ?? 0
-      // A write that failed may be stored nevertheless.
+      // Only these errors are conclusive. After any other error, the acknowledgement may still have been stored.
       const isRefused = ['INVALID_RECORD_STATE', 'INVALID_REQUEST', 'UNKNOWN_TOPIC_OR_PARTITION'].includes(
         errorName(code),
       )
@@ -236,7 +236,7 @@ export class QueueMember {
     for (const { partitionIndex: partition, acquiredRecords, records } of rows) {
       const dueMs = dueTimesOf(records ?? Buffer.alloc(0))
       const place = { topic, partition }
-      // The leadership belongs to the responding broker only if it has not changed since the request.
+      // The delivery is attributed to the responding leader only if the leadership has not changed since the request was sent.
       const before = led.find((one) => one.place.partition === partition)?.text ?? null
       const { text, wallMs } = this.#options.leadership(place)
       const leadership = before === text ? before : null

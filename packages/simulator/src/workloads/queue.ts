@@ -56,14 +56,15 @@ export class Queue implements Workload {
   unrest(): string | null {
     const { places, leadership, time } = this.#options
     for (const place of places) {
-      // Delayed records are due by the leader's clock, which may reach that time only long after the run.
+      // Delayed records become due by the leader's clock. If that clock is far behind, they become due only long after the run.
       if (time.wallMs() - leadership(place).wallMs > CLOCK_BEHIND_MS_MAX) continue
       const end = this.#options.highWatermark(place)
       for (let offset = 0; offset < end; offset++) {
-        if (!this.#history.isFinished(place, offset)) return `record ${offset} of ${nameOf(place)} waits in the queue`
+        if (!this.#history.isFinished(place, offset)) return `record ${offset} of ${nameOf(place)} is not finished`
       }
       const start = this.#starts.get(nameOf(place)) ?? 0
-      if (start < end) return `the queue starts at record ${start} of ${nameOf(place)}, although ${end} are finished`
+      if (start < end)
+        return `the share-partition start offset of ${nameOf(place)} is ${start}, although ${end} records are finished`
     }
     return null
   }
@@ -74,7 +75,7 @@ export class Queue implements Workload {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    this.#stop.abort(new Error('The run is over'))
+    this.#stop.abort(new Error('The run has ended'))
     await Promise.all(this.#running)
   }
 
@@ -116,7 +117,7 @@ export class Queue implements Workload {
     }
   }
 
-  /** Until the time is over, the run ends, or everything has healed. */
+  /** Sleeps until the time has elapsed, the run ends, or all faults have healed. */
   async #pause(ms: number): Promise<void> {
     const signal = this.#calm.signal.aborted
       ? this.#stop.signal

@@ -27,9 +27,9 @@ export interface RaisedFactorOptions {
   readonly cut: (left: number, right: number) => () => void
 }
 
-/** Long enough for clients and brokers to reconnect. */
+/** The minimum time without faults, which is long enough for clients and brokers to reconnect. */
 const CALM_MS_MIN = 3_000
-/** Longer than a write takes, and shorter than a follower may go without fetching. */
+/** The allowed write latency. It is longer than a write takes, and shorter than a follower may go without fetching. */
 const SERVED_MS_MAX = 1_500
 const LOOK_MS = 200
 const TIMEOUT_MS = 5_000
@@ -52,7 +52,7 @@ export class RaisedFactor implements Workload {
   }
 
   unrest(): string | null {
-    return this.#isDone ? null : 'no topic has got a second replica'
+    return this.#isDone ? null : 'no topic has been given a second replica yet'
   }
 
   check(): string[] {
@@ -83,7 +83,7 @@ export class RaisedFactor implements Workload {
   async #raise(name: string): Promise<number> {
     const { time, openClient, brokers, controllerId, cut } = this.#options
     await using client = await openClient()
-    // The controller has to reach both.
+    // Exclude the controller, because it must be able to reach both brokers while they are partitioned from each other.
     const others = brokers.filter((id) => id !== controllerId())
     const [first, second] = this.#random.below(2) === 0 ? others : others.toReversed()
     const configs = { 'min.insync.replicas': '2' }

@@ -42,7 +42,7 @@ export class Reassignments implements Workload {
   calmDown(): void {}
 
   unrest(): string | null {
-    if (this.#inFlight.size > 0) return 'a reassignment request has no outcome'
+    if (this.#inFlight.size > 0) return 'a reassignment request is still in flight'
     const moving = this.#movable().find(({ image }) => isReassigned(image))
     return moving === undefined ? null : `${nameOf(moving)} is still being moved`
   }
@@ -55,7 +55,7 @@ export class Reassignments implements Workload {
     await Promise.all(this.#inFlight)
   }
 
-  /** Gives a partition of the broker two or three replicas in a random order. A partition with one replica keeps one. */
+  /** Reassigns a partition of the broker to two or three replicas in a random order. A partition with one replica stays at one replica. */
   #reassign(host: FaultHost, id: number): void {
     const { cluster, random, pick } = host
     const own = this.#movable().filter(({ image }) => image.replicas.includes(id))
@@ -83,13 +83,13 @@ export class Reassignments implements Workload {
       .then(() => electLeaders(client, 'preferred', { partitions: moves, timeoutMs: TIMEOUT_MS }))
       .then(
         () => undefined,
-        (error: Error) => log(`a move has an unknown outcome: ${error.message}`),
+        (error: Error) => log(`a reassignment has an unknown outcome: ${error.message}`),
       )
       .finally(() => this.#inFlight.delete(request))
     this.#inFlight.add(request)
   }
 
-  /** The partitions of internal topics, and those whose checkers follow the replicas. */
+  /** Returns the partitions that may be moved: those of internal topics, and those whose checkers can handle a change of replicas. */
   #movable(): Movable[] {
     return [...this.#options.cluster.image.topicsByName.values()]
       .filter(({ name }) => name.startsWith('__') || PLACES.some(({ topic }) => topic === name))

@@ -9,11 +9,11 @@ function kinds(values: readonly string[], all: readonly Written[]): string[] {
   return checkRecreated({ topic: 't', partition: 0, records }, all).map((anomaly) => anomaly.split(':')[0]!)
 }
 
-test('records of the current topic, and of an unknown one, are not an anomaly', () => {
+test('accepts records that were written to the current topic, or to an unknown incarnation of it', () => {
   assert.deepEqual(kinds(['b', 'c'], [written('a', 5), written('b', null), written('c', null)]), [])
 })
 
-test('records of a deleted topic, and duplicated ones, are reported', () => {
+test('reports records of the deleted topic, and duplicated records', () => {
   assert.deepEqual(kinds(['a', 'b'], [written('a', 5), written('b', null)]), ['deleted record'])
   assert.deepEqual(kinds(['b', 'b'], [written('b', null)]), ['duplicate'])
 })

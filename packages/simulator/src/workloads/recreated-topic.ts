@@ -39,10 +39,10 @@ export class RecreatedTopic implements Workload {
   readonly #calm = new AbortController()
   readonly #stop = new AbortController()
   readonly #running: Promise<unknown>[]
-  /** The number of known creations. */
+  /** The number of times that the topic is known to have been created. */
   #made = 0
   #partitions = 0
-  #left = 'its end has not begun'
+  #left = 'the final phase has not started'
 
   constructor(options: RecreatedTopicOptions) {
     this.#options = options
@@ -69,7 +69,7 @@ export class RecreatedTopic implements Workload {
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#calm.abort()
-    this.#stop.abort(new Error('The run is over'))
+    this.#stop.abort(new Error('The run has ended'))
     await this.#producer[Symbol.asyncDispose]()
     await Promise.all(this.#running)
   }
@@ -101,7 +101,7 @@ export class RecreatedTopic implements Workload {
     log(`${RECREATED} is created, number ${this.#made}`)
   }
 
-  /** Returns whether the topic is known to be deleted. */
+  /** Deletes the topic, and returns whether the deletion is confirmed. */
   async #delete(): Promise<boolean> {
     const { client, time, log } = this.#options
     const askedMs = time.monotonicMs()
@@ -142,12 +142,12 @@ export class RecreatedTopic implements Workload {
 
   /** After the faults, a record from a long-lived client must reach the current topic and be readable from it. */
   async #finish(): Promise<void> {
-    this.#left = 'it is not there'
+    this.#left = 'the topic does not exist'
     for (let at = 0; this.#left !== '' && !this.#stop.signal.aborted; at++) {
       // An earlier deletion with an unknown outcome may take effect now.
       await this.#create()
       const value = `last ${at}`
-      this.#left = 'a last record is not taken'
+      this.#left = 'the final record has not been accepted'
       await this.#write(value).then(
         () => this.#untilRead(value),
         () => this.#options.time.sleep(RETRY_PAUSE_MS),
@@ -156,7 +156,7 @@ export class RecreatedTopic implements Workload {
   }
 
   async #untilRead(value: string): Promise<void> {
-    this.#left = 'a last record is not read'
+    this.#left = 'the final record has not been read'
     const { signal } = this.#stop
     try {
       const assignments = [{ topic: RECREATED, partition: 0, from: 'beginning' } as const]
@@ -164,7 +164,7 @@ export class RecreatedTopic implements Workload {
       for await (const record of consumer.records({ signal })) if (String(record.value) === value) break
       this.#left = ''
     } catch (error) {
-      this.#left = `a last record is not read: ${(error as Error).message}`
+      this.#left = `the final record could not be read: ${(error as Error).message}`
     }
   }
 
@@ -173,7 +173,7 @@ export class RecreatedTopic implements Workload {
   }
 }
 
-/** NONE, an error's name, or 'unknown'. */
+/** Returns NONE, the name of the error, or 'unknown'. */
 async function outcomeOf(asking: Promise<readonly Outcome[]>): Promise<string> {
   return await asking.then(
     ([one]) => one?.error?.error ?? 'NONE',
@@ -183,7 +183,7 @@ async function outcomeOf(asking: Promise<readonly Outcome[]>): Promise<string> {
 
 export interface Written {
   readonly value: string
-  /** Null if it was not acknowledged. */
+  /** The time of the acknowledgement, or null if the record was not acknowledged. */
   ackedMs: number | null
   /** When the deletion of the topic with this record began; null if the topic was not deleted, or if that is not known. */
   deletedMs: number | null
@@ -198,7 +198,7 @@ export function checkRecreated({ records }: FinalLog, written: readonly Written[
   return [
     ...(stale === undefined
       ? []
-      : [`deleted record: "${stale.value}" is in the topic that was recreated, at ${stale.offset}`]),
-    ...(twice === undefined ? [] : [`duplicate: "${twice}" is twice in the topic that was recreated`]),
+      : [`deleted record: "${stale.value}" is in the recreated topic, at offset ${stale.offset}`]),
+    ...(twice === undefined ? [] : [`duplicate: "${twice}" occurs twice in the recreated topic`]),
   ]
 }

@@ -23,7 +23,7 @@ const WORDS_MS_MAX = 400
 /** Long enough for a request to reach a broker, and for that broker's own request to reach another. */
 const MOMENT_MS = 20
 
-/** Call it right before the request is sent. */
+/** Duplicates the next request of the host. It must be called right before the request is sent. */
 export function copyWhatLeavesNow({ network, host, brokers, timers, events, signal }: LateCopyOptions): void {
   events.count('late copy')
   const ways = brokers.map((id) => `broker-${id}`)
@@ -63,7 +63,7 @@ export async function loseAnswers(forMs: number, options: Omit<LateCopyOptions, 
   }
 }
 
-/** Ends early when the signal aborts. */
+/** Sleeps for `delayMs`, or until the signal aborts. */
 export async function pause(timers: Timers, delayMs: number, signal: AbortSignal): Promise<void> {
   await timers.sleep(delayMs, { signal }).catch(() => undefined)
 }

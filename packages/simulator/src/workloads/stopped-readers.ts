@@ -23,9 +23,9 @@ export interface StoppedReadersOptions {
 
 const RECORD_BYTES = 100_000
 const WRITE_MS = 200
-/** More than a connection can buffer. */
+/** The response size, which exceeds what a connection can buffer. */
 const REPLY_BYTES = 1_000_000
-/** Measured from the fetch request, so the response is in flight. */
+/** The maximum delay from the fetch request to the stall. It is short, so that the response is still in flight. */
 const STOP_MS_MAX = 20
 const STOPPED_MS_MAX = 15_000
 const TIMEOUTS = { deliveryTimeoutMs: 5_000, requestTimeoutMs: 2_000 }

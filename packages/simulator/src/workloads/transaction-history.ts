@@ -6,7 +6,10 @@ import type { Place } from './workload.ts'
 
 export interface ToldTransaction {
   readonly transactionalId: string
-  /** Increases from 1 for each transactional id. Also the offset that the transaction commits for a group. */
+  /**
+   * The number of the transaction, which counts up from 1 for each transactional id. It is also the offset that the transaction commits for
+   * a group.
+   */
   readonly number: number
   readonly records: (Place & { readonly value: string })[]
   /** Whether the transaction includes offsets of the group. */
@@ -20,7 +23,7 @@ interface Identity {
   /** The coordinator may change the producer id, which resets the epoch. */
   readonly producerId: number
   readonly epoch: number
-  /** When the producer learned of it. */
+  /** The time at which the producer received this identity. */
   readonly sinceMs: number
 }
 
@@ -43,7 +46,7 @@ export class TransactionHistory {
   readonly transactions: ToldTransaction[] = []
   readonly anomalies: string[] = []
   readonly #numbers = new Map<string, number>()
-  /** By transactional id. */
+  /** The current owner of each transactional id. */
   readonly #owners = new Map<string, Owner>()
 
   begin(transactionalId: string): ToldTransaction {
@@ -66,8 +69,8 @@ export class TransactionHistory {
     const { host, api, epoch, sentMs } = obeyed
     const owner = this.#owners.get(transactionalId)
     if (owner === undefined || sentMs <= owner.sinceMs || !isOlder(obeyed, owner)) return
-    const others = `${owner.host} has it since epoch ${owner.epoch}`
-    this.anomalies.push(`zombie: ${api} of ${host} for ${transactionalId} in epoch ${epoch} was obeyed, ${others}`)
+    const others = `although ${owner.host} has owned the id since epoch ${owner.epoch}`
+    this.anomalies.push(`zombie: ${api} of ${host} for ${transactionalId} in epoch ${epoch} was accepted, ${others}`)
   }
 }
 

@@ -26,12 +26,12 @@ export interface TransactionRequestsOptions {
   readonly clock: Clock
   readonly transactionalId: string
   readonly protocol: 1 | 2
-  /** −1 if the partition has no leader. */
+  /** Returns the leader's id, or −1 if the partition has no leader. */
   readonly leaderOf: (place: Place) => number
   readonly signal: AbortSignal
 }
 
-/** The coordinator aborts a transaction that is open for longer. */
+/** The coordinator aborts a transaction that stays open for longer than this. */
 export const TRANSACTION_TIMEOUT_MS = 4_000
 const REQUEST_TIMEOUT_MS = 1_500
 /** The highest request version for each transaction protocol. */
@@ -68,7 +68,7 @@ export class TransactionRequests {
     return errorName(answer.errorCode)
   }
 
-  /** Protocol 1 only. */
+  /** Only transaction protocol 1 uses this request. */
   async add(places: readonly Place[]): Promise<ErrorName> {
     const topics = Map.groupBy(places, ({ topic }) => topic)
     const { producerId, epoch } = this.identity
@@ -116,7 +116,7 @@ export class TransactionRequests {
     return errorName(answer.responses[0]!.partitionResponses[0]!.errorCode)
   }
 
-  /** Protocol 1 only. */
+  /** Only transaction protocol 1 uses this request. */
   async addOffsets(): Promise<ErrorName> {
     const { transactionalId } = this.#options
     const { producerId, epoch: producerEpoch } = this.identity

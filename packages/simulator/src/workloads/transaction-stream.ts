@@ -23,14 +23,14 @@ export interface TransactionStreamOptions {
   readonly places: readonly Place[]
   /** The read_committed readers. Null if the topic may lose records, in which case only hanging transactions are checked. */
   readonly readings: readonly Reading[] | null
-  /** A record was acknowledged. */
+  /** Called when a record was acknowledged. */
   readonly onExposed: (place: Place, offset: number) => void
   /** Called when all brokers have stopped. */
   readonly committed: (place: Place) => CommittedLog
 }
 
 const TIMEOUTS = { deliveryTimeoutMs: 6_000, requestTimeoutMs: 2_000, transactionTimeoutMs: TRANSACTION_TIMEOUT_MS }
-/** Between two records of a transaction. */
+/** The maximum pause between two records of a transaction. */
 const WORK_MS_MAX = [100, 20, 250] as const
 /** The maximum number of transactions per transactional id. */
 const TRANSACTIONS_MAX = [40, 4] as const
@@ -59,7 +59,7 @@ export class TransactionStream implements Workload {
   }
 
   unrest(): string | null {
-    return this.#writing > 0 ? 'a transaction of the stream has no outcome' : null
+    return this.#writing > 0 ? 'a transaction of the stream is still in progress' : null
   }
 
   check(): string[] {
@@ -99,7 +99,7 @@ export class TransactionStream implements Workload {
           onExposed({ topic, partition }, offset!)
           if (left > 1) await pause(time, random.below(trial.pick('stream-pace', WORK_MS_MAX)), signal)
         }
-        if (random.below(ABORTED_ONE_IN) === 0) throw new Error('The application aborts')
+        if (random.below(ABORTED_ONE_IN) === 0) throw new Error('The application aborts the transaction')
         recorded.outcome = 'unknown'
       })
       recorded.outcome = 'committed'

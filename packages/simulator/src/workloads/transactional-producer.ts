@@ -29,7 +29,7 @@ export interface ProducerLifeOptions extends Omit<TransactionRequestsOptions, 'c
 /** The timeout of one request, including retries. Longer than the transaction timeout. */
 const ASK_MS_MAX = 8_000
 const RETRY_MS_MAX = 200
-/** Between two requests of a transaction. */
+/** The maximum pause between two requests of a transaction. */
 const WORK_MS_MAX = 250
 const PAUSE_MS_MAX = 600
 const BATCHES_MAX = 4
@@ -56,7 +56,7 @@ const AGAIN: readonly ErrorName[] = [
   'NETWORK_EXCEPTION',
   'UNKNOWN_TOPIC_OR_PARTITION',
 ]
-/** Errors that no producer behavior justifies. */
+/** Errors that the broker must never return, however the producer behaves. */
 const NEVER: readonly ErrorName[] = ['UNKNOWN_SERVER_ERROR', 'INVALID_REQUEST', 'OUT_OF_ORDER_SEQUENCE_NUMBER']
 
 /** `gave up`: the outcome of the request is unknown. */
@@ -65,11 +65,11 @@ type Outcome = ErrorName | 'gave up'
 export class ProducerLife {
   readonly #options: ProducerLifeOptions
   readonly #requests: TransactionRequests
-  /** By partition: the next sequence number. */
+  /** The next sequence number for each partition. */
   readonly #sequences = new Map<string, number>()
-  /** Something that was sent in this epoch may still arrive. */
+  /** Whether a request that was sent in this epoch may still be in flight. */
   #isUncertain = false
-  /** When it learned of its identity. */
+  /** The time at which the producer received its id and epoch. */
   #sinceMs = Number.NEGATIVE_INFINITY
 
   constructor(options: ProducerLifeOptions) {
@@ -77,7 +77,7 @@ export class ProducerLife {
     this.#requests = new TransactionRequests({ ...options, clock: options.client.ports.clock })
   }
 
-  /** Ends after the current transaction when `calm` aborts, or when the producer crashes or is fenced. */
+  /** Runs transactions. Stops after the current transaction when `calm` aborts, or when the producer crashes or is fenced. */
   async live(forMs: number, calm: AbortSignal): Promise<void> {
     const { nowMs, random, signal, client } = this.#options
     const endMs = nowMs() + forMs
@@ -102,7 +102,7 @@ export class ProducerLife {
     return true
   }
 
-  /** Returns false if the producer ends with this transaction. */
+  /** Runs one transaction. Returns false if the producer stops after it. */
   async #transact(): Promise<boolean> {
     const { history, transactionalId, random, events } = this.#options
     const transaction = history.begin(transactionalId)
@@ -116,7 +116,7 @@ export class ProducerLife {
     return await this.#commit(transaction)
   }
 
-  /** Returns null if all requests were accepted. */
+  /** Sends the requests of the transaction. Returns null if all of them were accepted. */
   async #fill(transaction: ToldTransaction): Promise<Outcome | 'hasty' | null> {
     const { places, random, protocol } = this.#options
     const batches = Array.from({ length: 1 + random.below(BATCHES_MAX) }, () => places[random.below(places.length)]!)
@@ -189,7 +189,10 @@ export class ProducerLife {
     return await this.#next()
   }
 
-  /** With protocol 1, the producer itself must keep delayed requests of this transaction out of the next one. */
+  /**
+   * Prepares the next transaction. With protocol 1, the producer itself must prevent delayed requests of this transaction from joining the
+   * next one.
+   */
   async #next(): Promise<boolean> {
     if (this.#options.protocol === 2) {
       this.#sequences.clear()
@@ -219,8 +222,8 @@ export class ProducerLife {
       }
       if (error === null) this.#isUncertain = true
       else if (!AGAIN.includes(error)) {
-        log(`${api} of ${host} for ${transactionalId} in epoch ${identity.epoch} is answered ${error}`)
-        if (NEVER.includes(error)) history.anomalies.push(`refused: ${api} of ${host} was answered ${error}`)
+        log(`${api} of ${host} for ${transactionalId} in epoch ${identity.epoch} returned ${error}`)
+        if (NEVER.includes(error)) history.anomalies.push(`refused: ${api} of ${host} returned ${error}`)
         return error
       }
       await pause(client.ports.timers, 1 + random.below(RETRY_MS_MAX), signal)

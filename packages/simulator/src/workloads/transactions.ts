@@ -24,7 +24,7 @@ import type { Place, Workload } from './workload.ts'
 export interface TransactionsOptions {
   readonly seed: number | string
   readonly clients: ClientHosts
-  /** Queries the transactions at the end. */
+  /** The client that queries the transactions at the end. */
   readonly client: Client
   readonly network: MemoryNetwork
   readonly brokers: readonly number[]
@@ -45,7 +45,7 @@ const TRANSACTIONAL_IDS = ['first', 'second'] as const
 const PROTOCOLS = [1, 2] as const
 const PRODUCERS_EACH = 2
 const LIFE_MS_MAX = 5_000
-/** Sometimes long enough for the coordinator to abort an open transaction. */
+/** The maximum downtime of a producer, which is long enough for the coordinator to abort an open transaction. */
 const ABSENCE_MS_MAX = 2 * TRANSACTION_TIMEOUT_MS
 const ASK_PAUSE_MS = 300
 const ASK_TIMEOUT_MS = 5_000
@@ -79,7 +79,7 @@ export class Transactions implements Workload {
   }
 
   unrest(): string | null {
-    if (this.#livingCount > 0) return `${this.#livingCount} transactional producers have not ended`
+    if (this.#livingCount > 0) return `${this.#livingCount} transactional producers are still running`
     if (this.#open === null) return 'the open transactions have not been listed yet'
     return this.#open.length === 0 ? null : `transactions are open: ${this.#open.join(', ')}`
   }
@@ -90,14 +90,16 @@ export class Transactions implements Workload {
     const offsets = TRANSACTIONAL_IDS.flatMap((transactionalId) => {
       const due = lastCommitted(transactionalId, { logs, transactions })
       const offset = this.#offsets.get(transactionalId) ?? 0
-      return offset === due ? [] : [`torn: the offset of ${transactionalId} is ${offset}, its records say ${due}`]
+      return offset === due
+        ? []
+        : [`torn: the committed offset of ${transactionalId} is ${offset}, but its committed records imply ${due}`]
     })
     return [...anomalies.slice(0, 3), ...checkTransactions(logs, transactions, this.#options.readings), ...offsets]
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#calm.abort()
-    this.#stop.abort(new Error('The run is over'))
+    this.#stop.abort(new Error('The run has ended'))
     await Promise.all(this.#running)
   }
 
@@ -136,7 +138,7 @@ export class Transactions implements Workload {
       const connection = await client.connections.to(id, 'main', { signal: this.#stop.signal })
       const request = { stateFilters: OPEN_STATES, producerIdFilters: [] }
       const answer = await connection.request(ListTransactions, request, { timeoutMs: ASK_TIMEOUT_MS })
-      if (answer.errorCode !== 0) throw new Error(`Transactions are not listed: ${errorName(answer.errorCode)}`)
+      if (answer.errorCode !== 0) throw new Error(`Cannot list transactions: ${errorName(answer.errorCode)}`)
       open.push(...answer.transactionStates.map((row) => `${row.transactionalId} is ${row.transactionState}`))
     }
     for (const transactionalId of TRANSACTIONAL_IDS) {

@@ -20,9 +20,9 @@ export interface Place {
 
 export interface Seen {
   readonly offset: number
-  /** Unique per record. A tombstone carries it in a header. */
+  /** A value that is unique to the record. A tombstone carries it in a header. */
   readonly value: string
-  /** Absent if the record has no key. */
+  /** The key, which is absent if the record has none. */
   readonly key?: string
 }
 
