@@ -4,11 +4,11 @@ import { isPeer, PEERS } from './contestants/all.ts'
 import type { ContestantName } from './contestants/contestant.ts'
 
 export interface BenchOptions {
-  /** Whether the run is for results.md: `measure` its rows, or only `render` the saved samples. Null for any other run. */
+  /** The mode of a run for results.md: `measure` runs its rows, and `render` only renders the saved samples. Null for any other run. */
   readonly page: 'measure' | 'render' | null
   /** The other brokers that are measured. */
   readonly against: readonly ContestantName[]
-  /** Short runs without repetitions, and fewer rows unless `only` names them. */
+  /** Whether to do short runs without repetitions. A quick run also has fewer rows, unless `only` selects them. */
   readonly quick: boolean
   /** Runs only rows with a matching name; null for all. */
   readonly only: RegExp | null
@@ -17,19 +17,19 @@ export interface BenchOptions {
   readonly json: string | null
   /** The file for the page; null for results.md. */
   readonly markdown: string | null
-  /** No row begins a repetition after this many minutes; null for no limit. */
+  /** The time budget in minutes, after which no row starts another repetition. Null means no limit. */
   readonly minutes: number | null
   /** How much history a full run reads, in GB; null for the plan's default. */
   readonly historyGigabytes: number | null
   /** The directory for the brokers' data; null for the default. */
   readonly data: string | null
-  /** Prints the names of the rows and runs none. */
+  /** Whether to print the names of the rows instead of running them. */
   readonly list: boolean
-  /** Prints how much each module adds to a broker's start, and runs no row. */
+  /** Whether to print how much each module adds to a broker's startup instead of running rows. */
   readonly modules: boolean
 }
 
-/** The arguments are wrong: exit code 2. */
+/** An error in the command-line arguments, which results in exit code 2. */
 export class UsageError extends Error {
   override readonly name = 'UsageError'
 }
@@ -52,12 +52,12 @@ bench:page measures the rows of packages/bench/results.md and writes it. With --
   --markdown FILE  writes the page to this file instead`
 
 const REPEAT_DEFAULT = 3
-/** A row has no time to read more. */
+/** The history size is limited because a row would time out if it had to read more. */
 const HISTORY_GIGABYTES_MAX = 30
-/** More repetitions would show nothing new. */
+/** The number of repetitions is limited because more would not improve the results. */
 const REPEAT_MAX = 100
 
-/** Throws UsageError. */
+/** Parses the command-line arguments. Throws UsageError if they are invalid. */
 export function parseBenchArguments(argv: readonly string[]): BenchOptions {
   const isPage = argv[0] === 'page'
   const {

@@ -8,7 +8,7 @@ function node(program: string): [string, string[]] {
   return [process.execPath, ['-e', program]]
 }
 
-test("a generator's last line is its result", async () => {
+test("parses the last line of a generator's output as its result", async () => {
   const result = await runGenerator(...node(`console.log('warming up'); console.log('{"a":1,"b":{"c":2}}')`), {
     timeoutMs,
   })
@@ -16,18 +16,18 @@ test("a generator's last line is its result", async () => {
   assert.equal(numberOf(result, 'b.c'), 2)
 })
 
-test('a missing number fails with its name', () => {
+test('the error for a missing result field names that field', () => {
   assert.throws(() => numberOf({ a: 1, b: { c: 2 } }, 'd'), /"d"/)
   assert.throws(() => numberOf({ a: 1, b: { c: 2 } }, 'b'), /"b"/)
   assert.throws(() => numberOf({ a: 1, b: { c: 2 } }, 'b.d'), /"b.d"/)
 })
 
-test('a failed command reports its output', async () => {
+test('the error for a failed command contains its output', async () => {
   const run = runCommand(...node(`console.error('no such topic'); process.exit(1)`), { timeoutMs })
   await assert.rejects(run, (error) => error instanceof CommandError && error.message.includes('no such topic'))
 })
 
-test('a generator that prints no JSON fails', async () => {
+test('rejects if a generator prints no JSON', async () => {
   await assert.rejects(runGenerator(...node(`console.log('done')`), { timeoutMs }), /"done"/)
 })
 

@@ -9,7 +9,7 @@ export interface CommandOptions {
   readonly environment?: Readonly<Record<string, string>>
 }
 
-/** A command could not be run, or has failed. The message has its output. */
+/** The error for a command that could not be started or that failed. The message contains the command's output. */
 export class CommandError extends Error {
   override readonly name = 'CommandError'
 }
@@ -31,7 +31,7 @@ export async function runCommand(file: string, argv: readonly string[], options:
   }
 }
 
-/** Resolves with the numbers, and objects of numbers, of the last line that the program printed. */
+/** Runs a generator, and resolves with the JSON in its last output line, which contains numbers and objects of numbers. */
 export async function runGenerator(
   file: string,
   argv: readonly string[],
@@ -41,7 +41,7 @@ export async function runGenerator(
   return parseResult(file, output.trimEnd().split('\n').at(-1) ?? '')
 }
 
-/** Throws CommandError. */
+/** Parses one line of a generator's output. Throws CommandError if it is not valid JSON. */
 export function parseResult(file: string, line: string): GeneratorResult {
   try {
     return JSON.parse(line) as GeneratorResult
@@ -52,7 +52,7 @@ export function parseResult(file: string, line: string): GeneratorResult {
 
 export type GeneratorResult = { readonly [name: string]: number | { readonly [name: string]: number } }
 
-/** A number that the generator must have printed. `name` can be a path of two names. */
+/** Returns a required number from the generator's result. `name` can be a path of two names, separated by a dot. */
 export function numberOf(result: GeneratorResult, name: string): number {
   const [outer = '', inner] = name.split('.')
   const found = result[outer]

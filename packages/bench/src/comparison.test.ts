@@ -11,12 +11,12 @@ function lineOf(name: string, medians: Partial<Record<ContestantName, number>>, 
   return { name, required, summaries: new Map(summaries) }
 }
 
-test('a higher rate and a lower time are better', () => {
+test('treats a higher rate and a lower time as better', () => {
   assert.deepEqual(judge(lineOf('messages/s', { ottla: 300, kafka: 200 }, 1), 'kafka'), { ratio: 1.5, isMet: true })
   assert.deepEqual(judge(lineOf('p99 ms', { ottla: 3, kafka: 2 }, 1), 'kafka'), { ratio: 2 / 3, isMet: false })
 })
 
-test('a requirement is met by exactly its value', () => {
+test('a ratio that exactly equals the requirement meets it', () => {
   assert.equal(judge(lineOf('idle MB', { ottla: 100, kafka: 200 }, 2), 'kafka')?.isMet, true)
   assert.equal(judge(lineOf('idle MB', { ottla: 100, kafka: 199 }, 2), 'kafka')?.isMet, false)
 })
@@ -25,13 +25,13 @@ test('an informational metric has a ratio, but no verdict', () => {
   assert.deepEqual(judge(lineOf('max ms', { ottla: 1, kafka: 4 }, null), 'kafka'), { ratio: 4, isMet: null })
 })
 
-test('there is no verdict if one contestant was not measured, or measured nothing', () => {
+test('gives no verdict if one contestant has no samples or a rate of zero', () => {
   assert.equal(judge(lineOf('messages/s', { ottla: 1 }, 1), 'kafka'), null)
   assert.equal(judge(lineOf('messages/s', { kafka: 1 }, 1), 'kafka'), null)
   assert.equal(judge(lineOf('messages/s', { ottla: 1, kafka: 0 }, 1), 'kafka'), null)
 })
 
-test('a cost of 0 is infinitely better than another, and equal to 0', () => {
+test('a cost of 0 is infinitely better than a positive cost, and two costs of 0 get no verdict', () => {
   const free = judge(lineOf('idle CPU ms', { ottla: 0, kafka: 3 }, 2), 'kafka')
   assert.deepEqual(free, { ratio: Number.POSITIVE_INFINITY, isMet: true })
   assert.equal(judge(lineOf('idle CPU ms', { ottla: 0, kafka: 0 }, 2), 'kafka'), null)
@@ -42,7 +42,7 @@ test('the unit, which is the last word of a metric, determines whether lower is 
   for (const name of ['messages/s', 'MB/s', 'requests/s']) assert.ok(!isCost(name), name)
 })
 
-test('the row’s requirement applies to all metrics without their own', () => {
+test('the row’s requirement applies to every metric that has no requirement of its own', () => {
   const figures = [{ name: 'a ms' }, { name: 'b ms', required: 3 }, { name: 'c ms', required: null }]
   const row = { ...rowOf('row', figures), required: 2 }
   const samples = [sampleOf('ottla', { 'a ms': 1, 'b ms': 1, 'c ms': 1 })]
@@ -59,7 +59,7 @@ test('the row’s requirement applies to all metrics without their own', () => {
   assert.equal(plain[0]!.required, 1)
 })
 
-test('metrics without samples have no line, and each contestant has its own summary', () => {
+test('omits metrics without samples, and summarizes each contestant separately', () => {
   const samples = [
     sampleOf('ottla', { rate: 1 }, { residentBytes: 80e6 }),
     sampleOf('ottla', { rate: 3 }, { residentBytes: 90e6 }),

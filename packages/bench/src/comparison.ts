@@ -9,9 +9,9 @@ import { type Summary, summarize } from './statistics.ts'
 export interface FigureLine {
   readonly name: string
   readonly target?: Target
-  /** Null if the metric is informational. */
+  /** The required ratio, or null if the metric is informational. */
   readonly required: number | null
-  /** Excludes contestants without a sample of the metric. */
+  /** The summary of each contestant that has a sample of the metric. */
   readonly summaries: ReadonlyMap<ContestantName, Summary>
 }
 
@@ -37,7 +37,7 @@ const MEASURED: readonly { name: string; required: number | null; of: (sample: S
   { name: 'loop delay max ms', required: null, of: ({ loopDelay }) => loopDelay?.maxMs ?? null },
 ]
 
-/** Omits metrics without a sample. */
+/** Returns one line for each metric of the row, omitting metrics without a sample. */
 export function figureLines({ row, samples }: Pick<RowResult, 'row' | 'samples'>): FigureLine[] {
   const own = row.figures.map((figure) => ({
     ...figure,
@@ -48,7 +48,7 @@ export function figureLines({ row, samples }: Pick<RowResult, 'row' | 'samples'>
   return [...own, ...measured].filter(({ summaries }) => summaries.size > 0)
 }
 
-/** Summaries by contestant, of the samples that have a value. */
+/** Summarizes the samples that have a value, by contestant. */
 export function summariesOf(
   samples: readonly Sample[],
   of: (sample: Sample) => number | null,
@@ -62,8 +62,8 @@ export function summariesOf(
 }
 
 /**
- * Returns null if either contestant has no sample, or if the ratio is meaningless. Against an earlier version, it suffices that the best
- * run is no worse than that version's worst run.
+ * Compares Ottla with a peer. Returns null if either has no sample, or if the ratio is meaningless. Against an earlier version of Ottla,
+ * the requirement is met if the best run is no worse than that version's worst run.
  */
 export function judge({ name, required, summaries }: FigureLine, peer: ContestantName): Verdict | null {
   const [ours, theirs] = [summaries.get('ottla')?.median, summaries.get(peer)?.median]

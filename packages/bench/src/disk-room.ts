@@ -2,8 +2,8 @@
 import type { Surroundings } from './row.ts'
 
 /**
- * Space for the data with headers, indexes and new records, as a multiple of their size; and the space that a disk keeps free in
- * any case.
+ * The disk space that records need, as a multiple of their size, to allow for headers, indexes and new records. The second constant is the
+ * space that must always stay free.
  */
 const ROOM_SHARE = 1.5
 const ROOM_BYTES = 5e9

@@ -37,7 +37,7 @@ test('a produce frame contains one batch with the requested records', () => {
   assert.equal(records[0]!.timestamp, 1_700_000_000_000)
 })
 
-test('the position of the error code in a produce response is correct', () => {
+test('locates the error code in a produce response', () => {
   const { header } = headerOf(
     produceFrame({ topic, partition: 0, acks: 1, recordCount: 1, valueBytes: 1, timestampMs: 0 }),
   )
@@ -58,7 +58,7 @@ test('a fetch frame requests the offset that is patched into it', () => {
   assert.equal(request.topics[0]!.partitions[0]!.fetchOffset, 123_456_789)
 })
 
-test('the positions of error code and records in a fetch response are correct for all offsets', () => {
+test('locates the error code and the records in a fetch response, for any offset', () => {
   const { header } = headerOf(fetchFrame(topic))
   const records = Buffer.from('some records')
   const partition = {

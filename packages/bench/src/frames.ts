@@ -20,7 +20,7 @@ export interface ProduceFrameOptions {
   readonly timestampMs: number
 }
 
-/** The newest versions that name topics, and in whose responses all fields before the records have fixed positions. */
+/** The newest versions that identify topics by name, and whose responses have fixed positions for all fields before the records. */
 const PRODUCE_VERSION = 8
 const FETCH_VERSION = 11
 const REQUEST_TIMEOUT_MS = 30_000
@@ -35,7 +35,7 @@ export function produceFrame(options: ProduceFrameOptions): Buffer {
   return encodeProduce(topic, acks, [{ index: partition, records: batchOf(options) }])
 }
 
-/** One record for each partition of the topic, with acks=all. */
+/** Returns a Produce frame with acks=all and one record for each partition of the topic. */
 export function produceToEachFrame(options: {
   topic: string
   partitions: number
@@ -67,7 +67,7 @@ export function produceErrorAt(topic: string): number {
   return fieldAt(encode(0), encode(1), INT16_BYTES)
 }
 
-/** A long poll of partition 0 from offset 0, outside of any fetch session. */
+/** Returns a long-polling Fetch frame for partition 0 from offset 0, without a fetch session. */
 export function fetchFrame(topic: string): Buffer {
   return encodeFetch(topic, 0)
 }
@@ -109,7 +109,7 @@ function encodeFetch(topic: string, fetchOffset: number): Buffer {
   return Buffer.concat(encodeRequest(Fetch, FETCH_VERSION, { correlationId: 0, clientId: 'bench' }, request))
 }
 
-/** Without aborted transactions, as for every reader with read_uncommitted, and without records. */
+/** Encodes a Fetch response without records and without aborted transactions, which read_uncommitted consumers never receive. */
 function encodeFetched(topic: string, errorCode: number): Buffer {
   const partition = {
     partitionIndex: 0,

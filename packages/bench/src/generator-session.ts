@@ -9,7 +9,7 @@ import { systemTimers } from '@ottla/base/time'
 import { COMPLAINT_LENGTH_MAX, CommandError, type GeneratorResult, parseResult } from './child.ts'
 import { interruption } from './interruption.ts'
 
-/** The program is killed if a line takes longer. */
+/** The generator is killed if it takes longer than this to print a line. */
 const LINE_MS_MAX = 120_000
 
 export class GeneratorSession implements AsyncDisposable {
@@ -45,7 +45,7 @@ export class GeneratorSession implements AsyncDisposable {
     return this.#greeting
   }
 
-  /** Sends the numbers as one line. Rejects with CommandError. */
+  /** Sends the numbers as one input line, and resolves with the generator's result. Rejects with CommandError. */
   async request(...numbers: readonly number[]): Promise<GeneratorResult> {
     this.#child.stdin.write(`${numbers.join(' ')}\n`)
     return await this.#nextResult()

@@ -23,7 +23,7 @@ function programOr(context: TestContext, built: Generators[Generator]): string |
   return null
 }
 
-describe('load generators against a broker in memory', () => {
+describe('load generators against an in-memory broker', () => {
   let broker: Broker
   let generators: Generators
 
@@ -43,7 +43,7 @@ describe('load generators against a broker in memory', () => {
     await disk.removeTree(directory)
   })
 
-  test('raw produce counts the responses on all its connections', async (context) => {
+  test('the raw producer counts the responses on all its connections', async (context) => {
     const program = programOr(context, generators['raw-produce'])
     if (program === null) return
     const frames = [0, 1].map((partition) =>
@@ -59,7 +59,7 @@ describe('load generators against a broker in memory', () => {
     assert.ok(numberOf(result, 'allRequests') >= numberOf(result, 'requests'))
   })
 
-  test("raw produce fails with the broker's error", async (context) => {
+  test('the raw producer fails with the error that the broker returns', async (context) => {
     const program = programOr(context, generators['raw-produce'])
     if (program === null) return
     disk.replaceFile(
@@ -70,7 +70,7 @@ describe('load generators against a broker in memory', () => {
     await assert.rejects(runCommand(program, argv, { timeoutMs }), /answered with error 3/)
   })
 
-  test('latency receives every record, excluding the warm-up', async (context) => {
+  test('the latency generator receives every record, and excludes the warm-up from its samples', async (context) => {
     const program = programOr(context, generators['latency'])
     if (program === null) return
     const name = 'latency'
@@ -119,7 +119,7 @@ describe('load generators against a broker in memory', () => {
     assert.equal(numberOf(consumed, 'bytes'), numberOf(consumed, 'messages') * 100)
   })
 
-  test('the requested number of producers share the messages, with compression', async (context) => {
+  test('the librdkafka generator splits the messages among the requested number of producers, with compression', async (context) => {
     const program = programOr(context, generators['librdkafka'])
     if (program === null) return
     const load = ['-t', topic, '-p', '2', '-P', '3', '-n', '1000', '-X', 'compression.codec=lz4']
@@ -145,7 +145,7 @@ describe('load generators against a broker in memory', () => {
     assert.ok(numberOf(produced, 'messages') < 1_000_000)
   })
 
-  test('paced produce sees every acknowledgement, over all its connections', async (context) => {
+  test('the paced producer receives every acknowledgement on all its connections', async (context) => {
     const program = programOr(context, generators['paced-produce'])
     if (program === null) return
     const frame = produceFrame({ topic, partition: 0, acks: -1, recordCount: 1, valueBytes: 10, timestampMs: 0 })
@@ -160,7 +160,7 @@ describe('load generators against a broker in memory', () => {
     assert.ok(samples.every((ns) => ns > 0))
   })
 
-  test('consumers at the tail get everything that is produced at a steady rate', async (context) => {
+  test('tailing consumers receive every record that is produced at a steady rate', async (context) => {
     const program = programOr(context, generators['mixed'])
     if (program === null) return
     const load = ['-t', 'tail', '-p', '1', '-n', '300', '-m', '300', '-r', '3000', '-s', '100', '-c', '2']
@@ -182,7 +182,7 @@ describe('load generators against a broker in memory', () => {
     assert.ok(numberOf(result, 'consumed') <= 6000)
   })
 
-  test("drop cache finds a topic's files and no other's", async (context) => {
+  test('the cache dropper finds the files of the given topic only', async (context) => {
     const program = programOr(context, generators['drop-cache'])
     if (program === null) return
     for (const name of ['orders-0', 'orders-1', 'others-0']) {
@@ -194,7 +194,7 @@ describe('load generators against a broker in memory', () => {
     assert.equal(numberOf(result, 'bytes'), 20_000)
   })
 
-  test('the C code has no warnings', async (context) => {
+  test('the C code compiles without warnings', async (context) => {
     if (programOr(context, generators['librdkafka']) === null) return
     const sources = disk.list(loadDirectory).filter(({ name }) => name.endsWith('.c'))
     const flags = ['-fsyntax-only', '-Wall', '-Wextra', '-Wpedantic', '-Werror']

@@ -28,7 +28,7 @@ export type Generators = { readonly [name in Generator]: Built }
 
 interface Program {
   readonly name: Compiled
-  /** Sources besides its own and wire.c. */
+  /** The source files that the program needs in addition to its own file and wire.c. */
   readonly sources: readonly string[]
   readonly libraries: readonly string[]
 }
@@ -44,7 +44,7 @@ const PROGRAMS: readonly Program[] = [
   { name: 'warm-pages', sources: [], libraries: [] },
 ]
 const OPENSSL = ['-lssl', '-lcrypto']
-/** These need more packages and x86-64, so they are compiled only if a selected row needs one of them. */
+/** These programs need additional packages and x86-64, so they are compiled only if a selected row needs one of them. */
 const OPTIONAL_PROGRAMS: readonly Program[] = [
   { name: 'floor', sources: ['crc32c'], libraries: [...OPENSSL, '-llz4'] },
   { name: 'counted-produce', sources: ['channel'], libraries: OPENSSL },
@@ -57,14 +57,14 @@ const OPTIONAL_PROGRAMS: readonly Program[] = [
 const COMPILER_FLAGS = ['-O2', '-Wall', '-Wextra', '-Wpedantic']
 const COMPILE_MS_MAX = 60_000
 
-/** Compiles into `directory`, which exists. Of the clients that race, only those in `wanted` are installed. */
+/** Compiles the generators into the existing `directory`. Of the clients in the client comparison, only those in `wanted` are installed. */
 export async function buildGenerators(
   disk: Disk,
   directory: string,
   wanted: ReadonlySet<string> = new Set(),
 ): Promise<Generators> {
   const isOptionalWanted = OPTIONAL_PROGRAMS.some(({ name }) => wanted.has(name))
-  // Compiling shows whether the packages are there.
+  // The result is not checked here, because compilation fails if the packages are missing.
   await installMissing(isOptionalWanted ? ['librdkafka-dev', 'libssl-dev'] : ['librdkafka-dev'])
   const built = [...PROGRAMS, ...OPTIONAL_PROGRAMS].map(async (program): Promise<[Compiled, Built]> => {
     const isWanted = isOptionalWanted || PROGRAMS.includes(program)

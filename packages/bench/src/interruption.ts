@@ -1,13 +1,13 @@
 /**
- * Ends the bench after Ctrl-C: ends running commands and starts no new ones. Then the run unwinds, which stops the brokers
- * and removes their data.
+ * Stops the benchmark after Ctrl-C: it kills the running commands and starts no new ones. The run then unwinds, which stops the brokers and
+ * removes their data.
  */
 import { onTerminationSignal, SIGNAL_EXIT_CODES, type TerminationSignal } from '@ottla/base/process'
 import { systemTimers } from '@ottla/base/time'
 
 export const interruption = new AbortController()
 
-/** The bench was interrupted. */
+/** The error that signals that the benchmark was interrupted. */
 export class InterruptedError extends Error {
   readonly exitCode: number
 

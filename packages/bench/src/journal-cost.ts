@@ -89,7 +89,7 @@ async function measure({ syncMs, partitions, valueBytes, journal }: Conditions, 
       const argv = [...target, '-c', '8', '-t', `${seconds}`]
       return await runGenerator(programOf(generators, 'raw-produce'), argv, { timeoutMs: COMMAND_MS_MAX })
     }
-    // The first batches of a segment never go to the journal.
+    // Run a short load first, because the first batches of a segment are never written to the journal.
     await load(1)
     const before = writtenBytesOf(broker.pid)
     const result = await load(values.seconds)

@@ -3,10 +3,10 @@ import { test } from 'node:test'
 import { MemoryDisk } from '@ottla/base/disk'
 import { latenciesOf, latencyMs, readLatencies } from './latency-histogram.ts'
 
-/** 1 to 10,000 µs, in any order. */
+/** The samples are 1 to 10,000 µs, in shuffled order. */
 const samplesNs = Array.from({ length: 10_000 }, (_, i) => ((i * 7919) % 10_000) * 1000 + 1000)
 
-test('percentiles cover all samples, with three significant digits', () => {
+test('computes percentiles over all samples, with three significant digits', () => {
   const points = latenciesOf(samplesNs)
   for (const [percentile, ms] of [
     [50, 5],
@@ -19,7 +19,7 @@ test('percentiles cover all samples, with three significant digits', () => {
   }
 })
 
-test('percentiles never decrease', () => {
+test('latencies never decrease as the percentile increases', () => {
   const values = latenciesOf(samplesNs).map(({ ms }) => ms)
   assert.deepEqual(
     values,
@@ -27,17 +27,17 @@ test('percentiles never decrease', () => {
   )
 })
 
-test("a generator's file has one sample per line", () => {
+test("reads one sample per line from a generator's file", () => {
   const disk = new MemoryDisk()
   disk.makeDirectory('/d')
   disk.replaceFile('/d/samples', Buffer.from('1000000\n3000000\n'))
   assert.ok(Math.abs(latencyMs(readLatencies(disk, '/d/samples'), 100) - 3) < 0.01)
 })
 
-test('a message received exactly at its due time is counted', () => {
+test('counts a message with a latency of zero', () => {
   assert.ok(latencyMs(latenciesOf([0, -5]), 100) <= 0.001)
 })
 
-test('an untracked percentile has no value', () => {
+test('throws for a percentile that is not tracked', () => {
   assert.throws(() => latencyMs(latenciesOf([1]), 42), /42/)
 })

@@ -1,18 +1,18 @@
 /**
- * Summarizes latencies. The samples in a generator's file are put into Node's HdrHistogram, and a fixed list of percentiles
- * is kept. So repetitions and contestants can be compared.
+ * Summarizes latencies. The samples in a generator's file are recorded in Node's HdrHistogram, and a fixed list of percentiles is
+ * extracted, so that repetitions and contestants can be compared.
  */
 import { createHistogram } from 'node:perf_hooks'
 import { assert } from '@ottla/base'
 import type { Disk } from '@ottla/base/disk'
 
 export interface LatencyPoint {
-  /** 0 to 100. */
+  /** The percentile, from 0 to 100. */
   readonly percentile: number
   readonly ms: number
 }
 
-/** Significant digits of a value. */
+/** The number of significant digits that the histogram retains. */
 const FIGURES = 3
 const HIGHEST_NS = 600e9
 const NS_PER_MS = 1e6
@@ -25,7 +25,7 @@ export function readLatencies(disk: Disk, path: string): LatencyPoint[] {
 
 export function latenciesOf(samplesNs: readonly number[]): LatencyPoint[] {
   const histogram = createHistogram({ lowest: 1, highest: HIGHEST_NS, figures: FIGURES })
-  // A value below 1 comes only from the resolution of the clock.
+  // Clamp to 1 ns: a smaller value can only result from the limited resolution of the clock.
   for (const ns of samplesNs) histogram.record(Math.max(1, Math.round(ns)))
   assert(histogram.count === samplesNs.length, 'Every latency is counted')
   return PERCENTILES.map((percentile) => ({ percentile, ms: histogram.percentile(percentile) / NS_PER_MS }))

@@ -8,7 +8,7 @@ function textOf(counts: readonly (readonly [end: string, count: number])[]): str
   return counts.map(([end, count]) => `${name}_bucket{le="${end}"} ${count}\n`).join('')
 }
 
-test('the buckets and the longest turn are found among other metrics', () => {
+test('parses the delay buckets and the longest event loop turn from a page with other metrics', () => {
   const text = `# TYPE ${name} histogram\n${textOf([
     ['0.25', 3],
     ['+Inf', 4],
@@ -20,11 +20,11 @@ test('the buckets and the longest turn are found among other metrics', () => {
   assert.deepEqual(parseLoopReading(text), { delays, longestTurnMs: 48.25 })
 })
 
-test('a broker without event-loop metrics has no reading', () => {
+test('returns no reading for a broker without event loop metrics', () => {
   assert.equal(parseLoopReading('process_resident_memory_bytes 5\n'), null)
 })
 
-test('delays before the first reading are ignored', () => {
+test('ignores delays that occurred before the first reading', () => {
   const before = new Map([
     [1, 0],
     [2, 0],
@@ -44,7 +44,7 @@ test('delays before the first reading are ignored', () => {
   assert.deepEqual(loopDelayBetween(...readings), { p50Ms: 1, p99Ms: 2, maxMs: 12.5 })
 })
 
-test('there is no result without delays between two readings', () => {
+test('returns no result if no delay was recorded between two readings', () => {
   const buckets = new Map([
     [1, 7],
     [Infinity, 7],

@@ -1,12 +1,12 @@
 /** Reads the metrics of a broker's event loop, and computes the delays between two readings. */
 import { assert } from '@ottla/base'
 
-/** Number of delays up to each upper limit in milliseconds; the last limit is Infinity. */
+/** The cumulative number of delays for each upper bound in milliseconds. The last bound is Infinity. */
 export type LoopBuckets = ReadonlyMap<number, number>
 
 export interface LoopReading {
   readonly delays: LoopBuckets
-  /** The exact longest turn since the last reading. */
+  /** The exact duration of the longest event loop turn since the last reading. */
   readonly longestTurnMs: number
 }
 
@@ -14,14 +14,14 @@ export interface LoopDelay {
   /** Median delay at a random moment, as the upper limit of its bucket. */
   readonly p50Ms: number
   readonly p99Ms: number
-  /** The longest turn: the delay at the worst moment. */
+  /** The worst-case delay, which is the duration of the longest event loop turn. */
   readonly maxMs: number
 }
 
 const BUCKET = /^ottla_event_loop_delay_milliseconds_bucket\{le="([^"]+)"\} (\S+)$/gm
 const LONGEST_TURN = /^ottla_event_loop_turn_max_milliseconds (\S+)$/m
 
-/** Null if the text has no metrics of an event loop. */
+/** Parses a metrics page. Returns null if it contains no event loop metrics. */
 export function parseLoopReading(text: string): LoopReading | null {
   const buckets = [...text.matchAll(BUCKET)].map(([, end, count]) => [endOf(end!), Number(count)] as const)
   const longest = LONGEST_TURN.exec(text)
@@ -29,7 +29,7 @@ export function parseLoopReading(text: string): LoopReading | null {
   return { delays: new Map(buckets), longestTurnMs: Number(longest[1]) }
 }
 
-/** Null if no delay was counted between the two readings, which have to follow each other. */
+/** Computes the delays between two consecutive readings. Returns null if no delay was recorded in between. */
 export function loopDelayBetween(before: LoopReading, after: LoopReading): LoopDelay | null {
   const counts = [...after.delays].map(([end, count]) => ({ end, count: count - (before.delays.get(end) ?? 0) }))
   const total = counts.at(-1)?.count ?? 0

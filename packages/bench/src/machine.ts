@@ -30,8 +30,8 @@ export function describeMachine(disk: Disk, dataDirectory: string): Machine {
 }
 
 /**
- * Type and device of the mount that holds the path: the mount with the longest matching directory, and the last of equal
- * ones.
+ * Returns the type and device of the mount that contains the path. This is the mount with the longest matching directory, or the last one
+ * if several have that directory.
  */
 export function fileSystemOf(mounts: string, path: string): string {
   let found = { directory: '', text: 'unknown' }

@@ -26,7 +26,7 @@ import { rowTitle } from './row-title.ts'
 import { runGroups } from './run.ts'
 import { measureStartBudget, renderStartBudget } from './start-budget.ts'
 
-/** `/tmp` may be in memory. This directory survives a reboot, so it is on a disk. */
+/** `/tmp` may be an in-memory file system. This directory survives a reboot, so it must be on a disk. */
 const PARENT_DIRECTORY = '/var/tmp'
 const PAGE_SAMPLES = `${PARENT_DIRECTORY}/ottla-bench-page.json`
 

@@ -18,9 +18,9 @@ export interface MeasureOptions extends Surroundings {
 export interface Turn {
   readonly row: Row
   readonly contestant: Contestant
-  /** Null if the row starts its own broker. */
+  /** The shared broker, or null if the row starts its own. */
   readonly broker: LiveBroker | null
-  /** Name of the topic, also used in names of files. Each turn has its own. */
+  /** The name of the topic, which is also used in file names. It is unique to each turn. */
   readonly name: string
   readonly repetition: number
 }
@@ -46,7 +46,7 @@ export async function measureTurn(turn: Turn, options: MeasureOptions): Promise<
   if (broker === null || row.partitions === undefined) return toSample(turn, await row.run(run), null)
   await makeTopic(turn, broker)
   await row.prepare?.(run)
-  // Data of earlier rows that were not written yet would slow down this one.
+  // Flush the dirty pages of earlier rows, whose writeback would slow down this row.
   await runCommand('sync', [], { timeoutMs: SYNC_MS_MAX })
   await options.ports.timers.sleep(SETTLE_MS)
   const before = await readBroker(broker, options)
@@ -83,7 +83,7 @@ async function makeTopic({ row, contestant, name }: Turn, { bootstrap }: LiveBro
 }
 
 /**
- * Resolves when the files of the topic are removed. Otherwise a suspended broker's data would be written during the next
+ * Deletes the topic, and resolves when its files are removed. Otherwise the kernel would write a suspended broker's data during the next
  * row.
  */
 async function deleteTopic({ name }: Turn, broker: LiveBroker, { ports }: MeasureOptions): Promise<void> {

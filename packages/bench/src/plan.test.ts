@@ -17,17 +17,17 @@ test('every row has a unique name and distinct metrics', () => {
   for (const { figures } of all) assert.equal(new Set(figures.map(({ name }) => name)).size, figures.length)
 })
 
-test('a row with a topic is in a group with a broker', () => {
+test('every row that needs a topic is in a group that has a broker', () => {
   for (const { hasBroker, rows } of allGroups())
     for (const row of rows) assert.equal(row.partitions !== undefined, hasBroker)
 })
 
-test('every row with a target is in the quick table', () => {
+test('every row with a target is included in a quick run', () => {
   for (const { name, figures, quick } of all)
     if (figures.some(({ target }) => target !== undefined)) assert.ok(quick, name)
 })
 
-test('a row that writes has a durability', () => {
+test('every row that writes declares a durability level', () => {
   for (const { hasBroker, rows } of allGroups())
     for (const { durability, name } of rows)
       assert.equal(durability !== null, hasBroker || /^(floor|replicated|cores|secured)/.test(name), name)
@@ -37,7 +37,7 @@ test('a new broker is warmed up with rows of every kind', () => {
   assert.deepEqual(warmUpRows(allGroups()).length, 6)
 })
 
-test('the quick table is a part of the whole one', () => {
+test('the rows of a quick run are a subset of the rows of a full run', () => {
   const quick = namesOf({ quick: true, only: null })
   const byDefault = allGroups().filter(({ isByName = false }) => !isByName)
   assert.deepEqual(
@@ -47,12 +47,12 @@ test('the quick table is a part of the whole one', () => {
   assert.ok(quick.length > 0 && quick.length < all.length)
 })
 
-test('group rows run only on request', () => {
+test('consumer group rows run only if they are selected by name', () => {
   assert.ok(!namesOf({ quick: false, only: null }).some((name) => name.includes('KIP-848')))
   assert.equal(namesOf({ quick: true, only: /group/ }).length, 4)
 })
 
-test('rows are chosen by name, and groups without rows are omitted', () => {
+test('selects rows by name, and omits groups without a selected row', () => {
   const groups = selectGroups(allGroups(), { quick: false, only: /^latency/ })
   assert.deepEqual(
     groups.map((group) => group.name),
@@ -67,7 +67,7 @@ test('a row selected by name runs even in a quick run', () => {
   assert.deepEqual(namesOf({ quick: true, only: /1000 partitions/ }), named)
 })
 
-test('a row whose generator could not be compiled gives the reason', () => {
+test('a row is skipped with a reason if its generator could not be compiled', () => {
   const needed = new Set(all.flatMap(({ needs }) => needs ?? []))
   const built = [...needed].map((name) => [name, name === 'librdkafka' ? { missing: 'no header' } : { path: '/x' }])
   const generators = Object.fromEntries(built) as Generators
@@ -86,7 +86,7 @@ test('the history row is skipped if the disk has too little space', () => {
   )
 })
 
-test('a smaller history is named in the row', () => {
+test('the name of the history row reflects a custom history size', () => {
   const names = allGroups({ historyGigabytes: 2 }).flatMap(({ rows }) => rows.map(({ name }) => name))
   assert.ok(names.some((name) => name.startsWith('history of 2 GB')))
 })

@@ -65,7 +65,7 @@ export function allGroups({ historyGigabytes }: Sizes = { historyGigabytes: null
   ]
 }
 
-/** Omits groups without a selected row. */
+/** Selects the rows to run, omitting groups without a selected row. */
 export function selectGroups(groups: readonly Group[], { quick, only }: Selection): Group[] {
   const isWanted = (row: Row): boolean =>
     (!quick || row.quick || only !== null) && (only === null || only.test(rowTitle(row)))
@@ -88,7 +88,7 @@ export function obstacleFor(row: Row, surroundings: Surroundings): string | null
   return missingFor(row, surroundings.generators) ?? row.obstacle?.(surroundings) ?? null
 }
 
-/** The reason why the row's generator is missing; null if it is there. */
+/** Returns why the row's generator is missing, or null if it is available. */
 export function missingFor(row: Row, generators: Generators): string | null {
   if (row.needs === undefined) return null
   const built = generators[row.needs]

@@ -15,7 +15,7 @@ const TICKS_PER_SECOND = 100
 const USER_TICKS_AT = 14 - 3
 const SYSTEM_TICKS_AT = 15 - 3
 
-/** Null if there is no `/proc`, or no such process. */
+/** Samples the process. Returns null if there is no `/proc` or no such process. */
 export function sampleProcess(disk: Disk, pid: number): ProcessSample | null {
   const directory = `/proc/${pid}`
   if (!disk.exists(`${directory}/stat`)) return null

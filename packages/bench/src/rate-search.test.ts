@@ -9,14 +9,14 @@ async function search(p99MsAt: (rate: number) => number, overloadedFrom = Number
   return await searchRate(measure, OPTIONS)
 }
 
-test('the search ends less than a tenth below the highest rate that passes', async () => {
+test('finds a rate within 10% below the highest rate that passes', async () => {
   for (const limit of [260, 700, 1000, 5000]) {
     const { rate } = (await search((rate) => (rate <= limit ? 10 : 1000))).highest!
     assert.ok(rate <= limit && rate > limit * 0.9, `${rate} for ${limit}`)
   }
 })
 
-test('if no rate passes, the curve still runs from the lowest rate to saturation', async () => {
+test('if no rate passes, still records the latency curve from the lowest rate up to saturation', async () => {
   const { highest, curve } = await search((rate) => rate)
   assert.equal(highest, null)
   assert.deepEqual(

@@ -8,10 +8,10 @@ export interface Step {
 }
 
 export interface SearchOptions {
-  /** In ascending order. */
+  /** The rates to try, in ascending order. */
   readonly rates: readonly number[]
   readonly p99MsMax: number
-  /** How often the interval between a rate that passes and one that fails is halved. */
+  /** The number of bisection steps between a passing and a failing rate. */
   readonly bisections: number
 }
 

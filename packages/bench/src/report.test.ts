@@ -31,18 +31,18 @@ function cellsOf(report: Report, start: RegExp): string[] {
   return line.trim().split(/ {2,}/)
 }
 
-test('a line has median, spread, target and whether it was met', () => {
+test('a result line shows the median, the spread, the target and whether the target was met', () => {
   assert.deepEqual(cellsOf(alone, /^fast /), ['fast (cached)', 'rate', '2,000', '15 %', '≥ 1,000', 'met'])
   assert.deepEqual(cellsOf(alone, /^slow /), ['slow', 'rate', '900', '0 %', '≥ 1,000', 'MISSED'])
 })
 
-test('a comparison has both contestants’ results, the ratio, and the verdict', () => {
+test('a comparison shows both contestants’ results, the ratio, and the verdict', () => {
   const expected = ['2,000', '15 %', '1,000', '0 %', '2.00', '≥ 1', 'met', '≥ 1,000', 'met']
   assert.deepEqual(cellsOf(against, /^fast /), ['fast (cached)', 'rate', ...expected])
   assert.deepEqual(cellsOf(against, /^slow /).slice(2, 7), ['900', '0 %', '–', '–', '–'])
 })
 
-test('measurements of the broker’s process have their own lines, and are judged only if required', () => {
+test('measurements of the broker’s process get their own lines, and a verdict only if they have a requirement', () => {
   assert.deepEqual(cellsOf(against, /broker CPU s\/M/), ['broker CPU s/M', '0.5', '150 %', '2', '0 %', '4.00'])
   const resident = ['resident MB', '100', '0 %', '100', '0 %', '1.00', '≥ 2', 'MISSED']
   assert.deepEqual(cellsOf(against, /resident MB/), resident)
@@ -58,13 +58,13 @@ test('a metric is a regression only if all runs are worse than all runs of the e
   assert.deepEqual(text.match(/^Worse.*/gm), ['Worse than earlier in every run: write, p99 ms: × 0.50'])
 })
 
-test('skipped and failed rows have their reason', () => {
+test('shows the reason for each skipped or failed row', () => {
   const text = renderReport(against)
   assert.match(text, /^Skipped: absent: cc failed$/m)
   assert.match(text, /^Failed: slow, kafka: the broker ended$/m)
 })
 
-test('the report header has the machine, versions, file system, settings and durability', () => {
+test('the report header lists the machine, versions, file system, settings and durability', () => {
   const text = renderReport(against).split('workload')[0]!
   for (const fact of ['Some CPU', '2 cores', '24 GB', 'ext4 on /dev/vda', 'v26.0.0'])
     assert.ok(text.split('\n')[0]!.includes(fact), fact)
@@ -72,7 +72,7 @@ test('the report header has the machine, versions, file system, settings and dur
   assert.match(text, /Durability: synced/)
 })
 
-test('the data have all samples and their summaries', () => {
+test('the JSON report contains all samples and their summaries', () => {
   const { rows } = JSON.parse(JSON.stringify(reportData(against)))
   assert.deepEqual(
     rows.map(({ samples }: { samples: unknown[] }) => samples.length),
@@ -97,11 +97,11 @@ test('columns are as wide as their widest cell', () => {
   )
 })
 
-test('numbers have three significant digits, and integers have all digits', () => {
+test('formats fractions with three significant digits, and integers with all digits', () => {
   assert.deepEqual([1_234_567, 999.6, 12.345, 0.12345, 0].map(numberText), ['1,234,567', '1000', '12.3', '0.123', '0'])
 })
 
-test('a target is met by exactly its value', () => {
+test('a result that exactly equals the target meets it', () => {
   assert.equal(targetText({ atLeast: 1_200_000 }), '≥ 1,200,000')
   assert.equal(targetText({ atMost: 0.2 }), '≤ 0.2')
   assert.deepEqual([meets(10, { atLeast: 10 }), meets(9.9, { atLeast: 10 })], [true, false])

@@ -16,7 +16,7 @@ export interface Entry {
 
 export interface Report {
   readonly machine: Machine
-  /** Ottla first. */
+  /** The contestants, starting with Ottla. */
   readonly contestants: readonly Entry[]
   readonly quick: boolean
   readonly repeat: number
@@ -24,7 +24,7 @@ export interface Report {
 }
 
 const GIGABYTE = 1e9
-/** From this value on no decimals are shown. */
+/** Values of this size or more are printed without decimals. */
 const WHOLE_FROM = 1000
 const DIGITS = 3
 
@@ -46,7 +46,7 @@ export function renderReport(report: Report): string {
   return [...settingLines(report), ...ratios, runs, '', ...renderTable(lines, left), '', ...notes].join('\n')
 }
 
-/** The first line holds the headings. */
+/** Renders a Markdown table. The first line contains the headings. */
 export function markdownTable([headings = [], ...lines]: readonly (readonly string[])[]): string {
   return [headings, headings.map(() => '---'), ...lines].map((cells) => `| ${cells.join(' | ')} |\n`).join('')
 }
@@ -126,7 +126,7 @@ function regressionLines(result: RowResult): string[] {
 
 interface Column {
   readonly heading: string
-  /** Aligned to the left. */
+  /** Whether the column contains text, which is aligned to the left. */
   readonly isText: boolean
   readonly cell: (line: FigureLine) => string
 }
@@ -163,7 +163,7 @@ function verdictColumns(peer: ContestantName, required: Column): Column[] {
   ]
 }
 
-/** The first line of a row has its name. Each further metric has its own line. */
+/** Returns one line per metric of the row. Only the first line shows the row's name. */
 function rowLines({ row, samples }: RowResult, columns: readonly Column[]): string[][] {
   const lines = figureLines({ row, samples })
   return lines.map((line, index) =>

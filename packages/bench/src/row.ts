@@ -10,19 +10,22 @@ import type { LoopDelay } from './loop-delay.ts'
 export type Target = { readonly atLeast: number } | { readonly atMost: number }
 
 export interface Figure {
-  /** The outcome uses the same name. Its last word is the unit, which decides whether more or less is better. */
+  /**
+   * The name of the metric, which is also its key in the outcome. Its last word is the unit, which determines whether higher or lower is
+   * better.
+   */
   readonly name: string
   readonly target?: Target
-  /** Overrides the row's value. Null if the metric is informational. */
+  /** Overrides the row's required ratio. Null if the metric is informational. */
   readonly required?: number | null
 }
 
 export interface Row {
-  /** Without the durability, which reports add. */
+  /** The name of the row, without the durability level, which reports append. */
   readonly name: string
-  /** In the order of the table. */
+  /** The metrics, in the order of the table. */
   readonly figures: readonly Figure[]
-  /** Null if the row writes nothing, or leaves each contestant its default. */
+  /** The durability level. Null if the row writes nothing, or if each contestant uses its default. */
   readonly durability: Durability | null
   /** The required factor by which Ottla beats every other contestant in each metric. Default: 1. */
   readonly required?: number
@@ -35,7 +38,7 @@ export interface Row {
   readonly quick: boolean
   /** Limits the repetitions of a slow row. */
   readonly repeatMax?: number
-  /** Preparations that are not measured. */
+  /** Performs setup work that is not measured. */
   prepare?(run: RowRun): Promise<void>
   /** The reason why the row cannot run on this machine, besides a missing generator; null if it can. */
   obstacle?(surroundings: Surroundings): string | null
@@ -51,27 +54,27 @@ export interface Group {
   readonly isByName?: true
 }
 
-/** What a row knows before it runs. */
+/** The context that is available to a row before it runs. */
 export interface Surroundings {
   readonly ports: BenchPorts
   readonly generators: Generators
   readonly quick: boolean
-  /** For frames and the brokers' data. Removed at the end of the bench. */
+  /** The directory for request frames and the brokers' data. It is removed at the end of the benchmark. */
   readonly directory: string
-  /** Whether the results are discarded. */
+  /** Whether this is a warm-up, whose results are discarded. */
   readonly isWarmUp?: true
 }
 
-/** What a running row can use. */
+/** The context that is available to a running row. */
 export interface RowRun extends Surroundings {
   /** The contestant that is measured. The pid is 0 in groups without a broker. */
   readonly contestant: { readonly name: ContestantName; readonly pid: number }
-  /** Empty if there is no broker. */
+  /** The bootstrap address, or an empty string if there is no broker. */
   readonly bootstrap: string
   readonly topic: string
   /** Reports an intermediate result of a long row. */
   readonly progress: (line: string) => void
-  /** Starts another, cold process of the contestant, on a data directory of this name. The row has to end it. */
+  /** Starts another, cold process of the contestant, with a data directory of this name. The row must stop it. */
   startBroker(name: string, options?: Pick<StartOptions, 'keepsData'>): Promise<LiveBroker>
 }
 
@@ -82,9 +85,9 @@ export interface Outcome {
   readonly messages: number
   /** The total size of these messages' values. 0 if not applicable. */
   readonly bytes: number
-  /** The generator's CPU time for a million messages; null if it uses busy waiting, or if there is none. */
+  /** The generator's CPU time per million messages. Null if the generator uses busy waiting, or if the row has no generator. */
   readonly loadCpuPerMillion: number | null
-  /** For rows of latencies. */
+  /** The latency percentiles, for rows that measure latency. */
   readonly latencies?: readonly LatencyPoint[]
 }
 

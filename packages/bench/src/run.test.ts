@@ -19,7 +19,7 @@ const UNHURRIED: Timers = {
   sleep: async () => {},
 }
 
-/** Two contestants that are both in-process Ottla brokers, and a log of their events. */
+/** Creates two contestants that are both in-process Ottla brokers, and a log of their events. */
 class Fixture implements Disposable {
   readonly directory = mkdtempSync(join(tmpdir(), 'ottla-bench-run-'))
   readonly events: string[] = []
@@ -93,7 +93,7 @@ function groupOf(...rows: Row[]): Group[] {
   return [{ name: 'group', hasBroker: true, rows }]
 }
 
-test('contestants alternate on every row while the other is suspended, and the order is reversed each time', async () => {
+test('runs each row on one contestant at a time while the other is suspended, and reverses the order in each repetition', async () => {
   using fixture = new Fixture()
   const [result] = await runGroups(groupOf(fixture.row('a')), fixture.options({ repeat: 2 }))
   assert.deepEqual(fixture.events, [
@@ -107,7 +107,7 @@ test('contestants alternate on every row while the other is suspended, and the o
   )
 })
 
-test('a failed row ends its process, and the next row gets a new one', async () => {
+test('stops the broker process after a failed row, and starts a new process for the next row', async () => {
   using fixture = new Fixture()
   const fails = fixture.row('fails', () => {
     throw new Error('no good')
@@ -125,7 +125,7 @@ test('a failed row ends its process, and the next row gets a new one', async () 
   assert.equal(results[1]!.samples.length, 1)
 })
 
-test('an interrupted run ends every process and runs nothing more', async () => {
+test('an interrupted run stops every process and starts no further row', async () => {
   using fixture = new Fixture()
   const interrupts = fixture.row('interrupts', (name) => {
     if (name === 'kafka') fixture.stop.abort(new Error('enough'))
@@ -135,7 +135,7 @@ test('an interrupted run ends every process and runs nothing more', async () => 
   assert.ok(!fixture.events.some((event) => event.endsWith(' b')))
 })
 
-test('a row for one contestant does not run against others, and brokers are suspended while a row uses its own', async () => {
+test('runs a contestant-specific row only on that contestant, and suspends the shared brokers while a row uses its own', async () => {
   using fixture = new Fixture()
   const alone: Row = { ...fixture.row('alone'), contestants: ['kafka'] }
   const { partitions: _none, ...own } = fixture.row('own')
@@ -147,7 +147,7 @@ test('a row for one contestant does not run against others, and brokers are susp
   ])
 })
 
-test('results are saved after each turn, a slow row is repeated less, and no row begins after the deadline', async () => {
+test('saves results after each turn, repeats a slow row less often, and starts no row after the deadline', async () => {
   using fixture = new Fixture()
   const { partitions: _none, ...row } = fixture.row('a')
   const groups = [{ name: 'bare', hasBroker: false, rows: [row, { ...row, repeatMax: 1 }] }]

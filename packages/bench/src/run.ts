@@ -11,7 +11,7 @@ import type { Group, Row, RowResult, Sample } from './row.ts'
 import { rowTitle } from './row-title.ts'
 
 export interface RunOptions extends MeasureOptions {
-  /** The first repetition's order. */
+  /** The contestants, in the order of the first repetition. */
   readonly contestants: readonly Contestant[]
   /** The load that warms up a new process. */
   readonly warmUp: readonly Row[]
@@ -20,7 +20,7 @@ export interface RunOptions extends MeasureOptions {
   readonly save: (results: readonly RowResult[]) => void
   /** No row begins a repetition after this time on the monotonic clock. */
   readonly deadlineMs: number
-  /** Ends the run, which then rejects with the signal's reason. */
+  /** Aborts the run, which then rejects with the signal's reason. */
   readonly signal: AbortSignal
 }
 
@@ -58,7 +58,7 @@ function planOf(groups: readonly Group[], options: RunOptions): Planned[] {
   )
 }
 
-/** If a row fails, the contestant's process is ended. */
+/** Runs one row on one contestant. If the row fails, the contestant's process is stopped. */
 async function takeTurn(
   { row, result, hasBroker }: Planned,
   turn: Omit<Turn, 'row' | 'broker'>,

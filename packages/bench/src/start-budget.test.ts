@@ -7,7 +7,7 @@ import { folderOf, loadOrder, measureStartBudget, moduleName, renderStartBudget 
 /** An idle broker may use 100 MB. Module-by-module loading on an arbitrary machine is allowed 50% more. */
 const RESIDENT_BYTES_MAX = 150e6
 
-test('modules are loaded after their imports', () => {
+test('orders modules so that each is loaded after its imports', () => {
   const order = loadOrder([
     ['', 'file:///main.ts'],
     ['file:///main.ts', 'file:///a.ts'],
@@ -20,7 +20,7 @@ test('modules are loaded after their imports', () => {
   assert.deepEqual(order, ['node:fs', 'file:///c.ts', 'file:///a.ts', 'file:///b.ts', 'file:///main.ts'])
 })
 
-test('modules that a package loads count as part of it', () => {
+test('attributes the modules that a package loads to that package', () => {
   const entry = 'file:///x/node_modules/lib/index.js'
   const order = loadOrder([
     ['file:///root.ts', entry],
@@ -30,7 +30,7 @@ test('modules that a package loads count as part of it', () => {
   assert.deepEqual(order, [entry])
 })
 
-test('names are short and include the folder', () => {
+test('module names in the report are shortened but include their folder', () => {
   assert.equal(moduleName('file:///home/me/ottla/packages/broker/src/log/segment.ts'), 'broker/log/segment.ts')
   assert.equal(moduleName('file:///home/me/ottla/node_modules/@x/lib/index.js'), 'packages/@x/lib/index.js')
   assert.equal(moduleName('node:sqlite'), 'node:sqlite')
@@ -39,7 +39,7 @@ test('names are short and include the folder', () => {
   assert.equal(folderOf('Broker.start'), 'Broker.start')
 })
 
-test('the cost of a broker’s start is listed by module, and stays within its memory limit', async () => {
+test('lists the cost of a broker’s startup by module, and the total stays within the memory limit', async () => {
   const budget = await measureStartBudget(new NodeDisk(), `${tmpdir()}/ottla-budget-test-${process.pid}`)
   const names = budget.modules.map(({ name }) => name)
   for (const name of [

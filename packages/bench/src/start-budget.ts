@@ -16,16 +16,16 @@ export interface ModuleCost {
   /** The name in the report: `storage/segment/segment.ts`, `node:sqlite`, or `Broker.start` for the start itself. */
   readonly name: string
   readonly ms: number
-  /** Growth of the process. Memory grows in pages and in steps of the heap, so small values mean little. */
+  /** The growth of the process's memory. Memory grows in pages and heap increments, so small values are not significant. */
   readonly bytes: number
 }
 
 export interface StartBudget {
-  /** In the order of loading. */
+  /** The modules, in load order. */
   readonly modules: readonly ModuleCost[]
   /** Memory of a process before it has loaded anything. */
   readonly bareBytes: number
-  /** Memory when the broker serves. */
+  /** The memory of the process once the broker serves requests. */
   readonly residentBytes: number
 }
 
@@ -34,7 +34,7 @@ export type Import = readonly [from: string, to: string]
 const RUN_MS_MAX = 60_000
 const MEGABYTE = 1e6
 
-/** Creates `directory` and removes it. */
+/** Measures the startup. It creates `directory`, and removes it afterwards. */
 export async function measureStartBudget(disk: Disk, directory: string): Promise<StartBudget> {
   disk.makeDirectory(directory)
   try {
@@ -55,7 +55,9 @@ interface RawCosts {
   readonly modules: readonly { readonly url: string; readonly ms: number; readonly bytes: number }[]
 }
 
-/** All modules that Ottla's files import, each after its own imports. A cycle is entered where it is first met. */
+/**
+ * Returns all modules that Ottla's files import, each after its own imports. An import cycle is broken at the first module that is visited.
+ */
 export function loadOrder(imports: readonly Import[]): string[] {
   const targets = new Map<string, string[]>()
   for (const [from, to] of imports) {
@@ -103,7 +105,7 @@ export function renderStartBudget({ modules, bareBytes, residentBytes }: StartBu
   ].join('\n')
 }
 
-/** The most expensive first. */
+/** Returns the table lines, with the most expensive module first. */
 function costLines(costs: readonly ModuleCost[]): string[][] {
   const sorted = [...costs].sort((left, right) => right.ms - left.ms)
   return sorted.map(({ name, ms, bytes }) => [name, ms.toFixed(2), megabytes(bytes)])

@@ -8,18 +8,18 @@ test('the median is the middle sample, or the mean of the middle two', () => {
   assert.equal(summarize([7]).median, 7)
 })
 
-test('the spread is the distance of the extremes as a share of the median', () => {
+test('the spread is the range of the samples as a fraction of the median', () => {
   assert.deepEqual(summarize([100, 90, 115]), { median: 100, min: 90, max: 115, spread: 0.25 })
   assert.equal(summarize([5, 5]).spread, 0)
   assert.equal(summarize([0, 0, 0]).spread, 0)
 })
 
-test('the samples keep their order', () => {
+test('summarizing does not reorder the samples', () => {
   const samples = [3, 1, 2]
   summarize(samples)
   assert.deepEqual(samples, [3, 1, 2])
 })
 
-test('no samples have no summary', () => {
+test('throws for an empty list of samples', () => {
   assert.throws(() => summarize([]), /at least one/)
 })

@@ -1,11 +1,11 @@
-/** Summarizes repeated samples: the median, and the distance between the extremes. */
+/** Summarizes repeated samples by their median and their range. */
 import { assert } from '@ottla/base'
 
 export interface Summary {
   readonly median: number
   readonly min: number
   readonly max: number
-  /** The distance from the smallest to the largest, as a share of the median; 0 if the median is 0. */
+  /** The range of the samples as a fraction of the median, or 0 if the median is 0. */
   readonly spread: number
 }
 

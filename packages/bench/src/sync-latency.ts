@@ -63,7 +63,7 @@ const WARM_UP_SECONDS = 1
 /** The duration of the throughput measurement. */
 const FULL_SECONDS = 4
 const SLOW_MS = 2000
-/** With `--single`: the same number of connections for one partition as for a thousand. */
+/** With `--single`, this minimum gives one partition as many connections as a thousand partitions. */
 const SINGLE_CONNECTIONS_MIN = 1000
 /** With `--single`: the number of warm-up requests per connection. */
 const SINGLE_WARM_UP_REQUESTS = 3
@@ -153,7 +153,7 @@ interface Cell {
   readonly configs: Readonly<Record<string, string>>
 }
 
-/** One for each line. */
+/** Returns one measurement for each output line. */
 function measurementsOf(cell: Cell): (() => Promise<string[]>)[] {
   const { steady, single } = values
   if (steady === undefined) return [() => (single === undefined ? measure(cell) : measureSingle(cell, Number(single)))]
@@ -257,8 +257,8 @@ function unlessRefused([outcome]: readonly Outcome[]): void {
 }
 
 /**
- * Apache Kafka creates partitions before its broker knows them, and Metadata names a leader before this leader has opened its log. Only
- * then does it answer ListOffsets.
+ * Waits until every leader responds to ListOffsets. Apache Kafka creates partitions before its broker learns of them, and Metadata names a
+ * leader before that leader has opened its log. A leader responds to ListOffsets only once its log is open.
  */
 async function untilLed(client: Client, topic: string, partitions: number): Promise<void> {
   const listed = async (): Promise<void> => {
@@ -281,7 +281,7 @@ async function lastOf(one: () => Promise<number | null>): Promise<number | null>
   return last
 }
 
-/** The generator timed out, or the broker returned REQUEST_TIMED_OUT (7). */
+/** Returns null if the generator timed out or the broker returned REQUEST_TIMED_OUT (7), and rethrows any other error. */
 function unlessLate(error: unknown): null {
   if (error instanceof CommandError && /answers did not come|with error 7$/.test(error.message)) return null
   throw error

@@ -1,9 +1,14 @@
-/** Keeps the machine's cost for fresh pages out of rows that fill the page cache quickly. load/warm-pages.c explains the method. */
+/**
+ * Excludes the machine's cost of allocating fresh pages from rows that fill the page cache quickly. load/warm-pages.c explains the method.
+ */
 import { GeneratorSession } from './generator-session.ts'
 import { programOf } from './generators.ts'
 import type { Surroundings } from './row.ts'
 
-/** Supplies up to this many bytes until it is disposed. Null during a warm-up, and on a system that cannot compile the program. */
+/**
+ * Supplies up to this many bytes of warm pages until the result is disposed. Returns null during a warm-up, and on a system that cannot
+ * compile the program.
+ */
 export async function supplyWarmPages(
   { generators, isWarmUp }: Surroundings,
   bytes: number,

@@ -1,4 +1,7 @@
-/** All brokers that can be measured. Add a new one here. Rows that do not fit it name the contestants that they are for. */
+/**
+ * The list of all brokers that can be measured. Add a new broker here. A row that does not apply to every broker lists the contestants that
+ * it supports.
+ */
 import type { Contestant, ContestantName } from './contestant.ts'
 import { KAFKA } from './kafka.ts'
 import { EARLIER, OTTLA } from './ottla.ts'

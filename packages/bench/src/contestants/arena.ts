@@ -12,7 +12,7 @@ export interface ArenaOptions {
   readonly ports: BenchPorts
   /** The contestants keep their data below this directory. */
   readonly directory: string
-  /** Loads a new process until it is warm. */
+  /** Puts load on a new process until it is warm. */
   readonly warmUp: (contestant: Contestant, broker: LiveBroker) => Promise<void>
 }
 
@@ -34,7 +34,7 @@ export class Arena implements AsyncDisposable {
     this.#options = options
   }
 
-  /** Resolves when only this contestant runs, is warm, and serves. */
+  /** Suspends all other contestants, and resolves when this one is running, warm and serving requests. */
   async turnOf(contestant: Contestant): Promise<LiveBroker> {
     this.stopAll(contestant.name)
     const place = this.#places.get(contestant.name)
@@ -52,7 +52,10 @@ export class Arena implements AsyncDisposable {
     }
   }
 
-  /** Stops a contestant's process, whose state is unknown after a failed row. If it had already exited, returns how. */
+  /**
+   * Stops a contestant's process, whose state is unknown after a failed row. If the process had already exited, returns a description of
+   * its exit.
+   */
   async dismiss(name: ContestantName): Promise<string | null> {
     const place = this.#places.get(name)
     const obituary = place?.broker.obituary ?? null
@@ -88,7 +91,7 @@ async function makeAliveTopic({ bootstrap }: LiveBroker): Promise<void> {
   for (const { error } of await createTopics(client, [topic])) if (error !== null) throw error
 }
 
-/** Produces one record after another on a new connection. The producer waits until there is a leader. */
+/** Checks that the broker is alive by producing records one at a time on a new connection. The producer waits until there is a leader. */
 async function proveAlive({ bootstrap }: LiveBroker): Promise<void> {
   await using client = await openClient({ bootstrap })
   await using producer = new Producer(client, { acks: 'all', lingerMs: 0 })

@@ -7,7 +7,7 @@ import type { BlockingDisk } from '@ottla/base/disk'
 import type { Clock, Timers } from '@ottla/base/time'
 import type { LoopReading } from '../loop-delay.ts'
 
-/** `earlier`: another version of Ottla. */
+/** The names of the contestants. `earlier` is an earlier version of Ottla. */
 export type ContestantName = 'ottla' | 'earlier' | 'kafka'
 
 export interface BenchPorts {
@@ -24,39 +24,41 @@ export type Durability = 'cached' | 'synced'
 
 export interface Contestant {
   readonly name: ContestantName
-  /** Version and runtime, for the report. Rejects with CommandError if the contestant cannot run on this machine. */
+  /** Returns the version and runtime, for the report. Rejects with CommandError if the contestant cannot run on this machine. */
   describe(): Promise<string>
   /** Settings that differ from the defaults, for the report. */
   readonly settings: readonly string[]
-  /** Settings of the rows' topics, besides those of all contestants. */
+  /** The contestant-specific settings of the rows' topics, in addition to the settings that all contestants share. */
   readonly topicConfigs: Readonly<Record<Durability, Readonly<Record<string, string>>>>
-  /** How long a new process is loaded before it is measured, in seconds. */
+  /** The duration of the warm-up load on a new process before it is measured, in seconds. */
   readonly warmUpSeconds: { readonly full: number; readonly quick: number }
-  /** Resolves when the broker serves. Rejects with CommandError. */
+  /** Starts the broker, and resolves when it serves requests. Rejects with CommandError. */
   start(options: StartOptions): Promise<LiveBroker>
 }
 
 export interface StartOptions extends BenchPorts {
-  /** May exist already. Removed at the end. */
+  /** The data directory, which may already exist. It is removed when the broker stops. */
   readonly dataDirectory: string
-  /** Keeps the data at the end, for another process. */
+  /** Whether to keep the data when the broker stops, so that another process can use it. */
   readonly keepsData?: boolean
-  /** Whether `loopReading` is needed. Default: true. False for measured starts, which it would slow down. */
+  /**
+   * Whether `loopReading` is needed. Default: true. It is false when startup is measured, because monitoring would slow the startup down.
+   */
   readonly watchesLoop?: boolean
 }
 
 export interface LiveBroker extends AsyncDisposable {
   readonly pid: number
-  /** HOST:PORT */
+  /** The bootstrap address, as HOST:PORT. */
   readonly bootstrap: string
-  /** Time from the start of the process until it served. */
+  /** The time from the start of the process until it served requests. */
   readonly readyMs: number
-  /** The directory with the directories of the partitions. */
+  /** The directory that contains the partition directories. */
   readonly logDirectory: string
   /** How the broker exited, with the tail of its output. Null while it runs. */
   readonly obituary: string | null
   /** Sends a signal: SIGSTOP or SIGCONT. */
   signal(name: NodeJS.Signals): void
-  /** The delays of its event loop so far; null if it has no event loop or does not report them. */
+  /** Returns the broker's event loop delays so far, or null if it has no event loop or does not report them. */
   loopReading(): Promise<LoopReading | null>
 }

@@ -40,9 +40,7 @@ async function javaVersion(): Promise<string> {
   return output.split('\n')[1]?.trim() ?? 'unknown Java'
 }
 
-/**
- * Starts the brokers of one cluster. The first is also the controller. Each has its own directory, and the stack ends them.
- */
+/** Starts the brokers of one cluster, each with its own directory. The first is also the controller. Disposing the stack stops them. */
 export async function startKafkaCluster(
   ids: readonly number[],
   { stack, settings, moreListener, ...options }: StartOptions & KafkaOptions & { readonly stack: AsyncDisposableStack },

@@ -10,17 +10,17 @@ import type { Contestant, ContestantName, LiveBroker, StartOptions } from './con
 export interface OttlaOptions extends StartOptions {
   /** Default: `ottla`. */
   readonly version?: ContestantName
-  /** With `listeners`, the first one has to be without TLS. Default: one listener at a free port. */
+  /** The broker's settings. If they include `listeners`, the first listener must not use TLS. Default: one listener on a free port. */
   readonly settings?: Readonly<Record<string, string>>
-  /** Number of brokers, each in a process that this one starts. Default: a single broker. */
+  /** The number of brokers, each of which runs in a child process of the launched process. Default: a single broker. */
   readonly brokers?: number
-  /** All brokers run in this process. */
+  /** Whether all brokers run in the launched process itself. */
   readonly inProcess?: boolean
-  /** Variables of the broker's environment, besides those of this process. */
+  /** Environment variables for the broker, in addition to those of this process. */
   readonly environment?: Readonly<Record<string, string>>
 }
 
-// As for Kafka: otherwise the kernel would still write the data of deleted files during the next row.
+// As for Kafka, deleted files are removed at once. Otherwise the kernel would still write their data during the next row.
 const SETTINGS = { 'log.segment.delete.delay.ms': '100' }
 
 const VERSION_MS_MAX = 10_000
@@ -29,7 +29,7 @@ const STOP_MS_MAX = 120_000
 const LOG_LINES_SHOWN = 40
 
 export const OTTLA = contestantOf('ottla')
-/** The version whose command is in the variable OTTLA_EARLIER. */
+/** The earlier version of Ottla, whose command is in the environment variable OTTLA_EARLIER. */
 export const EARLIER = contestantOf('earlier')
 
 function contestantOf(version: ContestantName): Contestant {
@@ -46,14 +46,14 @@ function contestantOf(version: ContestantName): Contestant {
   }
 }
 
-/** Throws CommandError. */
+/** Returns the `ottla` command of the version. Throws CommandError if OTTLA_EARLIER is needed but not set. */
 export function commandOf(version: ContestantName): string {
   const command = version === 'earlier' ? process.env['OTTLA_EARLIER'] : COMMAND
   if (command === undefined) throw new CommandError('Set OTTLA_EARLIER to the command `ottla` of the earlier version')
   return command
 }
 
-/** Resolves when the broker serves. Rejects with CommandError. */
+/** Starts Ottla, and resolves when it serves requests. Rejects with CommandError. */
 export async function startOttla(options: OttlaOptions): Promise<OttlaBroker> {
   const { dataDirectory, settings = {}, watchesLoop = true, clock, brokers, inProcess } = options
   const several = brokers === undefined ? [] : ['--brokers', `${brokers}`, ...(inProcess ? ['--in-process'] : [])]
@@ -101,7 +101,7 @@ export class OttlaBroker implements LiveBroker {
     return this.#process.pid
   }
 
-  /** The processes of the brokers: this one, or those that it has started. */
+  /** The process ids of the brokers: either the launched process itself, or its child processes. */
   get brokerPids(): readonly number[] {
     const { brokers, inProcess, disk } = this.#options
     if (brokers === undefined || brokers === 1 || inProcess === true) return [this.pid]
@@ -136,7 +136,7 @@ export class OttlaBroker implements LiveBroker {
   async [Symbol.asyncDispose](): Promise<void> {
     const { keepsData = false, dataDirectory, disk, timers } = this.#options
     const killing = timers.after(STOP_MS_MAX, () => this.#process.signal('SIGKILL'))
-    // A suspended process handles SIGTERM only when it continues.
+    // A suspended process handles SIGTERM only after it has been resumed.
     this.#process.signal('SIGCONT')
     await this.#process.stop()
     killing.cancel()

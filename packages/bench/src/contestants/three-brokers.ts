@@ -1,4 +1,7 @@
-/** Starts a cluster of three broker processes. Ottla's share one etcd. Apache Kafka's share a controller, which is the first of them. */
+/**
+ * Starts a cluster of three broker processes. Ottla's brokers share one etcd. In Apache Kafka's cluster, the first broker is also the
+ * controller.
+ */
 import { EtcdMember } from '../../../../tests/support/etcd-process.ts'
 import type { RowRun, Surroundings } from '../row.ts'
 import { startKafkaCluster } from './kafka.ts'
@@ -12,7 +15,9 @@ export function missingEtcd({ ports }: Surroundings): string | null {
   return ports.disk.exists(ETCD) ? null : `${ETCD} is not installed`
 }
 
-/** With `tls`, the load and the replication use TLS. The stack stops the brokers and removes their data. */
+/**
+ * Starts the cluster. With `tls`, both the load and the replication use TLS. Disposing the stack stops the brokers and removes their data.
+ */
 export async function startThreeBrokers(
   run: RowRun,
   { stack, tls }: { readonly stack: AsyncDisposableStack; readonly tls: Tls | null },
@@ -44,7 +49,7 @@ export async function startThreeBrokers(
   return brokers
 }
 
-/** The replicas of each partition. The brokers lead the partitions in turn. */
+/** Returns the replica assignment of each partition. Leaders are assigned round-robin. */
 export function assignmentsOf(replicas: readonly number[], partitions: number): number[][] {
   return Array.from({ length: partitions }, (_, first) =>
     replicas.map((_, i) => replicas[(first + i) % replicas.length]!),

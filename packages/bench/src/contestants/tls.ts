@@ -8,9 +8,9 @@ import { type OttlaOptions, startOttla } from './ottla.ts'
 export interface Tls {
   /** The PEM file with the brokers' key and certificate. */
   readonly keyStore: string
-  /** For Ottla and for Kafka. The listener's name is SSL. */
+  /** The TLS settings for both Ottla and Kafka brokers. The listener is named SSL. */
   readonly settings: Readonly<Record<string, string>>
-  /** For librdkafka. */
+  /** The TLS properties for librdkafka. */
   readonly properties: Readonly<Record<string, string>>
 }
 
@@ -20,7 +20,7 @@ export interface ListeningBroker {
   readonly address: string
 }
 
-/** Creates a CA and the brokers' certificate. The stack removes the CA. */
+/** Creates a CA and the brokers' certificate. Disposing the stack removes the CA. */
 export async function createTls({ ports, directory, topic }: RowRun, stack: AsyncDisposableStack): Promise<Tls> {
   const authority = stack.use(await CertificateAuthority.make())
   const { cert, key } = await authority.certify('broker')

@@ -11,7 +11,7 @@ import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
 import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
 import { append, batchOf, TOPIC } from './operations.ts'
 
-/** Lives for the whole measurement, because groups and connections exist only while their clients do. */
+/** The state that lives for the whole measurement, because groups and connections exist only while their clients do. */
 export interface Crowd {
   readonly bootstrap: string
   readonly client: Client
@@ -31,9 +31,9 @@ export interface Dimension {
 const SIZES = [100, 1000, 10_000]
 /** The number of topics per request, and of connections opened concurrently. */
 const TOGETHER = 100
-/** Up to 30 GB. */
+/** The partition sizes in MB, up to 30 GB. */
 const MEGABYTES = [300, 3000, 30_000]
-/** A megabyte, and less than a broker accepts in one batch. */
+/** Each batch has one megabyte of values, which is below the broker's batch size limit. */
 const FILL = { records: 1000, valueBytes: 1000 }
 const FILLS_TOGETHER = 10
 const REQUEST_MS = 60_000
@@ -75,7 +75,7 @@ async function makeTopics({ client }: Crowd, count: number): Promise<void> {
   }
 }
 
-/** Each group has one member, which gets all partitions of the first topic. */
+/** Creates groups with one member each, which is assigned all partitions of the first topic. */
 async function joinGroups({ connection }: Crowd, count: number): Promise<void> {
   for (let first = 0; first < count; first += TOGETHER) {
     const ids = Array.from({ length: Math.min(TOGETHER, count - first) }, (_, i) => `growth-group-${first + i}`)
@@ -83,7 +83,7 @@ async function joinGroups({ connection }: Crowd, count: number): Promise<void> {
   }
 }
 
-/** Resolves with the member's epoch. */
+/** Joins a group, and resolves with the member epoch. */
 export async function join(connection: BrokerConnection, groupId: string, memberId: string): Promise<number> {
   await connection.request(FindCoordinator, { coordinatorKeys: [groupId] }, { versionMin: 4 })
   const joining = {
@@ -114,7 +114,7 @@ export async function crowdOf(bootstrap: string, stack: AsyncDisposableStack): P
   return { bootstrap, client, connection: stack.use(await connect(bootstrap)), stack }
 }
 
-/** Fills the partition that the operations write to and read from. They read its first batch, which is small. */
+/** Fills the partition that the measured operations write to and read from. They read only its first batch, which is small. */
 async function fill({ connection }: Crowd, megabytes: number): Promise<void> {
   const nowMs = systemClock.wallMs()
   await append(connection, batchOf(1, FILL.valueBytes, nowMs))

@@ -14,7 +14,7 @@ export function isGrowth({ row }: RowResult): boolean {
   return ROW_NAME.test(row.name)
 }
 
-/** Empty if no growth row has run. */
+/** Renders the tables. Returns an empty string if no growth row has run. */
 export function renderGrowth(results: readonly RowResult[]): string {
   const ran = results.filter((result) => isGrowth(result) && result.samples.length > 0)
   const byDimension = Map.groupBy(ran, ({ row }) => ROW_NAME.exec(row.name)!.groups!['dimension']!)

@@ -36,7 +36,7 @@ export interface Operation {
 
 const VALUE_BYTES = 100
 const FETCH_BYTES_MAX = 1_000_000
-/** The newest versions that name topics. */
+/** The newest versions that identify topics by name. */
 const PRODUCE_VERSION_MAX = 12
 const FETCH_VERSION_MAX = 12
 const COMMIT_VERSION_MAX = 9
@@ -76,7 +76,7 @@ export async function append(connection: BrokerConnection, records: Buffer): Pro
   checked(responses[0]!.partitionResponses[0]!.errorCode)
 }
 
-/** A batch of records of one size and time, as a client sends it. */
+/** Returns a batch of records with the same size and timestamp, encoded as a client sends it. */
 export function batchOf(records: number, valueBytes: number, timestampMs: number): Buffer {
   const builder = new BatchBuilder({ bytesMax: Number.POSITIVE_INFINITY })
   const value = Buffer.alloc(valueBytes, 'ottla ')

@@ -1,10 +1,10 @@
 /**
- * Writes transactions with Ottla's client, and in turns the same records without transactions. All producers belong to one client,
- * and each writes its next records when the last ones are committed or acknowledged. The first turns do not count.
+ * Alternately writes transactions with Ottla's client, and the same records without transactions. All producers belong to one client, and
+ * each writes its next records when the previous ones are committed or acknowledged. The first turns are a warm-up and are not measured.
  *
  * Prints one line of JSON: {"messages":…,"bytes":…,"cpuSeconds":…,"with":{"rate":…,"p50Ms":…,"p99Ms":…},"without":{…},"share":…}.
- * A rate is the median of the turns, in messages per second. `share` is the median of the turns' rates with transactions, each divided
- * by the rate without them in the same turn.
+ * A rate is the median over all turns, in messages per second. `share` is the median ratio of the rate with transactions to the rate
+ * without them in the same turn.
  */
 import { parseArgs } from 'node:util'
 import { systemClock } from '@ottla/base/time'

@@ -1,6 +1,6 @@
 /**
- * The floor in Node: floor.c as a bare Node program, with the CRC and the lz4 decoder that Ottla uses. It takes the same options, and prints
- * the same line. It uses only Node's public means to read TLS, so a broker with a better read path can be below it.
+ * The performance floor for Node: a port of floor.c to a bare Node program, with the CRC and the lz4 decoder that Ottla uses. It takes the
+ * same options and prints the same output. It reads TLS only through Node's public API, so a broker with a faster read path can beat it.
  */
 import fs from 'node:fs'
 import net from 'node:net'
@@ -15,7 +15,7 @@ interface Log {
   bufferedBytes: number
 }
 
-// floor.c explains these.
+// floor.c documents these constants.
 const MEBIBYTE = 1024 * 1024
 const PARTITIONS_MAX = 1000
 const BUFFERED_BATCH_BYTES_MAX = 4096
@@ -136,7 +136,7 @@ class Client {
   }
 }
 
-/** Node offers `onread` only for a new socket, so the handle of the accepted socket moves into one. */
+/** Node supports `onread` only when a socket is created, so the handle of the accepted socket is moved into a new socket. */
 function acceptPlain(accepted: net.Socket): void {
   const client = new Client()
   const internals = accepted as unknown as { _handle: unknown }

@@ -16,7 +16,7 @@ import { ClassicMember, ConsumerMember, type MemberOptions, type Tally } from '.
 
 type Member = ClassicMember | ConsumerMember
 
-/** Connections that are opened at the same time. */
+/** The number of connections that are opened concurrently. */
 const OPENING = 100
 const REQUEST_MS = 120_000
 const SETTLE_MS_MAX = 120_000
@@ -83,7 +83,7 @@ function membersOn(connections: readonly BrokerConnection[]): Member[][] {
   )
 }
 
-/** Members join at a steady rate, and the members of a group one after another. */
+/** Joins the members at a steady rate. The members of one group join one after another. */
 async function joinAll(members: readonly Member[]): Promise<void> {
   const rate = Number(values['joins-per-second'])
   const startMs = nowMs()

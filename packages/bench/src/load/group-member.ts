@@ -19,9 +19,9 @@ import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-h
 
 export interface Tally {
   heartbeats: number
-  /** Members that the coordinator has removed. */
+  /** The number of members that the coordinator has removed. */
   lost: number
-  /** How often members of classic groups had to join again because another member came later. */
+  /** The number of times that members of classic groups had to rejoin because another member joined later. */
   rejoins: number
   readonly heartbeatMs: number[]
 }
@@ -31,12 +31,12 @@ export interface MemberOptions {
   readonly timers: Timers
   readonly nowMs: () => number
   readonly group: string
-  /** Also the client id. */
+  /** The name of the member, which is also its client id. */
   readonly name: string
   readonly topic: string
   readonly partitions: number
   readonly tally: Tally
-  /** The time of the first heartbeat, as a share of the interval, so that members do not send them at the same time. */
+  /** The delay of the first heartbeat, as a fraction of the interval, so that the members' heartbeats are spread out. */
   readonly phase: number
 }
 
@@ -47,7 +47,7 @@ const REQUEST_MS = 120_000
 const SUBSCRIPTION_VERSION = 3
 const PROTOCOL_TYPE = 'consumer'
 const PROTOCOL = 'range'
-/** Errors for a member that the coordinator has removed. */
+/** The errors that indicate that the coordinator has removed the member. */
 const GONE: readonly ErrorName[] = ['UNKNOWN_MEMBER_ID', 'FENCED_MEMBER_EPOCH', 'FENCED_INSTANCE_ID']
 const RETRIABLE: readonly ErrorName[] = ['NOT_COORDINATOR', 'COORDINATOR_LOAD_IN_PROGRESS', 'COORDINATOR_NOT_AVAILABLE']
 const RETRY_MS = 100
@@ -61,7 +61,7 @@ export class ClassicMember {
   #timer: Timer | null = null
   #isStopped = false
 
-  /** Requests that are in flight when everything ends fail with their connection. */
+  /** Failures during shutdown are expected, because in-flight requests fail when their connection closes. */
   readonly #onFailure = (error: unknown): void => {
     if (!this.#isStopped) throw error
   }
@@ -170,7 +170,7 @@ export class ConsumerMember {
   #timer: Timer | null = null
   #isStopped = false
 
-  /** Requests that are in flight when everything ends fail with their connection. */
+  /** Failures during shutdown are expected, because in-flight requests fail when their connection closes. */
   readonly #onFailure = (error: unknown): void => {
     if (!this.#isStopped) throw error
   }
@@ -218,8 +218,8 @@ export class ConsumerMember {
   }
 
   /**
-   * Resolves with the time until the next heartbeat, in ms. After a new assignment this is 0, because the coordinator waits
-   * for its confirmation. A removed member has epoch 0.
+   * Sends a heartbeat, and resolves with the time until the next one, in ms. After a new assignment this is 0, because the coordinator
+   * waits for the member to acknowledge it. A removed member resets its epoch to 0.
    */
   async #beat(): Promise<number> {
     const { connection, group: groupId, name: memberId, topic } = this.#options

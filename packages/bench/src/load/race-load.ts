@@ -36,9 +36,9 @@ const { values: given } = parseArgs({
     partitions: { type: 'string', default: '6' },
     bytes: { type: 'string', default: '100' },
     codec: { type: 'string', default: 'none' },
-    /** One of CALLS. If omitted, the client consumes. */
+    /** The send mode, a key of CALLS. If it is omitted, the client consumes. */
     produce: { type: 'string' },
-    /** Only writes the records that the clients will read. */
+    /** With this option, the program only writes the records that the clients will read. */
     fill: { type: 'boolean', default: false },
     seconds: { type: 'string', default: '4' },
     messages: { type: 'string', default: '1000000' },

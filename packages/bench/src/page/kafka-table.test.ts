@@ -29,7 +29,7 @@ test('a row lists its metrics and the broker’s CPU and memory, with missed req
   )
 })
 
-test('a broker without samples has a dash, and empty columns are omitted', () => {
+test('shows a dash for a broker without samples, and omits empty columns', () => {
   const samples = [sampleOf('ottla', { 'MB/s': 300 })]
   assert.match(kafkaTable([{ row, samples, failures: [], skipped: null }]), /\| MB\/s \| 300 \| – \| – \|\n$/)
 })

@@ -8,10 +8,10 @@ import { rowTitle } from '../row-title.ts'
 /** Informational metrics. They appear once per row, in the last columns. */
 const CPU = 'broker CPU s/GB'
 const RESIDENT = 'resident MB'
-/** Ratios from here on need no decimals. */
+/** Ratios of this size or more are printed without decimals. */
 const WHOLE_RATIO_FROM = 10
 
-/** Omits the other informational metrics. */
+/** Renders the table. Informational metrics other than CPU and memory are omitted. */
 export function kafkaTable(results: readonly RowResult[]): string {
   const headings = ['workload', 'metric', 'Ottla', 'Kafka', '×', 'CPU s/GB', RESIDENT]
   const lines = results.flatMap(rowLines)
@@ -41,13 +41,13 @@ export function medianText({ summaries }: FigureLine, name: ContestantName): str
   return summary === undefined ? '–' : numberText(summary.median)
 }
 
-/** The median of several runs is shown with their spread. */
+/** Formats a contestant's result: the median, and the spread if there were several runs. */
 export function summaryText(line: FigureLine, name: ContestantName): string {
   const spread = line.summaries.get(name)?.spread ?? 0
   return spread === 0 ? medianText(line, name) : `${medianText(line, name)} (${Math.round(spread * 100)} %)`
 }
 
-/** Bold if Ottla misses the row's requirement. */
+/** Formats the ratio, in bold if Ottla misses the row's requirement. */
 export function verdictText(line: FigureLine): string {
   const verdict = judge(line, 'kafka')
   if (verdict === null) return '–'

@@ -1,6 +1,6 @@
 /**
- * Chooses the rows of results.md. They are those that users ask about most, and few enough for one run of about a quarter of an hour. All
- * other rows run by name, and have no figures on the page.
+ * Chooses the rows of results.md. These are the rows that users ask about most, and they are few enough to run in about 15 minutes. All
+ * other rows run only when selected by name, and do not appear on the page.
  */
 import type { Group, Row } from '../row.ts'
 import { rowTitle } from '../row-title.ts'
@@ -8,7 +8,10 @@ import { rowTitle } from '../row-title.ts'
 /** Slow rows have fewer repetitions or contestants. */
 interface Choice extends Pick<Row, 'repeatMax' | 'contestants'> {
   readonly titles: RegExp
-  /** Most rows use their quick durations, because several short runs in turns are steadier than one long run. */
+  /**
+   * Whether the row uses its full duration. Most rows use their quick durations, because several short alternating runs vary less than one
+   * long run.
+   */
   readonly isLong?: true
 }
 
@@ -29,7 +32,7 @@ const CHOICES: readonly Choice[] = [
   },
 ]
 
-/** With `isTrial`, the long rows are short too. */
+/** Returns the groups for the page. With `isTrial`, the long rows use their quick durations too. */
 export function pageGroups(groups: readonly Group[], { isTrial }: { isTrial: boolean }): Group[] {
   const chosen = (row: Row): Row[] => {
     const choice = CHOICES.find(({ titles }) => titles.test(rowTitle(row)))

@@ -27,7 +27,7 @@ function reportWith(changes: Record<string, Partial<RowResult>> = {}): Report {
   return reportOf(names, results)
 }
 
-test('the page has a table in every section, and nothing about the earlier version', () => {
+test('the page has a table in every section, and omits the results of the earlier version', () => {
   const page = renderPage(reportWith())
   const sections = page.split(/^## /m).slice(1)
   assert.deepEqual(
@@ -41,7 +41,7 @@ test('the page has a table in every section, and nothing about the earlier versi
   )
 })
 
-test('a system that meets the latency limit at no rate has no rate and no ratio', () => {
+test('shows no rate and no ratio for a system that exceeds the latency limit at every rate', () => {
   const samples = [
     sampleOf('ottla', { [HIGHEST_RATE]: 20_000, 'p99 ms': 40 }),
     sampleOf('kafka', { [HIGHEST_RATE]: 0, 'p99 ms': 90 }),
@@ -51,14 +51,14 @@ test('a system that meets the latency limit at no rate has no rate and no ratio'
   assert.match(page, /lowest rate, 625 records\/s/)
 })
 
-test('the page names rows that failed or did not run, without paths of the machine', () => {
+test('the page lists rows that failed or did not run, without local file paths', () => {
   const failures = [{ contestant: 'kafka' as const, repetition: 1, reason: '/var/tmp/x/production failed: no\nmore' }]
   const page = renderPage(reportWith({ production: { samples: [], failures }, replicated: { samples: [] } }))
   assert.match(page, /^- A run of kafka failed: production.*: `production failed: no`$/m)
   assert.match(page, /^- Not measured: replicated/m)
 })
 
-test('saved samples render the same page, and a row is replaced only by new samples', () => {
+test('saved samples render the same page, and a merge replaces a row only if it has new samples', () => {
   const disk = new MemoryDisk()
   disk.replaceFile('/samples.json', Buffer.from(JSON.stringify(reportData(reportWith()))))
   const saved = readReport(disk, '/samples.json', rows)
@@ -69,7 +69,7 @@ test('saved samples render the same page, and a row is replaced only by new samp
   assert.throws(() => readReport(disk, '/missing.json', rows), UsageError)
 })
 
-test('samples of another machine cannot be merged', () => {
+test('rejects a merge with samples from another machine', () => {
   const saved = reportWith()
   checkSameSetup(saved, reportOf(['ottla', 'kafka'], []))
   assert.throws(() => checkSameSetup(saved, { ...saved, machine: { ...saved.machine, cores: 64 } }), /64 cores/)

@@ -1,4 +1,7 @@
-/** Renders results.md from the samples of one run. The page holds the figures and what is needed to read them. The README has the methods. */
+/**
+ * Renders results.md from the samples of one run. The page contains the results and the context needed to interpret them. The README
+ * describes the methods.
+ */
 import { type FigureLine, figureLines } from '../comparison.ts'
 import { isRace, renderRace } from '../race/race-report.ts'
 import { entryLine, machineLine, markdownTable, meets, numberText, type Report } from '../report.ts'
@@ -66,7 +69,7 @@ Here a lower ratio is better.`,
 
 const REASON_LENGTH_MAX = 200
 
-/** Omits the samples of an earlier version of Ottla. */
+/** Renders the page, omitting the samples of an earlier version of Ottla. */
 export function renderPage(report: Report): string {
   const results = report.results.map(({ samples, failures, ...rest }) => ({
     ...rest,
@@ -99,7 +102,7 @@ function runsText(results: readonly RowResult[]): string {
 }
 
 function gapsOf({ row, samples, failures, skipped }: RowResult): string[] {
-  // A reason may quote a program's output, with paths of the machine.
+  // Shorten the reason, because it may quote a program's output with local file paths.
   const brief = (reason: string): string =>
     `\`${reason
       .split('\n')[0]!

@@ -31,7 +31,7 @@ export function mergeReports(saved: Report, fresh: Report): Report {
   return { ...saved, contestants: [...saved.contestants, ...added], results }
 }
 
-/** The page describes one machine, and one version of each broker. Throws UsageError. */
+/** Throws UsageError if the setups differ, because the page must describe one machine and one version of each broker. */
 export function checkSameSetup(saved: Report, fresh: Pick<Report, 'machine' | 'contestants'>): void {
   const setupOf = ({ machine, contestants }: typeof fresh): string => {
     const versions = contestants.filter(({ name }) => name !== 'earlier').map(({ description }) => description)

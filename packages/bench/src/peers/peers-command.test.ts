@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { UsageError } from '../arguments.ts'
 import { parsePeersArguments, renderPeers } from './peers-command.ts'
 
-test('cached results precede synced ones, and a missing measurement is a dash', () => {
+test('lists cached results before synced results, and shows a dash for a missing measurement', () => {
   const lines = renderPeers([
     { system: 'ottla', durability: 'synced', figures: { written: 1, read: 5 } },
     { system: 'ottla', durability: 'cached', figures: { written: 2, read: 6 } },
@@ -19,7 +19,7 @@ test('cached results precede synced ones, and a missing measurement is a dash', 
   ])
 })
 
-test('an unknown system or an invalid number is rejected with the usage text', () => {
+test('rejects an unknown system or an invalid number with the usage text', () => {
   for (const argv of [['--only', 'pulsar'], ['--repeat', '0'], ['--other']]) {
     assert.throws(() => parsePeersArguments(argv), UsageError)
   }

@@ -28,7 +28,7 @@ interface Sample {
 interface Context {
   readonly ports: BenchPorts
   readonly directory: string
-  /** The Go program. */
+  /** The path of the compiled Go program. */
   readonly program: string
   readonly progress: (line: string) => void
 }
@@ -68,7 +68,7 @@ export async function peersCommand(
   }
 }
 
-/** Throws UsageError. */
+/** Parses the command-line arguments. Throws UsageError if they are invalid. */
 export function parsePeersArguments(argv: readonly string[]) {
   const text = { type: 'string' } as const
   try {

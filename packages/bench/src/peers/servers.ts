@@ -16,23 +16,23 @@ export type SystemName = 'ottla' | 'nats' | 'redis' | 'rabbitmq'
 
 export interface PeerSystem {
   readonly name: SystemName
-  /** The version. Rejects with CommandError if the system cannot run on this machine. */
+  /** Returns the version. Rejects with CommandError if the system cannot run on this machine. */
   describe(): Promise<string>
   /** Returns why the system does not support this durability level, or null if it does. */
   readonly obstacle: (durability: Durability) => string | null
-  /** False if its records cannot be read again by its client. */
+  /** Whether the system's client can read the records back. */
   readonly reads: boolean
   start(place: Place, durability: Durability): Promise<Server>
 }
 
 export interface Place {
   readonly ports: BenchPorts
-  /** Exists, and is removed by the caller. */
+  /** An existing directory, which the caller removes. */
   readonly directory: string
 }
 
 export interface Server extends AsyncDisposable {
-  /** HOST:PORT */
+  /** The server's address, as HOST:PORT. */
   readonly address: string
   readonly pid: number
 }
@@ -67,7 +67,7 @@ export const SYSTEMS: readonly PeerSystem[] = [
     name: 'rabbitmq',
     describe: async () => `RabbitMQ ${await version('dpkg-query', ['-f', '$' + '{Version}', '-W', 'rabbitmq-server'])}`,
     obstacle: (durability) => (durability === 'cached' ? null : 'its streams do not sync'),
-    // Debian's version 3.10.8 stops before it has delivered 5,000 records by its stream protocol.
+    // Reads are skipped, because Debian's version 3.10.8 stalls before it has delivered 5,000 records over its stream protocol.
     reads: false,
     start: startRabbit,
   },
@@ -101,7 +101,7 @@ async function startNats({ ports, directory }: Place): Promise<Server> {
   return await launch(ports, { port: port!, command: ['nats-server', '-c', `${directory}/nats.conf`] })
 }
 
-/** Every write goes to the append-only file before its response. It is not rewritten, and there are no snapshots besides. */
+/** Starts Redis so that every write goes to the append-only file before the response. AOF rewrites and snapshots are disabled. */
 async function startRedis({ ports, directory }: Place, durability: Durability): Promise<Server> {
   const [port] = await freePorts(1)
   const settings = {
@@ -117,7 +117,7 @@ async function startRedis({ ports, directory }: Place, durability: Durability): 
   return await launch(ports, { port: port!, command: ['redis-server', ...argv] })
 }
 
-/** Otherwise epmd, Erlang's port mapper, would listen on all addresses and outlive the benchmark. */
+/** Starts RabbitMQ with its own epmd (Erlang's port mapper). Otherwise epmd would listen on all addresses and outlive the benchmark. */
 async function startRabbit({ ports, directory }: Place): Promise<Server> {
   const [port, amqp, epmd, distribution] = await freePorts(4)
   const listeners = [`listeners.tcp.1 = ${HOST}:${amqp}`, `stream.listeners.tcp.1 = ${HOST}:${port}`]
@@ -141,7 +141,7 @@ async function startRabbit({ ports, directory }: Place): Promise<Server> {
   const server = await launch(ports, { port: port!, command, environment })
   return {
     address: server.address,
-    // The launched process is a script.
+    // Read the server's pid from its pid file, because the launched process is only a wrapper script.
     pid: Number(ports.disk.readFile(`${directory}/pid`).toString()),
     [Symbol.asyncDispose]: async () => {
       await server[Symbol.asyncDispose]()

@@ -5,7 +5,7 @@ import { raceGroup } from '../rows/race-rows.ts'
 import { sampleOf } from '../testing/samples.ts'
 import { renderRace } from './race-report.ts'
 
-test('clients are shown side by side, and the last column compares Ottla’s with the best other client', () => {
+test('shows the clients side by side, and compares Ottla’s client with the best other client in the last column', () => {
   const rate: Readonly<Record<string, number>> = { ottla: 3000, kafkajs: 1000, 'kafka-ts': 1500 }
   const rows = raceGroup().rows.filter(({ name }) => /(ottla|kafkajs|kafka-ts) reads .+ 100 B, not/.test(name))
   const results = rows.map((row): RowResult => {
@@ -19,7 +19,7 @@ test('clients are shown side by side, and the last column compares Ottla’s wit
   assert(lines.includes('| reads record by record, 100 B, not compressed | 1 | 3 | 2 | 2.00 |'))
 })
 
-test('a client has no row for an unsupported workload', () => {
+test('a client has no row for a workload that it does not support', () => {
   const names = raceGroup().rows.map(({ name }) => name)
   assert(!names.some((name) => /kafka-ts writes .+ lz4/.test(name)))
   assert(names.some((name) => /kafka-ts reads .+ lz4/.test(name)))

@@ -11,7 +11,7 @@ export function isRace({ row }: RowResult): boolean {
   return ROW_NAME.test(row.name)
 }
 
-/** Empty if no row of the race has run. */
+/** Renders the tables. Returns an empty string if no row of the client comparison has run. */
 export function renderRace(results: readonly RowResult[]): string {
   const ran = results.filter((result) => isRace(result) && result.samples.length > 0)
   const racers = [...new Set(ran.map((result) => partOf(result, 'racer')))]
@@ -47,7 +47,7 @@ function lineOf(workload: string, medians: Medians, table: { racers: readonly st
   return [workload, ...cells, ratioText(medians, isCost(name))]
 }
 
-/** Above 1, Ottla's client is better. */
+/** Formats the ratio to the best other client. A ratio above 1 means that Ottla's client is better. */
 function ratioText(medians: Medians, costs: boolean): string {
   const ours = medians.get('ottla')
   const others = [...medians].filter(([racer]) => racer !== 'ottla').map(([, median]) => median)

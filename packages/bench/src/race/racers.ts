@@ -1,6 +1,6 @@
 /**
- * The JavaScript clients that race against Ottla's, with their versions, and their installation: `npm install` into a cache outside
- * the repository, when a selected row needs the client. A client that cannot be installed here has its rows skipped with the reason.
+ * The JavaScript clients that are compared with Ottla's client, and their versions. When a selected row needs a client, `npm install`
+ * installs it into a cache outside the repository. If a client cannot be installed, its rows are skipped with the reason.
  */
 import { homedir } from 'node:os'
 import { delimiter, dirname, join } from 'node:path'
@@ -14,12 +14,12 @@ export type ForeignRacer = Exclude<Racer, 'ottla'>
 
 interface Installation {
   readonly packages: readonly string[]
-  /** For installations that failed without it. */
+  /** Environment variables with which a failed installation is retried. */
   readonly retryWith?: Readonly<Record<string, string>>
 }
 
 const INSTALLATIONS: Readonly<Record<ForeignRacer, Installation>> = {
-  // kafkajs has no lz4 of its own. This is the module that Ottla's client uses.
+  // kafkajs has no built-in lz4 codec, so it gets the same module that Ottla's client uses.
   kafkajs: { packages: ['kafkajs@2.2.4', 'lz4-napi@2.10.0'] },
   platformatic: { packages: ['@platformatic/kafka@2.15.0'] },
   'kafka-ts': { packages: ['kafka-ts@1.5.0'] },
@@ -31,7 +31,7 @@ export const FOREIGN_RACERS = Object.keys(INSTALLATIONS) as ForeignRacer[]
 
 const INSTALL_MS_MAX = 1_200_000
 
-/** The directories with the packages, or the reason why a client is missing. Those that are not asked for are not installed. */
+/** Installs the wanted clients. Returns each client's package directory, or the reason why it is missing. */
 export async function installRacers(
   disk: Disk,
   wanted: ReadonlySet<string>,
@@ -45,7 +45,7 @@ export async function installRacers(
 async function install(disk: Disk, name: ForeignRacer): Promise<Built> {
   const { packages, retryWith } = INSTALLATIONS[name]
   const cache = process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache')
-  // Native modules are for one version of Node.
+  // Native modules are built for one version of Node, so the cache directory depends on that version.
   const version = packages[0]!.slice(packages[0]!.lastIndexOf('@') + 1)
   const path = join(cache, 'ottla', 'racers', `${name}-${version}-node${process.versions.modules}`)
   // An empty marker directory. It is created last, so that an interrupted installation is repeated.
@@ -67,7 +67,7 @@ async function install(disk: Disk, name: ForeignRacer): Promise<Built> {
 async function npmInstall(path: string, packages: readonly string[], more: Readonly<Record<string, string>>) {
   const node = dirname(process.execPath)
   const environment = { ...more, PATH: `${node}${delimiter}${process.env['PATH']}` }
-  // The headers of this Node, which node-gyp would download.
+  // Use the headers of the running Node, which node-gyp would otherwise download.
   const headers = `--nodedir=${dirname(node)}`
   const args = ['install', '--prefix', path, '--no-audit', '--no-fund', headers, ...packages]
   await runCommand('npm', args, { timeoutMs: INSTALL_MS_MAX, environment })

@@ -11,9 +11,9 @@ import { sampleProcess } from '../process-sample.ts'
 import type { Group, Outcome, Row, RowRun } from '../row.ts'
 import { produceAtFullSpeed, RAW_VALUE_BYTES, type RawLoad } from './raw-load.ts'
 
-/** For each broker. */
+/** The number of connections per broker. */
 const CONNECTIONS = 8
-/** Enough responses arrive together that the generator needs few system calls. */
+/** With this many requests in flight, enough responses arrive together that the generator needs few system calls. */
 const DEPTH = 50
 const WARM_UP = { warmUp: 0, run: 4 }
 const SECONDS = { full: { warmUp: 0.5, run: 4 }, quick: { warmUp: 0.5, run: 2 } }
@@ -63,7 +63,7 @@ async function measure(run: RowRun, load: RawLoad & { readonly depth: number }, 
   }
 }
 
-/** The run for one broker, with a topic whose partitions it leads. */
+/** Returns the run context for one broker, with a topic whose partitions that broker leads. */
 async function partOf(run: RowRun, bootstrap: string, brokerId: number): Promise<RowRun> {
   const topic = `${run.topic}-${brokerId}`
   await using client = await openClient({ bootstrap })

@@ -1,7 +1,7 @@
 /**
- * Rows with controls: Ottla and two floors, load/floor.c and load/floor.ts, receive the same prebuilt requests in alternating rounds. The
- * metrics are each server's CPU time per unit of work, Ottla's ratios to the floors, and the bytes that Ottla allocates. A ratio within
- * one round stays meaningful when the speed of the machine varies.
+ * Rows that compare Ottla with two minimal reference servers ("floors"), load/floor.c and load/floor.ts. All three receive the same
+ * prebuilt requests in alternating rounds. The metrics are each server's CPU time per unit of work, Ottla's ratios to the floors, and the
+ * bytes that Ottla allocates. A ratio within one round stays meaningful when the speed of the machine varies.
  */
 import { openClient } from '@ottla/client'
 import { createTopics } from '@ottla/client/admin'
@@ -33,7 +33,7 @@ interface Load {
   readonly usesTls?: true
   readonly connections: number
   readonly depth: number
-  /** The requests of one round. */
+  /** The number of requests in one round. */
   readonly requests: number
   readonly unit: 'µs/batch' | 'µs/request' | 's/GB'
   /** The project's target for Ottla's CPU time, as a multiple of one floor's. */
@@ -95,7 +95,10 @@ const LOADS: readonly Load[] = [
 const ROUNDS = { full: 9, quick: 5 }
 /** These rounds let V8 compile the code, and fill the memory in which Ottla keeps the newest batches. */
 const WARM_UP_ROUNDS = 3
-/** Large requests are too few to make V8 optimize their path, as it has in a broker that has run for a while. Small ones come first. */
+/**
+ * Small requests are sent first, because the large requests are too few for V8 to optimize the request path as it would in a long-running
+ * broker.
+ */
 const PRIMER = { records: 1, valueBytes: 100, requests: 10_000 }
 const SYNC_MS_MAX = 120_000
 const PROBE_MS_MAX = 10_000
@@ -119,7 +122,7 @@ function rowOf(load: Load): Row {
     ],
     durability: load.durability,
     contestants: ['ottla', 'earlier'],
-    // The other programs of these rows need no library that this one does not need.
+    // Checking this program suffices, because the other programs of these rows need no additional libraries.
     needs: 'floor',
     quick: true,
     run: async (run) => await measure(run, load),
@@ -228,7 +231,7 @@ function probeFile({ directory, topic }: RowRun): string {
   return `${directory}/${topic}.allocated`
 }
 
-/** Reads load/allocation-probe.ts. */
+/** Returns the number of allocated bytes that load/allocation-probe.ts reports. */
 async function allocatedBytes(run: RowRun, pid: number): Promise<number> {
   const { disk } = run.ports
   const path = probeFile(run)

@@ -68,7 +68,7 @@ interface Hold {
   readonly groups: number
   readonly members: number
   readonly partitions: number
-  /** Time after all members have joined; 0 ends the row as soon as everything is assigned. */
+  /** How long the row runs after all members have joined. With 0, it ends as soon as all partitions are assigned. */
   readonly seconds: number
 }
 

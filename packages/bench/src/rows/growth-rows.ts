@@ -13,7 +13,7 @@ import type { Group, Outcome, Row, RowRun } from '../row.ts'
 
 const SETTLE_MS = 1000
 const REST_MS = { full: 3000, quick: 1000 }
-/** Each operation is repeated for this long, at least a few times. Before that it warms up for as long. */
+/** Each operation is repeated for this long, and at least a few times, after a warm-up of the same duration. */
 const OPERATION_MS = { full: 300, quick: 100 }
 const REPEATS_MIN = 3
 const MEGABYTE = 1e6
@@ -109,7 +109,7 @@ async function measureOperations(
   return figures
 }
 
-/** Resolves with the number of operations. */
+/** Repeats the operation, and resolves with the number of repetitions. */
 async function repeat(
   { run }: Operation,
   surrounding: Surrounding,

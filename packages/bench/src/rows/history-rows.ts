@@ -21,10 +21,10 @@ const MESSAGES_PER_SECOND = Math.round((PRODUCED_MEGABYTES_PER_SECOND * 1e6) / L
 /** The timeout of one read. */
 const SECONDS_MAX = 300
 const DROP_MS_MAX = 120_000
-/** The share of the history that may stay in memory after the kernel was asked to drop it. */
+/** The fraction of the history that may stay in the page cache after the kernel was asked to drop it. */
 const RESIDENT_SHARE_MAX = 0.01
 const GIGABYTE = 1e9
-/** Contestants that keep up all reach the same rate. Differences up to this share are noise. */
+/** Contestants that keep up with the paced producer all reach the same rate, so a ratio down to this value is treated as noise. */
 const PACED_REQUIRED = 0.95
 
 export function historyGroup({ gigabytes }: HistoryOptions): Group {

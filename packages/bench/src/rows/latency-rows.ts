@@ -18,7 +18,7 @@ const VALUE_BYTES = 1024
 const SECONDS = { full: { warmUp: 5, run: 20 }, quick: { warmUp: 2, run: 5 } }
 const RUN_MS_MAX = 60_000
 const PERCENTILES = { 'p50 ms': 50, 'p90 ms': 90, 'p99 ms': 99, 'p99.9 ms': 99.9, 'max ms': 100 }
-/** How many times lower than other brokers' the 99th percentile has to be. */
+/** The factor by which Ottla's p99 latency must be lower than that of other brokers. */
 const P99_REQUIRED = 2
 
 export function latencyGroup(): Group {
@@ -87,7 +87,7 @@ export async function measureLatency(run: RowRun, { acks, spins }: Omit<Load, 'd
   }
 }
 
-/** Returns the arguments with the frames and their positions. */
+/** Writes the request frames to files, and returns the generator arguments with their paths and field positions. */
 function writeFrames({ topic, directory, ports }: RowRun, acks: 1 | -1): string[] {
   const timestampMs = ports.clock.wallMs()
   const produce = `${directory}/${topic}.produce`

@@ -10,14 +10,14 @@ export interface Size {
   readonly bytes: number
   /** The unit for rates. */
   readonly figure: 'messages/s' | 'MB/s'
-  /** Limit for a full run, so that a disk of modest size has enough space. */
+  /** The maximum number of messages in a full run, so that the data fits on a disk of modest size. */
   readonly messagesMax: number
 }
 
 export const SMALL: Size = { name: '100 B', bytes: 100, figure: 'messages/s', messagesMax: 16_000_000 }
 export const LARGE: Size = { name: '1 KB', bytes: 1024, figure: 'MB/s', messagesMax: 3_000_000 }
 
-/** acks=1 means the same with both durabilities, so it uses the cheaper one. */
+/** A combination of acks and durability. With acks=1 both durability levels behave the same, so the cheaper one is used. */
 export interface Acknowledged {
   readonly acks: '1' | 'all'
   readonly durability: Durability
@@ -31,15 +31,15 @@ export interface ProduceLoad {
   readonly size: Size
   readonly acks: '1' | 'all'
   readonly partitions: number
-  /** Default: 1. Each producer is its own instance of librdkafka. */
+  /** The number of producers, each of which is a separate librdkafka instance. Default: 1. */
   readonly producers?: number
   /** Default: 5. */
   readonly lingerMs?: number
   /** Default: none. */
   readonly codec?: 'lz4' | 'zstd'
-  /** Default: as many as fit into the time. */
+  /** The number of messages. Default: as many as can be produced in the available time. */
   readonly messages?: number
-  /** More properties of librdkafka. */
+  /** Additional librdkafka properties. */
   readonly properties?: Readonly<Record<string, string>>
 }
 
@@ -51,11 +51,11 @@ const RUN_MS_MAX = 120_000
  * rate.
  */
 const QUEUE_MESSAGES_MAX = 500_000
-/** More than a broker writes in a quick run. */
+/** The byte limit of a quick run, which is more than any broker can write in that time. */
 const QUICK_BYTES_MAX = 1.5e9
 const MEGABYTE = 1e6
 
-/** Ends after the given time, or after the given number of messages. */
+/** Produces until the given time has elapsed, or until the given number of messages is sent. */
 export async function produce(run: RowRun, load: ProduceLoad): Promise<Outcome> {
   const { bytes, messagesMax } = load.size
   const { partitions, messages = messagesMax } = load

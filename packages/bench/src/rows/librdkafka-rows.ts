@@ -22,18 +22,18 @@ const SIZES = [SMALL, LARGE]
 const PARTITIONS = 6
 const OTHER_PARTITIONS = [1, 100, 1000]
 const MANY_PRODUCERS = 10
-/** How many times faster than other brokers Ottla has to be if each record is its own batch. */
+/** The factor by which Ottla must be faster than other brokers when each record is sent in its own batch. */
 const NO_LINGER_REQUIRED = 2
 /** Targets for `figure` with acks=1 and few partitions. */
 const TARGETS = new Map([
   [SMALL, 1_200_000],
   [LARGE, 350],
 ])
-/** The target with acks=all and a sync before each acknowledgement, as a share of the target with acks=1. */
+/** The target for acks=all with an fsync before each acknowledgement, as a fraction of the target for acks=1. */
 const ACKS_ALL_SHARE = 0.8
 /** Rows with more partitions have no target. */
 const TARGET_PARTITIONS_MAX = 6
-/** Messages in a full run: as many as are read in two or three seconds. */
+/** The number of messages in a full run, chosen so that reading them takes two or three seconds. */
 const CONSUMED_MESSAGES = new Map([
   [SMALL, 4_000_000],
   [LARGE, 1_500_000],

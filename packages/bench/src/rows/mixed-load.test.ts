@@ -14,7 +14,7 @@ const printed = {
   cpuSeconds: 0.5,
 }
 
-test('consumed and produced messages are rates over their own times', () => {
+test('computes the consume rate and the produce rate over their own durations', () => {
   assert.deepEqual(mixedResult(printed, 1000), {
     consumedMegabytesPerSecond: 2,
     producedMegabytesPerSecond: 1,
@@ -25,7 +25,7 @@ test('consumed and produced messages are rates over their own times', () => {
   })
 })
 
-test('a generator without the number of produced messages fails the row', () => {
+test('fails the row if the generator does not report the number of produced messages', () => {
   const { produced: _, ...rest } = printed
   assert.throws(() => mixedResult(rest, 1000), /no "produced"/)
 })

@@ -11,9 +11,9 @@ export interface MixedLoad {
   /** The producer's rate. */
   readonly messagesPerSecond: number
   readonly consumers: number
-  /** Messages that each consumer reads. */
+  /** The number of messages that each consumer reads. */
   readonly consumed: number
-  /** Messages that are produced. Default: until all consumers have finished. */
+  /** The number of messages to produce. By default, the producer runs until all consumers have finished. */
   readonly produced?: number
   /** The run fails if it takes longer than this. */
   readonly secondsMax: number
@@ -26,16 +26,16 @@ export interface MixedResult {
   /** Time from when a message was due to be sent to its acknowledgement. */
   readonly acknowledgedP50Ms: number
   readonly acknowledgedP99Ms: number
-  /** Messages that were produced and consumed. */
+  /** The total number of messages that were produced and consumed. */
   readonly messages: number
   readonly cpuSeconds: number
 }
 
-/** Time that the generator needs besides its load, in seconds. */
+/** The extra time that the generator is allowed beyond the duration of its load, in seconds. */
 const SPARE_SECONDS = 60
 const MEGABYTE = 1e6
 
-/** With `samples`, the times of the acknowledgements are written to this file. */
+/** Runs the generator. If `samples` is a path, the acknowledgement latencies are written to that file. */
 export async function runMixed(run: RowRun, load: MixedLoad, samples: string | null = null): Promise<MixedResult> {
   const argv = ['-b', run.bootstrap, '-t', run.topic, ...argumentsOf(load)]
   const options = { timeoutMs: (load.secondsMax + SPARE_SECONDS) * 1000 }

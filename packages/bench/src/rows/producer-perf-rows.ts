@@ -16,7 +16,7 @@ export interface PerfResult {
 
 const TOOL = 'org.apache.kafka.tools.ProducerPerformance'
 const PARTITIONS = 6
-/** Records in a full run. With fewer, the cold JVM of the tool would be measured. */
+/** The number of records in a full run. With fewer records, the result would mostly measure the tool's cold JVM. */
 const RECORDS = new Map([
   [SMALL, 2_000_000],
   [LARGE, 500_000],
@@ -33,7 +33,7 @@ export function producerPerfGroup(): Group {
 function perfRow(size: Size, { acks, durability }: Acknowledged): Row {
   return {
     name: `kafka-producer-perf-test ${size.name}, acks=${acks}, ${PARTITIONS} partitions`,
-    // The latencies are those of a full queue, so they follow from the rate and are not judged.
+    // The latencies are informational: the producer's queue is always full, so they follow from the rate.
     figures: [{ name: size.figure }, { name: 'p50 ms', required: null }, { name: 'p99 ms', required: null }],
     durability,
     partitions: PARTITIONS,
@@ -50,7 +50,7 @@ async function measure(run: RowRun, size: Size, acks: string): Promise<Outcome> 
   const argv = [...where, ...load, '--command-property', `acks=${acks}`]
   const { code, stdout, stderr } = await runKafkaTool(TOOL, argv, { timeoutMs: RUN_MS_MAX })
   const result = parsePerfOutput(stdout)
-  // Failed records are reported on standard output and not counted.
+  // The tool reports failed records on standard output and leaves them out of its count, so the count is checked too.
   if (code !== 0 || result?.records !== records) throw new CommandError(`${TOOL} failed: ${stdout}${stderr}`)
   const { recordsPerSecond, p50Ms, p99Ms } = result
   return {

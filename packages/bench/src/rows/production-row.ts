@@ -25,7 +25,7 @@ interface MeasuredStep extends Step {
   readonly loadCpuPerMillion: number
 }
 
-/** The row's first metric. It is 0 if no rate passes, and the others are then those of the lowest rate. */
+/** The row's first metric. It is 0 if no rate passes, in which case the other metrics are measured at the lowest rate. */
 export const HIGHEST_RATE = 'highest records/s'
 export const SEARCH = { rates: Array.from({ length: 10 }, (_, i) => 625 * 2 ** i), p99MsMax: 50 }
 
@@ -36,7 +36,7 @@ const BATCHES_PER_REQUEST = 5
 const RECORDS_PER_BATCH = 2
 const VALUE_BYTES = 100
 const STEPS = { full: { warmUp: 0.5, seconds: 3, bisections: 3 }, quick: { warmUp: 0.2, seconds: 1, bisections: 1 } }
-/** Three processes compile their code on the same cores, so a full warm-up takes longer than that of one broker. */
+/** Three processes JIT-compile their code on the same cores, so a full warm-up takes longer than it does for one broker. */
 const FULL_WARM_UP_FACTOR = 3
 const WARM_UP_RATE = 10_000
 /** Under load, the compiler threads get little CPU time. They catch up in this pause after each step of the warm-up. */

@@ -19,7 +19,7 @@ interface Workload {
 const RACERS: readonly Racer[] = ['ottla', ...FOREIGN_RACERS]
 const PARTITIONS = 6
 const PRODUCE_SECONDS = { full: 5, quick: 2 }
-/** About as many as the fastest client reads in two seconds. */
+/** The number of messages to consume, which is about what the fastest client reads in two seconds. */
 const MESSAGES = { small: 5_000_000, large: 1_000_000 }
 const QUICK_SHARE = 0.2
 const SMALL_BYTES = 100
@@ -37,7 +37,7 @@ export function raceGroup(): Group {
   return { name: 'race', hasBroker: true, isByName: true, rows }
 }
 
-/** kafka-ts has no option for the compression of what it writes. */
+/** Whether the client supports the workload. kafka-ts cannot compress the records that it produces. */
 function can(racer: Racer, { produce, codec }: Workload): boolean {
   return racer !== 'kafka-ts' || produce === undefined || codec === 'none'
 }

@@ -20,7 +20,7 @@ export interface RawSeconds {
 export const RAW_VALUE_BYTES = 100
 const RUN_MS_MAX = 120_000
 
-/** The connections are spread over the partitions in turn. */
+/** Runs a generator. Its connections are assigned to the partitions round-robin. */
 export async function runRaw(
   run: RowRun,
   load: RawLoad,

@@ -16,7 +16,7 @@ const SECONDS = { full: { warmUp: 1, run: 3 }, quick: { warmUp: 1, run: 2 } }
 /** Kafka's producers have up to 5 requests in flight (max.in.flight.requests.per.connection). */
 const DEPTH = 5
 const SINGLE_RECORD_TARGET: Target = { atLeast: 80_000 }
-/** How many times faster than other brokers Ottla has to be if each record is its own batch. */
+/** The factor by which Ottla must be faster than other brokers when each record is sent in its own batch. */
 const SINGLE_RECORD_REQUIRED = 2
 
 export function rawGroup(): Group {

@@ -29,7 +29,7 @@ interface Setting {
 interface Cluster {
   /** Address of the first broker, which leads a topic with one partition. */
   readonly bootstrap: string
-  /** The process of the first broker, and the processes of the others if they have their own. */
+  /** The process id of the first broker, followed by those of the other brokers if they run in separate processes. */
   readonly pids: readonly number[]
   readonly replicas: readonly number[]
 }
@@ -77,7 +77,7 @@ function rowOf(setting: Setting, act: Act): Omit<Row, 'name' | 'figures'> {
   const { layout, durability } = setting
   return {
     durability,
-    // The other groups compare a single, warm broker with other brokers.
+    // Kafka runs only with three brokers here, because the other groups already compare single brokers.
     contestants: layout === 'three brokers' ? ['ottla', 'earlier', 'kafka'] : ['ottla', 'earlier'],
     quick: true,
     obstacle: (surroundings: Surroundings) => (layout === 'three brokers' ? missingEtcd(surroundings) : null),
@@ -92,7 +92,7 @@ function rowOf(setting: Setting, act: Act): Omit<Row, 'name' | 'figures'> {
   }
 }
 
-/** The data are removed with the broker. */
+/** Starts the cluster. Its data is removed when the brokers stop. */
 async function start(layout: Layout, run: RowRun, stack: AsyncDisposableStack): Promise<Cluster> {
   const version = run.contestant.name
   const places = { ...run.ports, version, watchesLoop: false, dataDirectory: `${run.directory}/${run.topic}` }

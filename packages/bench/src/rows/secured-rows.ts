@@ -21,13 +21,13 @@ const OTHER_ACLS = 1_000
 const GIGABYTE = 1e9
 const AUTHORIZER = {
   'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
-  // The row's topics have ACLs. Everything else stays open.
+  // The row's topics have ACLs. All other resources stay accessible to everyone.
   'allow.everyone.if.no.acl.found': 'true',
 }
 
 interface Place {
   readonly broker: LiveBroker
-  /** For the load. Administration uses the listener without TLS. */
+  /** The bootstrap address for the load. Admin requests use the listener without TLS. */
   readonly bootstrap: string
   readonly properties: Readonly<Record<string, string>>
 }

@@ -18,12 +18,12 @@ interface Start {
 const STARTS = { full: 3, quick: 2 }
 /** A broker is considered idle after this time without requests. */
 const SETTLE_MS = 2000
-/** Time in which the CPU use of an idle broker is measured. */
+/** The period over which the CPU usage of an idle broker is measured. */
 const IDLE_MS = { full: 10_000, quick: 3000 }
 const TOPICS = 100
 const RUN_MS_MAX = 60_000
 const MEGABYTE = 1e6
-/** How many times faster and smaller than other brokers Ottla has to be. */
+/** The factor by which Ottla must start faster, and use less memory, than other brokers. */
 const START_REQUIRED = 2
 
 const IDLE_CPU = 'idle CPU per second ms'
@@ -46,7 +46,7 @@ function emptyRow(): Row {
   }
 }
 
-/** Another broker process wrote the data, and shut down cleanly. */
+/** Measures startup on data that another broker process wrote before it shut down cleanly. */
 function topicsRow(): Row {
   return {
     ...START_ROW,
@@ -94,7 +94,7 @@ async function measureStarts(run: RowRun, start: (which: Start) => Promise<LiveB
   return { figures, messages: 0, bytes: 0, loadCpuPerMillion: null }
 }
 
-/** CPU time per second. NaN if the system does not report it. */
+/** Measures an idle broker's memory and its CPU time per second. The CPU time is NaN if the system does not report it. */
 async function watchIdle({ ports, quick }: RowRun, pid: number): Promise<{ residentBytes: number; cpuMs: number }> {
   await ports.timers.sleep(SETTLE_MS)
   const idleMs = quick ? IDLE_MS.quick : IDLE_MS.full

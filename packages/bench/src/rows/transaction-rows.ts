@@ -14,7 +14,7 @@ interface Load {
   readonly messages: number
   readonly producers: number
   readonly partitions: number
-  /** Without transactions. */
+  /** Whether the producers flush instead of using transactions, which is the baseline. */
   readonly flushes?: boolean
 }
 

@@ -9,7 +9,7 @@ interface KafkaTs {
   setLogger(logger: object): void
 }
 
-/** For `fromTimestamp`. */
+/** The value of `fromTimestamp` that selects the earliest offset. */
 const EARLIEST = -2n
 
 function clientOf({ load, bootstrap }: { load: (name: string) => unknown; bootstrap: string }) {

@@ -1,10 +1,10 @@
 /** The record values of the client comparison: JSON, as most applications send, with typical redundancy. */
 
-/** More than a call sends. */
+/** The number of distinct values, which is more than one call sends. */
 const COUNT = 1000
 const WORDS = ['created', 'updated', 'shipped', 'cancelled', 'returned', 'refunded', 'archived', 'reviewed']
 
-/** Values of exactly this size, which is also their length: they are ASCII. */
+/** Returns values of exactly this size. They are ASCII, so their length in characters equals their size in bytes. */
 export function valuesOf(bytes: number): string[] {
   let seed = 1
   const next = (): number => {
