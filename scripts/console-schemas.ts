@@ -97,7 +97,10 @@ function unionSchema(options: readonly Schema[]): Schema {
   return { anyOf: options }
 }
 
-/** `Readonly<T>` and `Record<string, T>` are known, other names are types of the file. */
+/**
+ * Returns the schema of a type reference. `Readonly<T>` and `Record<string, T>` are built in. Any other name refers to a type in the same
+ * file.
+ */
 function referenceSchema(node: TypeNode): Schema {
   const name = node.typeName!.getText()
   if (name === 'Readonly') return schemaOf(node.typeArguments![0]!)

@@ -45,7 +45,7 @@ function anchorsOf(path: string): ReadonlySet<string> {
 function brokenLink(page: string, link: string): string | null {
   const [path = '', anchor] = link.split('#')
   const target = path === '' ? page : join(dirname(page), path)
-  if (!existsSync(join(ROOT, target))) return `${page}: there is no ${target}`
+  if (!existsSync(join(ROOT, target))) return `${page}: the link target ${target} does not exist`
   return anchor === undefined || anchorsOf(target).has(anchor) ? null : `${page}: ${target} has no heading #${anchor}`
 }
 
@@ -71,7 +71,7 @@ test('every page that a source file mentions exists', () => {
     const named = [...read(path).matchAll(/\b(?:docs|tests|deploy|packages\/\w+)\/[\w/-]+\.md\b/g)].map(
       ([page]) => page,
     )
-    return named.filter((page) => !pages.includes(page)).map((page) => `${path}: there is no ${page}`)
+    return named.filter((page) => !pages.includes(page)).map((page) => `${path}: the page ${page} does not exist`)
   })
   assert.deepEqual(missing, [])
 })
@@ -85,12 +85,12 @@ test('every file and folder that ARCHITECTURE.md mentions exists', () => {
   )
 })
 
-test('every source file that another page mentions exists', () => {
+test('every source file that a page other than ARCHITECTURE.md mentions exists', () => {
   const missing = pages.flatMap((page) => {
     const text = read(page).replaceAll(/@ottla\/(\w+)\//g, 'packages/$1/src/')
     const named = [...text.matchAll(/(?<![\w.*/-])[\w-][\w./-]*\.ts\b/g)].map(([path]) => path)
     const gone = named.filter((path) => !files.some((file) => `/${file}`.endsWith(`/${path}`)))
-    return gone.map((path) => `${page}: there is no ${path}`)
+    return gone.map((path) => `${page}: the file ${path} does not exist`)
   })
   assert.deepEqual(missing, [])
 })

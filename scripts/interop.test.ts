@@ -7,10 +7,10 @@ import { INTEROP_PROGRAMS } from './interop-programs.ts'
 
 const TESTS = join(import.meta.dirname, '../tests')
 const IMPORT = /\b(?:from |import ?\(?)'(\.[^']+)'/g
-/** A string that ends with the name of a source file, as the path of a child process does. */
+/** Matches a string that ends with the name of a source file, such as the path of a child process. */
 const FILE_NAME = /['/]([\w-]+\.ts)['`]/g
 
-/** The files that check `import.meta.main`, and those that no other file imports or starts. */
+/** Returns the entry points: files that check `import.meta.main`, and files that no other file imports or starts. */
 function entryPoints(): string[] {
   const paths = globSync('**/*.ts', { cwd: TESTS, exclude: ['**/node_modules'] })
   const [imported, started, mains] = [new Set<string>(), new Set<string>(), new Set<string>()]
@@ -20,7 +20,7 @@ function entryPoints(): string[] {
     for (const [, name] of code.replaceAll(/from '.*'/g, '').matchAll(FILE_NAME)) started.add(name!)
     if (code.includes('import.meta.main')) mains.add(path)
   }
-  // The folder clients/ has only child processes, some of whose paths are computed.
+  // The folder clients/ is excluded: it contains only child processes, some of whose paths are computed at run time.
   const candidates = paths.filter((path) => !path.endsWith('.test.ts') && !path.startsWith('support/clients/'))
   return candidates.filter((path) => mains.has(path) || !(imported.has(path) || started.has(basename(path))))
 }
@@ -29,7 +29,7 @@ function interop(...args: string[]) {
   return spawnSync(process.execPath, [join(import.meta.dirname, 'interop.ts'), ...args], { encoding: 'utf8' })
 }
 
-test('the list has each entry point in tests/ once, under a unique name, and nothing else', () => {
+test('the program list contains exactly the entry points in tests/, each once and under a unique name', () => {
   assert.deepEqual(INTEROP_PROGRAMS.map(({ path }) => path).toSorted(), entryPoints().toSorted())
   assert.equal(new Set(INTEROP_PROGRAMS.map(({ name }) => name)).size, INTEROP_PROGRAMS.length)
 })
@@ -40,13 +40,13 @@ test('without arguments the runner lists every program', () => {
   for (const { name } of INTEROP_PROGRAMS) assert.match(stdout, new RegExp(`^${name} .*\n +needs: `, 'm'))
 })
 
-test('an unknown name is an error that lists the known ones', () => {
+test('rejects an unknown program name with an error that lists the known names', () => {
   const { status, stderr } = interop('crush')
   assert.equal(status, 2)
   assert.match(stderr, /^Unknown program "crush"\. .*\bcrash\b/)
 })
 
-test('a program receives its arguments unchanged, and its exit code is the runner’s', () => {
+test('passes arguments to the program unchanged, and exits with the program’s exit code', () => {
   const { status, stderr } = interop('crash', '--producers', 'two words')
   assert.equal(status, 1)
   assert.match(stderr, /Cannot use --producers two words/)

@@ -1,6 +1,6 @@
 /**
- * Compares the message tables with the schemas in Kafka's sources: `scripts/node26 scripts/kafka-schemas.ts DIRECTORY`. Prints the
- * fields that differ. Writes a fingerprint of each schema that has a table, with which the tests compare the tables.
+ * Compares the message tables with the schemas in Kafka's sources: `scripts/node26 scripts/kafka-schemas.ts DIRECTORY`. Prints the fields
+ * that differ. It also writes a fingerprint of each schema that has a table, and the tests check the tables against these fingerprints.
  */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -9,7 +9,7 @@ import { fingerprintOf, linesOfSchema, linesOfTables, type Schema } from '@ottla
 const FINGERPRINTS = new URL('../packages/protocol/src/testing/schemas.txt', import.meta.url)
 
 const [directory] = process.argv.slice(2)
-if (directory === undefined) throw new Error('The directory of Kafka’s sources is missing')
+if (directory === undefined) throw new Error('Missing argument: the directory of Kafka’s sources')
 
 /** The files contain comments, which JSON does not allow. */
 function schemaIn(path: string): Schema {
@@ -29,7 +29,7 @@ const fingerprints = new Map(
 for (const [name, ours] of linesOfTables()) {
   const schema = schemas.get(name)
   if (schema === undefined) {
-    process.stdout.write(`${name}: no schema in ${directory}, its fingerprint stays\n`)
+    process.stdout.write(`${name}: no schema found in ${directory}, keeping its previous fingerprint\n`)
     continue
   }
   const theirs = linesOfSchema(schema)

@@ -10,13 +10,16 @@ const ROOT = dirname(import.meta.dirname)
 const PAGES = ['*.md', 'docs/**/*.md', '{deploy,examples}/**/README.md', 'packages/*/README.md']
 const PROGRAM = buildProgram(async () => {})
 
-/** What precedes a program's name in a shell. Elsewhere, as in `chown ottla data`, only a known subcommand marks a command. */
+/**
+ * Matches the shell syntax that precedes a program name. In any other position, as in `chown ottla data`, `ottla` is treated as a command
+ * only if a known subcommand follows.
+ */
 const COMMAND_POSITION = /(^\s*(\$ )?|[|;&(]\s*|\b(npx|bunx|exec|sudo) |\b[A-Z_]+=\S+ )$/
-/** A word with its quoted parts, or the shell syntax that ends a command. */
+/** Matches a word including its quoted parts, or the shell syntax that ends a command. */
 const TOKEN = /(?:"[^"]*"|'[^']*'|[^\s"'|;&<>()#])+|\S/g
 const PLACEHOLDER = /^([A-Z]+|…|\.\.\.|\[.*)$/
 
-/** The lines of code blocks, and inline code. */
+/** Returns the lines of a page's code blocks, and its inline code. */
 function codeOf(markdown: string): string[] {
   return Array.from(markdown.matchAll(/^ *```[^\n]*\n(.*?)^ *```|`([^`]+)`/gms)).flatMap(([, block, inline]) =>
     block === undefined ? inline!.replaceAll('\n', ' ') : block.replaceAll('\\\n', ' ').split('\n'),
@@ -81,7 +84,7 @@ test('every ottla command in the manual has subcommands and options that exist',
   )
 })
 
-test('wrong commands are found in inline code, in pipes and on continued lines', () => {
+test('detects invalid commands in inline code, in pipelines and on continuation lines', () => {
   const page = [
     'Run `ottla topic\nremove t` or `npx ottla topics`, but `ottla group COMMAND --any` is a pattern.',
     '```sh',

@@ -64,7 +64,7 @@ function optionTable(options: readonly Option[]): string {
   return table(['option', 'description'], rows)
 }
 
-/** What `addHelpText` has added after the options. */
+/** Returns the text that `addHelpText` has added after the options. */
 function notesOf(command: Command): string[] {
   let output = ''
   command.configureOutput({

@@ -11,12 +11,12 @@ export interface Entry {
 }
 
 export interface EntryOptions {
-  /** Returns the place of an exported name in the reference; null for other names. */
+  /** Returns the link target of an exported name in the reference, or null for other names. */
   readonly link: (name: string) => string | null
   readonly declarations: Declarations
 }
 
-/** The class's own description covers these members. */
+/** These members need no comment, because the description of their class covers them. */
 const PLAIN_MEMBERS: readonly string[] = ['', '[Symbol.asyncDispose]']
 /** Beyond this many names, the type's name is more informative than the list. */
 const NAMES_MAX = 30
@@ -46,7 +46,7 @@ export class EntryWriter {
       isType,
       findings: bare.map((node) => {
         const what = node === first ? name : `${name}.${ownName(node)}`
-        return finding(unit, node, 'reference', `"${what}" is public, and has no comment that the reference can show`)
+        return finding(unit, node, 'reference', `"${what}" is public but has no doc comment for the reference`)
       }),
     }
   }
@@ -79,7 +79,7 @@ export class EntryWriter {
     return [code(this.#callText(name, call)), commentOf(call)]
   }
 
-  /** Links to the types that calls take and return. */
+  /** Returns links to the parameter and return types of the calls. */
   #typesOf(calls: readonly Declaration[]): string {
     const names = new Set(calls.flatMap((call) => namesIn(this.#callText('', call))))
     names.delete(this.#exported.name)

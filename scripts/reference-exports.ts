@@ -11,7 +11,7 @@ export interface Declaration extends Node {
   readonly typeParameters?: readonly Node[]
   readonly parameters?: readonly Declaration[]
   readonly members?: readonly Declaration[]
-  /** The `?` of a parameter, and that of a field. */
+  /** The `?` token of an optional parameter, and that of an optional field. */
   readonly questionToken?: Node
   readonly postfixToken?: Node
   readonly initializer?: Node
@@ -21,7 +21,7 @@ export interface Declaration extends Node {
 export interface Export {
   readonly name: string
   readonly unit: SourceUnit
-  /** Several, if a function has overloads. */
+  /** The declarations of the export. A function with overloads has several. */
   readonly declarations: readonly [Declaration, ...Declaration[]]
   /** Whether this is an interface or type alias, which JavaScript code never names. */
   readonly isType: boolean
@@ -51,7 +51,7 @@ export class Declarations {
     this.#units = new Map(units.map((unit) => [unit.path, unit]))
   }
 
-  /** Ordered by the declaring file. Overloads of a function are one export. */
+  /** Returns the exports of an entry point, ordered by their declaring file. The overloads of a function form one export. */
   exportsOf(path: string): Export[] {
     const byName = new Map(this.#exports(this.#unitAt(path)).map((one) => [one.name, one]))
     return [...byName.values()].sort((left, right) => left.unit.path.localeCompare(right.unit.path, 'en'))
@@ -85,14 +85,14 @@ export class Declarations {
     return exportClause.elements.map((element) => {
       const { name, propertyName } = element
       const found = this.find(this.#unitAt(from), (propertyName ?? name).getText())
-      if (found === null) throw new Error(`The reference does not find "${name.getText()}" in ${from}`)
+      if (found === null) throw new Error(`Cannot generate the reference: "${name.getText()}" was not found in ${from}`)
       return { ...found, name: name.getText(), isGiven: isErased(statement) || element.getText().startsWith('type ') }
     })
   }
 
   #unitAt(path: string): SourceUnit {
     const unit = this.#units.get(path)
-    if (unit === undefined) throw new Error(`The reference needs ${path}, which is not in the project`)
+    if (unit === undefined) throw new Error(`Cannot generate the reference: ${path} is not in the project`)
     return unit
   }
 }
@@ -104,7 +104,10 @@ function declared(unit: SourceUnit, name: string): Export | null {
   return { name, unit, declarations: [first, ...others], isType, isGiven: false }
 }
 
-/** A class that extends an imported class of its own name only changes its defaults, so the reference shows the imported one. */
+/**
+ * Whether a class extends an imported class of the same name. Such a class only changes defaults, so the reference shows the imported
+ * class.
+ */
 function extendsNamesake({ name, unit, declarations: [{ heritageClauses }] }: Export): boolean {
   const base = heritageClauses?.[0]?.getText().replace('extends ', '')
   return base !== undefined && importsOf(unit).some(({ node }) => node.parent.getText().includes(`${name} as ${base}`))
@@ -114,7 +117,7 @@ function statementsOf(unit: SourceUnit): readonly Declaration[] {
   return (unit.source as Node & { readonly statements: readonly Declaration[] }).statements
 }
 
-/** The name that a statement declares, or null for other statements. For several variables, the first. */
+/** Returns the name that a statement declares, or null if it declares none. If it declares several variables, returns the first. */
 function nameOf(statement: Declaration): string | null {
   if (!DECLARING.includes(statement.kind)) return null
   if (statement.kind !== SyntaxKind.VariableStatement) return statement.name?.getText() ?? null

@@ -6,7 +6,7 @@ export function page(title: string, blocks: readonly string[]): string {
   return `${[`# ${title}`, notice, ...blocks].join('\n\n')}\n`
 }
 
-/** The cells are Markdown. */
+/** Renders a table whose cells are already Markdown. */
 export function table(columns: readonly string[], rows: readonly (readonly string[])[]): string {
   const line = (cells: readonly string[]): string =>
     `| ${cells.map((cell) => cell.replaceAll('|', '\\|').replaceAll('\n', ' ')).join(' | ')} |`

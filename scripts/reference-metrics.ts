@@ -43,7 +43,7 @@ function metricTable(metrics: readonly Metric[]): string {
   return table(['metric', 'type', 'labels', 'description'], rows)
 }
 
-/** A service registers its metrics when it is opened. It connects to no broker until it gets a request. */
+/** Opens a service to collect the metrics that it registers. The service does not connect to a broker until it receives a request. */
 async function serviceMetrics({ name, load }: ServiceEntry): Promise<Metric[]> {
   const cluster = { bootstrap: '', mechanisms: [], tls: null, shortcuts: [] }
   const ports = { logger: new MemoryLogger(), traffic: async () => null }

@@ -94,7 +94,7 @@ Options of paint.
 | \`thick?\` | \`boolean\` |  |
 `
 
-test('the reference lists the exports with types, links and comments, and reports those without a comment', () => {
+test('the reference lists the exports with their types, links and comments, and reports exports without a comment', () => {
   const root = mkdtempSync(join(realpathSync(tmpdir()), 'ottla-reference-'))
   const compiler = new API({ cwd: root })
   try {

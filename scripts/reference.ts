@@ -30,7 +30,7 @@ interface Page {
   readonly holds: readonly string[]
 }
 
-/** In the order of the index. */
+/** The pages, in the order of the index. */
 const PAGES: readonly Page[] = [
   {
     file: 'client.md',
@@ -183,7 +183,7 @@ function pageFor({ unit }: Export): Page {
   return fits.toSorted((left, right) => right.length - left.length)[0]!.page
 }
 
-/** Classes and functions first, in the order of the entry point; then the types that they use. */
+/** Renders a page: first the classes and functions, in the order of the entry point, and then the types that they use. */
 function pageText({ title, about, module }: Page, entries: readonly Entry[]): string {
   const sorted = [...entries.filter(({ isType }) => !isType), ...entries.filter(({ isType }) => isType)]
   const head = `# ${title}\n\n\`import … from '${module}'\`. ${about}`

@@ -1,4 +1,4 @@
-/** The parts of `npm test`, with test files that are written for the purpose. A runner that misses a failure would hide every other bug. */
+/** Tests the components of `npm test` with purpose-written test files. A runner that misses a failure would hide every other bug. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -34,7 +34,7 @@ async function run(jobs: readonly Job[], jobMsMax = 60_000): Promise<{ text: str
   return { text: lines.join('\n'), last }
 }
 
-test('counts tests, and names those that fail or are skipped', async (t) => {
+test('counts the tests, and lists the names of failed and skipped tests', async (t) => {
   const source = `
     test('good', () => {})
     describe('suite', () => { test('also good', () => {}); test('bad', () => { throw new Error('the cause') }) })
@@ -62,12 +62,12 @@ for (const [what, source, expected] of [
   })
 }
 
-test('a job that hangs is stopped', async () => {
+test('stops a job that hangs', async () => {
   const { text } = await run([{ name: 'hangs', command: ['sleep', '60'], cores: 1 }], 1)
   assert.match(text, /✖ hangs\n +Stopped/)
 })
 
-test('a job does not run after its preparation has failed', async (t) => {
+test('does not run a job whose preparation has failed', async (t) => {
   const build: Job = { name: 'build', command: ['sh', '-c', 'echo no compiler; exit 2'], cores: 1 }
   const { text, last } = await run([build, { ...testJob(t, "test('t')"), after: [build] }])
   assert.equal(last, '0 passed, 2 failed, 0 skipped')
@@ -75,7 +75,7 @@ test('a job does not run after its preparation has failed', async (t) => {
 })
 
 test('a unit test fails if it starts a process or connects to another host, even if it catches the error', async (t) => {
-  // The lookup fails by itself, so nothing leaves this machine if the guard is broken.
+  // The DNS lookup fails anyway, so no traffic leaves this machine even if the guard is broken.
   const source = `
     import { execFileSync } from 'node:child_process'
     import { connect } from 'node:net'

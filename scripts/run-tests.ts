@@ -20,21 +20,21 @@ const CHECKS = ['check:types', 'check:tidy', 'check:lint'].map(
   (name): Job => ({ name, command: ['npm', 'run', '--silent', name], cores: 1 }),
 )
 
-/** `--warm` fills Node's compile cache. Most brokers of the tests are killed, and would leave it empty. */
+/** `--warm` fills Node's compile cache. The tests would not fill it, because most of their brokers are killed before they write it. */
 const BUILD: Job = {
   name: 'build',
   command: ['sh', '-c', 'npm run --silent build && sh scripts/node26 dist/ottla.cjs start --warm'],
   cores: 1,
 }
 
-/** Each test would install what it needs, but one run of apt-get is faster, and disturbs no test that depends on time. */
+/** Each test could install what it needs, but a single run of apt-get is faster, and does not disturb timing-sensitive tests. */
 const INSTALL: Job = {
   name: 'Debian packages',
   command: [process.execPath, '--eval', "require('./tests/support/debian.ts').installTestPackages()"],
   cores: 1,
 }
 
-/** These tiers run the package, as users do. Its broker starts with a third of the CPU time that the source files need. */
+/** These tiers run the built package, as users do. Its broker starts with a third of the CPU time that the source files need. */
 const BUILT_PACKAGE = {
   OTTLA: join(ROOT, 'dist/ottla.cjs'),
   PATH: dirname(process.execPath) + delimiter + process.env['PATH'],
@@ -65,7 +65,9 @@ function plan(args: readonly string[]): Tier[] {
   const wantedFiles = args.filter((arg) => !wantedTiers.some((tier) => tier === arg)).map(fromRoot)
   const unknown = wantedFiles.find((file) => !all.includes(file)) ?? all.find((file) => entriesOf(file).length === 0)
   if (unknown !== undefined) {
-    throw new Error(`Cannot run "${unknown}": it is no tier (${TIER_NAMES.join(', ')}), and no test file of a tier`)
+    throw new Error(
+      `Cannot run "${unknown}": it is neither a tier (${TIER_NAMES.join(', ')}) nor a test file that belongs to a tier`,
+    )
   }
   const tiers = TIER_NAMES.map((name) => {
     const isWhole = wantedTiers.includes(name)

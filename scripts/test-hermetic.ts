@@ -9,7 +9,7 @@ import { Socket } from 'node:net'
 const PROCESS_STARTERS = ['spawn', 'spawnSync', 'exec', 'execSync', 'execFile', 'execFileSync', 'fork'] as const
 const LOOPBACK = /^(localhost|127(\.\d+){3}|::1|0\.0\.0\.0|::)$/
 
-/** Makes each violation throw. `onViolation` gets it too, because the code under test may catch the error. */
+/** Makes each violation throw an error. The error is also passed to `onViolation`, because the code under test may catch it. */
 export function forbidExternalAccess(onViolation: (error: Error) => void): void {
   const forbid = (action: string): never => {
     const error = new Error(`A unit test cannot ${action}. Move its file to another tier in scripts/test-tiers.ts`)

@@ -11,12 +11,12 @@ import type { TestEvent } from './test-process.ts'
 
 export interface Job {
   readonly name: string
-  /** Runs in the root of the repository. A process with tests writes its events to file descriptor 3. */
+  /** The command, which runs in the repository root. A test process writes its events to file descriptor 3. */
   readonly command: readonly [string, ...string[]]
   readonly env?: Readonly<Record<string, string>>
-  /** How much of a core the job uses on average. */
+  /** The average number of cores that the job uses. */
   readonly cores: number
-  /** The job starts when these have ended, and fails without running if one of them has failed. They must come earlier in the list. */
+  /** The jobs that must finish first. If one of them fails, this job fails without running. They must come earlier in the list. */
   readonly after?: readonly Job[]
 }
 
@@ -24,18 +24,18 @@ export type Outcome = Exclude<TestEvent, { kind: 'started' }>
 
 export interface JobResult {
   readonly outcomes: readonly Outcome[]
-  /** The end of standard output and standard error. */
+  /** The tail of the job's standard output and standard error. */
   readonly output: string
   readonly startMs: number
   readonly endMs: number
-  /** With the children that the job has waited for. 0 on other systems than Linux. */
+  /** The CPU time of the job, including the child processes that it has waited for. It is 0 on systems other than Linux. */
   readonly cpuSeconds: number
 }
 
 export interface PoolOptions {
   readonly cores: number
   readonly cwd: string
-  /** A job that runs longer is stopped, and fails. */
+  /** The timeout of a job. A job that runs longer is stopped and fails. */
   readonly jobMsMax: number
   /** Stops all jobs. */
   readonly signal: AbortSignal
@@ -44,9 +44,9 @@ export interface PoolOptions {
 }
 
 const OUTPUT_CHARS_MAX = 20_000
-/** A process that a job has left running keeps the job's pipes open. */
+/** The time to wait for a job's pipes to close, because a process that the job left running keeps them open. */
 const DRAIN_MS_MAX = 2_000
-/** A process in an endless loop does not handle SIGTERM. */
+/** The time to wait after SIGTERM before killing the job, because a process in an endless loop cannot handle SIGTERM. */
 const TERMINATE_MS_MAX = 5_000
 const TICKS_PER_SECOND = 100
 
@@ -64,7 +64,7 @@ export class JobPool {
     this.#options = options
   }
 
-  /** Starts the jobs in their order. A job that waits for another one is passed over until that has ended. */
+  /** Starts the jobs in order. A job that depends on another job is skipped over until that job has finished. */
   async run(jobs: readonly Job[]): Promise<void> {
     const waiting = new Set(jobs)
     while (waiting.size > 0 && !this.#options.signal.aborted) {
@@ -105,7 +105,7 @@ export class JobPool {
     return result
   }
 
-  /** The problem is a failure that no test has reported. */
+  /** Runs the job's process. `problem` in the result describes a failure that no test has reported. */
   async #runProcess(
     job: Job,
     report: (outcome: Outcome) => void,

@@ -15,7 +15,7 @@ import { forbidExternalAccess } from './test-hermetic.ts'
 export type TestEvent =
   | { readonly kind: 'started'; readonly name: string; readonly file: string }
   | { readonly kind: 'passed'; readonly name: string; readonly file: string }
-  /** The detail is the reason for the skip, or the error. */
+  /** `detail` is the reason for the skip, or the error. */
   | { readonly kind: 'skipped' | 'failed'; readonly name: string; readonly file: string; readonly detail: string }
 
 const EVENTS_DESCRIPTOR = 3
@@ -51,7 +51,7 @@ function onPass({ name, file = '', skip, todo, details }: EventData.TestPass): v
 }
 
 function onFail({ name, file = '', details: { error } }: EventData.TestFail): void {
-  // The subtests have been reported.
+  // The failed subtests have already been reported.
   if ('failureType' in error && error.failureType === 'subtestsFailed') return
   failedFiles.add(file)
   emit({ kind: 'failed', name, file, detail: inspect(error.cause ?? error) })
@@ -76,7 +76,7 @@ function rejectOnly(): never {
 const { values, positionals } = parseArgs({ options: { hermetic: { type: 'boolean' } }, allowPositionals: true })
 disablePromiseTracking()
 if (values.hermetic === true) forbidExternalAccess(failRunningTest)
-// Unlike the signal itself, an exit runs the handlers that end the brokers of a test and remove its directories.
+// Exit explicitly on a signal, so that the exit handlers stop the test's brokers and remove its directories.
 for (const signal of ['SIGINT', 'SIGTERM'] as const)
   process.once(signal, () => process.exit(128 + constants.signals[signal]))
 process.once('exit', (code) => {

@@ -40,7 +40,7 @@ export class TestReport {
     this.#print(`== ${tier.name} ${results.some(hasFailed) ? 'FAILED' : 'passed'} (${timesOf(results).join(', ')})\n`)
   }
 
-  /** Ends with the line `N passed, N failed, N skipped`. */
+  /** Prints the summary, which ends with the line `N passed, N failed, N skipped`. */
   summary(): void {
     const all = [...this.#results.values()]
     const outcomes = all.flatMap((result) => result.outcomes)
@@ -75,7 +75,7 @@ function countsOf(results: readonly JobResult[]): number[] {
   return KINDS.map((wanted) => outcomes.filter(({ kind }) => kind === wanted).length)
 }
 
-/** From the first start to the last end. */
+/** Returns the time from the start of the first job to the end of the last job. */
 function secondsOf(results: readonly JobResult[]): number {
   if (results.length === 0) return 0
   return (Math.max(...results.map(({ endMs }) => endMs)) - Math.min(...results.map(({ startMs }) => startMs))) / 1000

@@ -20,7 +20,7 @@ test('every test file belongs to exactly one tier, and runs once', () => {
   assert.deepEqual(run.toSorted(), files)
 })
 
-test('every file that a tier names exists', () => {
+test('every file that a tier lists exists', () => {
   const named = Object.values(TIERS).flatMap((entries) => entries.flatMap((entry) => entry.files))
   assert.deepEqual(
     named.filter((path) => !path.includes('*') && !files.includes(`${path}.test.ts`)),
@@ -28,7 +28,7 @@ test('every file that a tier names exists', () => {
   )
 })
 
-test('tests that need a Debian package or Java are in the tier compat', () => {
+test('tests that need a Debian package or Java are in the compat tier', () => {
   const compat = processesOf('compat', files).flatMap((one) => one.files)
   const needsTool = (file: string): boolean => /\b(await needs|await dataFile|kafkaObstacle)\(/.test(read(file))
   assert.deepEqual(

@@ -15,11 +15,11 @@ export const ROOT = dirname(import.meta.dirname)
 export type TierName = 'unit' | 'e2e' | 'simulation' | 'compat'
 
 export interface Entry {
-  /** The files of an entry with a name share one process. Without a name, each file has its own. */
+  /** If an entry has a name, its files share one process. Otherwise each file runs in its own process. */
   readonly name?: string
   /** Paths and patterns, without `.test.ts`. */
   readonly files: readonly string[]
-  /** How much of a core one process uses on average, with its children. Default: 1. */
+  /** The average number of cores that one process uses, including its children. Default: 1. */
   readonly cores?: number
 }
 
@@ -35,9 +35,9 @@ function within(folder: string, ...names: readonly string[]): string[] {
   return names.map((name) => `${folder}/${name}`)
 }
 
-/** Fastest first. */
+/** The tiers, fastest first. */
 export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
-  // No child process and no other host, which test-hermetic.ts enforces.
+  // Unit tests start no child process and connect to no other host. test-hermetic.ts enforces this.
   unit: [
     { name: 'client, schemas', files: ['packages/{client,schemas}/src/**/*'] },
     { name: 'storage, config', files: ['packages/{storage,bucket,config}/src/**/*', `${BROKER}/testing/**/*`] },
@@ -60,7 +60,8 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
     { name: 'registry', files: ['packages/registry/src/**/*'] },
     { name: 'protocol', files: ['packages/protocol/src/**/*'] },
     { name: 'base', files: ['packages/{base,ottla}/src/**/*'] },
-    // These inspect their process: the first counts its timers and sockets, the second searches its heap.
+    // These tests need their own process because they inspect it: the first counts its timers and sockets, and the second searches its
+    // heap.
     { files: [`${BROKER}/integration/lifetime`, 'packages/client/src/consumer/fetch-buffer'] },
     {
       name: 'tools',
@@ -78,7 +79,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
       ],
     },
   ],
-  // Real processes, sockets and time. Needs only Node, a shell and git.
+  // End-to-end tests use real processes, sockets and time. They need only Node, a shell and git.
   e2e: [
     { files: ['tests/compat/oracle/oracle'], cores: 0.4 },
     { name: 'commands', files: ['tests/e2e/cli/*'], cores: 0.5 },
@@ -134,7 +135,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
     },
     { files: ['tests/e2e/*', 'tests/{compat,chaos,support}/**/*'] },
   ],
-  // Seeded faults in simulated time.
+  // Simulation tests inject seeded faults in simulated time.
   simulation: [
     { files: ['packages/simulator/src/search/scenarios'], cores: 2 },
     { files: ['packages/simulator/src/main'] },
@@ -146,7 +147,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
       files: ['packages/broker/src/testing/log-crash/seed-run', 'packages/storage/src/recovery/crash'],
     },
   ],
-  // Needs other programs (tests/support/debian.ts), or the npm registry.
+  // Compatibility tests need other programs (tests/support/debian.ts) or the npm registry.
   compat: [
     { files: ['tests/compat/groups/groups'], cores: 1.2 },
     { files: ['tests/chaos/etcd/cluster-faults'], cores: 0.4 },
@@ -156,9 +157,9 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
       files: [...within('tests/chaos', 'etcd/broker', 'etcd/cluster', 'growth/growth'), 'tests/compat/secrets'],
       cores: 0.5,
     },
-    // Chromium aborts its requests when a network interface appears, so the test of hosts must not run beside it.
+    // Chromium aborts its requests when a network interface appears, so the hosts test must not run concurrently with it.
     { name: 'browser, hosts', files: ['tests/compat/console', 'tests/compat/gateway', 'tests/chaos/hosts/hosts'] },
-    // Both install the oldest Node into the same folder.
+    // These tests share a process because both install the oldest supported Node into the same folder.
     { name: 'package, Node versions', files: within('tests/compat', 'package', 'node-versions') },
     {
       name: 'kills',
@@ -196,7 +197,10 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
 
 export const TIER_NAMES = Object.keys(TIERS) as TierName[]
 
-/** All test files, relative to the root. Those of examples/programs are examples, which tests/e2e/example-programs.test.ts runs. */
+/**
+ * Returns all test files, relative to the root. Test files in examples/programs are excluded: they are examples, which
+ * tests/e2e/example-programs.test.ts runs.
+ */
 export function testFiles(): string[] {
   const exclude = (path: string): boolean => /(^|\/)node_modules$|^examples\/programs$/.test(path)
   return globSync('**/*.test.ts', { cwd: ROOT, exclude }).toSorted()
@@ -211,7 +215,7 @@ export function entriesOf(file: string): Entry[] {
   return entries.filter(({ files }) => files.some((pattern) => pattern.includes('*') && matchesGlob(path, pattern)))
 }
 
-/** The processes that run those of the files that belong to the tier, in the order in which they start. */
+/** Returns the processes that run the tier's subset of `files`, in start order. */
 export function processesOf(tier: TierName, files: readonly string[]): TestProcess[] {
   const byEntry = Map.groupBy(files, (file) => entriesOf(file)[0])
   return TIERS[tier].flatMap((entry) => {

@@ -7,7 +7,7 @@ import { descendants, type Finding, finding, type SourceUnit } from './tidy-sour
 
 const MAY_USE_ANY = ['packages/protocol/src/codec.ts']
 
-/** Programs that run once in a process of their own. */
+/** These folders contain programs that run once in their own process, so they may have module state. */
 const MAY_HOLD_STATE = ['tests/', 'packages/bench/', 'scripts/']
 
 const MUTATING_METHODS = new Set([
@@ -30,7 +30,7 @@ export function bindingFindings(units: readonly SourceUnit[]): Finding[] {
 
 function anyFindings(unit: SourceUnit): Finding[] {
   const nodes = descendants(unit.source).filter((node) => node.kind === SyntaxKind.AnyKeyword)
-  return nodes.map((node) => finding(unit, node, 'any', 'any is for codec.ts alone'))
+  return nodes.map((node) => finding(unit, node, 'any', 'the type any is allowed only in codec.ts'))
 }
 
 function stateFindings(unit: SourceUnit): Finding[] {
@@ -38,14 +38,17 @@ function stateFindings(unit: SourceUnit): Finding[] {
   const constants = new Set<string>()
   for (const { declaration, isConst } of moduleVariables(unit)) {
     if (isConst) constants.add(declaration.name.getText())
-    else findings.push(finding(unit, declaration, 'state', `${declaration.name.getText()} is a variable of the module`))
+    else
+      findings.push(
+        finding(unit, declaration, 'state', `${declaration.name.getText()} is a mutable module-level variable`),
+      )
   }
   for (const node of descendants(unit.source)) {
     const target = writtenTarget(node)
     const root = target === null ? null : rootOf(target)
     if (root === null || !constants.has(root.getText()) || !isInsideFunction(node)) continue
     if (!isShadowed(root))
-      findings.push(finding(unit, node, 'state', `${root.getText()} of the module is written by a function`))
+      findings.push(finding(unit, node, 'state', `a function modifies the module-level constant ${root.getText()}`))
   }
   return findings
 }
@@ -65,7 +68,10 @@ function* moduleVariables(unit: SourceUnit): Generator<{ declaration: Declaratio
   }
 }
 
-/** What the node writes to: `a.b` in `a.b = 1`, `a.b++`, `delete a.b` and `a.b.push(1)`; null where it writes nothing. */
+/**
+ * Returns the target that the node writes to, or null if it writes nothing. The target is `a.b` in `a.b = 1`, `a.b++`, `delete a.b` and
+ * `a.b.push(1)`.
+ */
 function writtenTarget(node: Node): Node | null {
   const { left, operatorToken, operator, operand, expression } = node as Node &
     Record<string, Node & { kind: SyntaxKind }>

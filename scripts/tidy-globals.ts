@@ -5,10 +5,13 @@
 import { SyntaxKind } from 'typescript/unstable/ast'
 import { descendants, type Finding, finding, type SourceUnit } from './tidy-source.ts'
 
-/** Node 22.16 has none of these. AsyncDisposableStack is in the package: packages/ottla/src/async-disposable-stack.ts. */
+/**
+ * Node 22.16 has none of these globals. AsyncDisposableStack is allowed because the package includes an implementation:
+ * packages/ottla/src/async-disposable-stack.ts.
+ */
 const LATER_GLOBALS = new Set(['DisposableStack', 'SuppressedError', 'Float16Array', 'URLPattern'])
 
-/** Only Node 26 runs these. */
+/** These folders are not part of the package, and run only on Node 26. */
 const NOT_PACKED = ['packages/bench/', 'packages/simulator/', 'tests/', 'examples/', 'scripts/']
 
 export function globalFindings(units: readonly SourceUnit[]): Finding[] {
@@ -18,6 +21,6 @@ export function globalFindings(units: readonly SourceUnit[]): Finding[] {
       return kind === SyntaxKind.Identifier && parent.kind !== SyntaxKind.TypeReference
     })
     const later = names.filter((name) => LATER_GLOBALS.has(name.getText()))
-    return later.map((name) => finding(unit, name, 'globals', `Node 22 has no ${name.getText()}`))
+    return later.map((name) => finding(unit, name, 'globals', `${name.getText()} is not available in Node 22`))
   })
 }

@@ -29,7 +29,7 @@ const PRODUCT: Readonly<Record<string, readonly string[]>> = {
   ottla: ['protocol', 'server', 'schemas', 'config', 'client', 'broker'],
 }
 
-/** Not part of the npm package. They may import all product packages, and of each other only `SHARED_SUPPORT`. */
+/** These packages are not part of the npm package. They may import all product packages, but from each other only `SHARED_SUPPORT`. */
 const TOOLS = ['simulator', 'bench', 'tests', 'examples', 'scripts']
 const SHARED_SUPPORT = 'tests/support/'
 
@@ -141,17 +141,17 @@ function folderIn(parent: string, path: string): string | null {
   return path.startsWith(parent) && rest.length > 0 ? first! : null
 }
 
-/** −1 for a folder without a layer. */
+/** Returns the index of the folder's layer, or −1 if it has none. */
 function layerOf(layers: readonly string[], folder: string | null): number {
   return folder === null ? -1 : layers.findIndex((layer) => layer.split(' ').includes(folder))
 }
 
-/** A test, or a file in a `testing/` folder. The package `testing` itself is a product. */
+/** Whether the file is a test or is in a `testing/` folder. The package `testing` itself is product code. */
 function isTestCode(path: string): boolean {
   return path.endsWith('.test.ts') || /\/src\/(.+\/)?testing\//.test(path)
 }
 
-/** `packages/<name>/…`, `tests/…`, `examples/…` or `scripts/…`. */
+/** Returns the package of a path of the form `packages/<name>/…`, `tests/…`, `examples/…` or `scripts/…`. */
 function packageOf(path: string): string {
   const [first = '', second = ''] = path.split('/')
   return first === 'packages' ? second : first

@@ -6,7 +6,7 @@ import { isBuiltin } from 'node:module'
 import { type Node, SyntaxKind } from 'typescript/unstable/ast'
 import { descendants, type Finding, finding, importsOf, isErased, type SourceUnit } from './tidy-source.ts'
 
-/** These folders may use everything. */
+/** These folders may use all APIs. */
 const EXEMPT = ['packages/base/', 'packages/bench/', 'tests/', 'examples/', 'scripts/']
 
 const BANNED_GLOBALS = new Set([
@@ -57,12 +57,12 @@ const PARTLY_FREE: Readonly<Record<string, RegExp>> = {
 
 /** The files that may use a banned name. */
 const ADAPTERS: Readonly<Record<string, readonly string[]>> = {
-  // Each metadata store is a port of its own.
+  // Each metadata store is an adapter in its own right.
   'packages/metadata/src/store/sqlite-store.ts': ['node:sqlite'],
   'packages/metadata/src/store/etcd/etcd-connection.ts': ['@grpc/grpc-js', 'node:net', 'node:tls'],
   // DuckDB opens these files by their paths.
   'packages/sql/src/files.ts': ['node:fs', 'node:os', 'process'],
-  // The state file is a port of the stream processing runtime, and its progress display writes to the terminal.
+  // The state file is an adapter of the stream processing runtime, whose progress display writes to the terminal.
   'packages/streams/src/runtime/state/state-file.ts': ['node:fs', 'node:sqlite'],
   'packages/streams/src/runtime/run.ts': ['process'],
   'packages/streams/src/testing/memory-state-file.ts': ['node:sqlite'],
@@ -73,7 +73,7 @@ const ADAPTERS: Readonly<Record<string, readonly string[]>> = {
   'packages/server/src/supervisor/broker-main.ts': ['process'],
   'packages/broker/src/default-ports.ts': ['process'],
   'packages/cli/src/main.ts': ['process'],
-  // It runs before packages/base is loaded.
+  // This file runs before packages/base is loaded.
   'packages/ottla/src/code-cache.ts': ['process', 'node:fs', 'setTimeout'],
   // In the browser, this file plays the role of packages/base.
   'packages/console/src/pages/browser.ts': ['fetch', 'Date', 'setTimeout', 'setInterval', 'new Promise'],
@@ -101,7 +101,7 @@ export function purityFindings(units: readonly SourceUnit[]): Finding[] {
 function unitFindings(unit: SourceUnit): Finding[] {
   const found: Finding[] = []
   for (const [name, node] of impurities(unit)) {
-    if (!isAllowed(unit, name)) found.push(finding(unit, node, 'purity', `${name} belongs to packages/base`))
+    if (!isAllowed(unit, name)) found.push(finding(unit, node, 'purity', `${name} may be used only in packages/base`))
   }
   return found
 }
@@ -127,7 +127,7 @@ function* impurities(unit: SourceUnit): Generator<[string, Node]> {
   }
 }
 
-/** The name in the lists for a use of a global; null if it is allowed. */
+/** Returns the banned name under which a use of a global is listed, or null if the use is allowed. */
 function bannedName(node: Node): string | null {
   const name = textOf(node)
   const member = memberOf(node)
@@ -138,7 +138,7 @@ function bannedName(node: Node): string | null {
   return member !== null && BANNED_MEMBERS.has(`${name}.${member}`) ? `${name}.${member}` : null
 }
 
-/** `b` of `a.b` and of `a['b']`, where the node is `a`. */
+/** Given the node `a`, returns `b` for `a.b` and for `a['b']`. */
 function memberOf(node: Node): string | null {
   const parent = node.parent as Node & { expression?: Node; name?: Node; argumentExpression?: Node }
   if (parent.expression !== node) return null
@@ -173,7 +173,7 @@ function declaredNames(unit: SourceUnit): Set<string> {
   return names
 }
 
-/** Banned imports from a partly allowed module, and banned members of its namespace. */
+/** Yields the banned imports from a partly allowed module, and the banned members of its namespace. */
 function* partlyFreeImports(unit: SourceUnit, node: Node): Generator<[string, Node]> {
   if (node.kind !== SyntaxKind.ImportDeclaration || isErased(node)) return
   const { moduleSpecifier, importClause } = node as Node & { moduleSpecifier: Node; importClause?: ImportClause }

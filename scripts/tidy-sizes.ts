@@ -1,7 +1,7 @@
 /**
- * Checks the size of files and functions. Above the goal they are listed, above the maximum the check fails. Functions are measured in
- * statements, because a long literal with one property per line is easy to read. A file with one job may be long. The maximum only
- * stops files that have grown without a review.
+ * Checks the size of files and functions. Those above the goal are listed, and those above the maximum fail the check. Functions are
+ * measured in statements, because a long literal with one property per line is easy to read. A file with a single responsibility may be
+ * long. The maximum only catches files that have grown without a review.
  */
 import { type Node, SyntaxKind } from 'typescript/unstable/ast'
 import { isFunction } from './tidy-bindings.ts'
@@ -61,7 +61,7 @@ function isStatement({ kind }: Node): boolean {
   return SyntaxKind[kind]!.endsWith('Statement')
 }
 
-/** True for the function of a `describe` and for contract suites. They are lists of tests, and their length does not matter. */
+/** Whether the node is the callback of a `describe` or a contract suite. These are lists of tests, so their length does not matter. */
 function listsTests(node: Node): boolean {
   const { statements = [] } = (node as Node & { body: Node & { statements?: readonly Node[] } }).body
   return statements.some((statement) => /^(test|describe|it)\b/.test(statement.getText()))

@@ -8,7 +8,7 @@ import { type Node, type SourceFile, SyntaxKind } from 'typescript/unstable/ast'
 import { API } from 'typescript/unstable/sync'
 
 export interface SourceUnit {
-  /** Relative to the root of the repository, with '/'. */
+  /** The path relative to the repository root, with '/' as the separator. */
   readonly path: string
   readonly source: SourceFile
   readonly isTest: boolean
@@ -22,10 +22,10 @@ export interface Finding {
 }
 
 export interface Import {
-  /** As in the source. */
+  /** The module specifier, as written in the source. */
   readonly specifier: string
   readonly node: Node
-  /** Only types are imported, so Node does not load the module. */
+  /** Whether only types are imported, so that Node does not load the module. */
   readonly isErased: boolean
 }
 
@@ -43,7 +43,7 @@ export function readProject(root: string): SourceUnit[] {
   }
 }
 
-/** Like `readProject`, with a running compiler. */
+/** Like `readProject`, but uses a compiler that is already running. */
 export function parseProject(compiler: API, root: string, config = 'tsconfig.json'): SourceUnit[] {
   const configPath = join(root, config)
   using snapshot = compiler.updateSnapshot({ openProjects: [configPath] })
@@ -57,7 +57,7 @@ export function parseProject(compiler: API, root: string, config = 'tsconfig.jso
   })
 }
 
-/** One file of a project. */
+/** Parses one file of a project. */
 export function readSource(root: string, path: string, config: string): SourceFile {
   const compiler = new API({ cwd: root })
   try {
@@ -75,15 +75,18 @@ export function finding(unit: SourceUnit, node: Node, rule: string, message: str
   return { path: unit.path, line: lineOf(unit.source, node.getStart(unit.source)), rule, message }
 }
 
-/** Counted from 1. */
+/** Returns the 1-based line number of a position. */
 export function lineOf(source: SourceFile, position: number): number {
   return source.getLineAndCharacterOfPosition(position).line + 1
 }
 
-/** Each rule walks each file, and a walk through the compiler's tree is much slower than one through an array. */
+/**
+ * The nodes of each file are cached, because every rule walks every file, and walking the compiler's tree is much slower than walking an
+ * array.
+ */
 const nodesOfFiles = new WeakMap<Node, readonly Node[]>()
 
-/** The node and all below it, parents first. */
+/** Returns the node and all its descendants, parents first. */
 export function descendants(root: Node): readonly Node[] {
   const cached = nodesOfFiles.get(root)
   if (cached !== undefined) return cached
@@ -105,7 +108,7 @@ export function* importsOf(unit: SourceUnit): Generator<Import> {
   }
 }
 
-/** False for `import { type A }`, because Node still loads the module. */
+/** Whether type stripping removes the import. It is false for `import { type A }`, because Node still loads the module. */
 export function isErased(node: Node): boolean {
   return node.kind === SyntaxKind.ImportType || /^(import|export)\s+type\b/.test(node.getText())
 }

@@ -1,6 +1,6 @@
 /**
- * Checks the words of the project: some are never the field's term, and each log line of the product has a stable `event` field, which
- * operators can match when a message is reworded.
+ * Checks the project's wording. It reports words that are never the established term, and log lines of the product that lack a stable
+ * `event` field, which operators can still match after a message is reworded.
  */
 import { type Node, SyntaxKind } from 'typescript/unstable/ast'
 import { descendants, type Finding, finding, type SourceUnit } from './tidy-source.ts'
@@ -19,7 +19,10 @@ const TERMS: Readonly<Record<string, string>> = {
   orderly: 'clean or graceful shutdown',
 }
 
-/** This rule and its test name the words. The names of the oracle's scenarios are the keys of Apache Kafka's recorded responses. */
+/**
+ * This rule and its test are exempt because they list the words. The oracle's scenarios are exempt because their names are the keys of
+ * Apache Kafka's recorded responses.
+ */
 const EXEMPT = /^(scripts\/tidy(-wording|\.test)\.ts$|tests\/compat\/oracle\/scenarios\/)/
 const LOG_CALL = /\b(logger|log)\??\.(debug|info|warn|error)$|\blogger\??\.?\[\w+\]$/i
 /** The NestJS transport writes to NestJS's logger. */
@@ -32,7 +35,7 @@ export function wordingFindings(units: readonly SourceUnit[]): Finding[] {
   ])
 }
 
-/** For source files and pages. */
+/** Reports discouraged words in a source file or a documentation page. */
 export function termFindings(path: string, text: string): Finding[] {
   return Object.entries(TERMS).flatMap(([pattern, terms]) =>
     Array.from(text.matchAll(new RegExp(`\\b(?:${pattern})\\b`, 'gi')), ({ 0: word, index }) => ({
@@ -44,7 +47,10 @@ export function termFindings(path: string, text: string): Finding[] {
   )
 }
 
-/** A call that passes its fields as a variable has received them from a caller, and is not checked. */
+/**
+ * Reports log calls without an `event` field. A call that passes its fields as a variable has received them from a caller, and is not
+ * checked.
+ */
 function eventFindings(unit: SourceUnit): Finding[] {
   return descendants(unit.source).flatMap((node) => {
     if (node.kind !== SyntaxKind.CallExpression) return []

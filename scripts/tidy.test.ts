@@ -29,7 +29,7 @@ function parse(files: Record<string, string>) {
   return parseProject(compiler, root)
 }
 
-/** The findings as `line rule`, without their text; paths too where there are several files. */
+/** Returns the findings as `line rule`, without their messages. With several files, the paths are included too. */
 function findingsOf(files: Record<string, string>): string[] {
   return tidyFindings(parse(files)).map(({ path, line, rule }) => `${path}:${line} ${rule}`)
 }
@@ -111,7 +111,7 @@ describe('layers', () => {
     assert.deepEqual(lines, ['1 layers', '2 layers', '3 layers', '4 layers', '5 layers'])
   })
 
-  test('an import cycle is reported once', () => {
+  test('reports an import cycle only once', () => {
     const files = {
       'packages/base/src/a.ts': "import { b } from './b.ts'\n",
       'packages/base/src/b.ts': "export { c } from './c.ts'\n",
@@ -120,7 +120,7 @@ describe('layers', () => {
     assert.deepEqual(findingsOf(files), ['packages/base/src/c.ts:1 cycle'])
   })
 
-  test('type imports and lazy imports also form cycles', () => {
+  test('detects cycles through type imports and lazy imports', () => {
     for (const back of [
       "import type { A } from './a.ts'",
       "export type { A } from './a.ts'",
@@ -217,7 +217,7 @@ describe('purity', () => {
 })
 
 describe('globals', () => {
-  test('the package uses none that Node 22 lacks', () => {
+  test('reports globals that Node 22 lacks in packaged code', () => {
     const text = 'function f(stack: DisposableStack) {}\nnew DisposableStack()\nnew AsyncDisposableStack()\n'
     assert.deepEqual(broken('packages/base/src/a.ts', text), ['2 globals'])
     assert.deepEqual(broken('packages/bench/src/a.ts', 'new DisposableStack()'), [])
@@ -254,7 +254,7 @@ describe('state', () => {
 })
 
 describe('any', () => {
-  test('is allowed only in codec.ts', () => {
+  test('the type any is allowed only in codec.ts', () => {
     const text = 'const a = (b: any) => b\nconst any = 1\ntype C = any[]\n// any\n'
     assert.deepEqual(broken('packages/protocol/src/a.ts', text), ['1 any', '3 any'])
     assert.deepEqual(broken('packages/protocol/src/codec.ts', text), [])
@@ -265,12 +265,12 @@ describe('sizes', () => {
   const lines = (count: number) => '//\n'.repeat(count)
   const calls = (count: number) => 'g()\n'.repeat(count)
 
-  test('a file of 1,000 lines passes, one of 1,001 fails', () => {
+  test('accepts a file of 1,000 lines and rejects a file of 1,001 lines', () => {
     assert.deepEqual(broken('packages/base/src/a.ts', lines(1000)), [])
     assert.deepEqual(broken('packages/base/src/a.ts', lines(1001)), ['1 size'])
   })
 
-  test('a function of 50 statements passes, one of 51 fails, of whatever kind', () => {
+  test('accepts a function of 50 statements and rejects one of 51, with any function syntax', () => {
     for (const kind of [
       'function f()',
       'const f = () =>',
@@ -284,12 +284,12 @@ describe('sizes', () => {
     }
   })
 
-  test('a test suite may be long, but its tests may not', () => {
+  test('exempts a test suite from the size limit, but not the tests in it', () => {
     const text = `describe('a', () => {\n${calls(80)}test('b', () => {\n${calls(51)}})\n})\n`
     assert.deepEqual(broken('packages/base/src/a.test.ts', text), ['82 size'])
   })
 
-  test('sizes above the goal are listed', () => {
+  test('lists files and functions that exceed the size goal', () => {
     const text = `${lines(290)}function f() {\n${calls(21)}}\n`
     const report = sizeReport(parse({ 'packages/base/src/a.ts': text }))
     assert.deepEqual(report.findings, [])
@@ -303,13 +303,13 @@ describe('sizes', () => {
 })
 
 describe('wording', () => {
-  test('a word that is never the right term is reported with its line, in comments and strings', () => {
+  test('reports a discouraged word with its line number, in comments and in strings', () => {
     const text = "// The log is opened anew.\nexport const a = 'A time-out'\n// It is deleted for good.\n"
     assert.deepEqual(broken('packages/base/src/a.ts', text), ['1 wording', '2 wording', '3 wording'])
     assert.deepEqual(broken('packages/base/src/a.ts', '// A renewal, for good reasons.\n'), [])
   })
 
-  test('a log line of the product needs an event', () => {
+  test('reports a log call in product code that has no event field', () => {
     const calls = [
       "logger.info('Started')",
       "this.#logger.warn('Failed', { error })",

@@ -6,12 +6,12 @@ function read(path: string): string {
   return readFileSync(new URL(`../${path}`, import.meta.url), 'utf8')
 }
 
-/** The code blocks of a page, without their comments, which are translated. */
+/** Returns the code blocks of a page without their comments, because comments are translated. */
 function codeOf(text: string): string[] {
   return [...text.matchAll(/^```\w+\n(.*?)^```$/gms)].map(([, code]) => code!.replaceAll(/ *(#|\/\/) .*$/gm, '').trim())
 }
 
-/** The targets of a page's links to other pages. A translation counts as its original. */
+/** Returns the targets of a page's links to other pages. A link to a translation is treated as a link to its original. */
 function linksOf(text: string): string[] {
   return [...text.matchAll(/\]\(([^#)][^)]*)\)/g)].map(([, link]) => link!.replace('.zh-CN', ''))
 }
