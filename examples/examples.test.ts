@@ -23,7 +23,7 @@ test('each service reads every change once, and the changes of a product in orde
   }
 })
 
-test('a burst waits in the log until the service has read it', async () => {
+test('a burst of records is buffered in the log until the service has consumed it', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0, settings: SETTINGS })
   const lines: string[] = []
   const print = (line: string): void => void lines.push(line)

@@ -14,9 +14,9 @@ import { withBroker } from './with-broker.ts'
 
 export interface PeakShavingOptions {
   readonly bootstrap: string
-  /** Changes per second, except in the burst. */
+  /** The number of changes per second outside the burst. */
   readonly rate: number
-  /** The length of the burst, and of the time before and after it. */
+  /** The duration of the burst, and of the phases before and after it, in seconds. */
   readonly seconds: number
   readonly print: (line: string) => void
 }

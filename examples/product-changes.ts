@@ -1,6 +1,6 @@
 /**
- * The data of the examples: the products of a shop change their state, and services read these changes from one topic. This file has
- * the topic, the changes, and their form as records.
+ * The data model of the examples: the products of a shop change their state, and services consume these changes from one topic. This file
+ * defines the topic, the changes, and their encoding as records.
  */
 
 import type { Client } from '@ottla/client'
@@ -13,11 +13,11 @@ const STATES = ['draft', 'listed', 'sold out', 'listed', 'withdrawn'] as const
 export interface ProductChange {
   readonly product: string
   readonly state: (typeof STATES)[number]
-  /** The number of this change of the product, from 0. */
+  /** The sequence number of this change within its product, starting at 0. */
   readonly change: number
 }
 
-/** The topic may exist from an earlier run. */
+/** Creates the topic, unless it exists from an earlier run. */
 export async function makeTopic(client: Client): Promise<void> {
   const topic = { name: TOPIC, partitions: PARTITIONS, replicationFactor: 1 }
   for (const { error } of await createTopics(client, [topic])) {
@@ -25,7 +25,7 @@ export async function makeTopic(client: Client): Promise<void> {
   }
 }
 
-/** The products change in turn. */
+/** Returns the change with this index. Changes are distributed round-robin over the products. */
 export function changeAt(index: number, products: number): ProductChange {
   const change = Math.floor(index / products)
   return { product: `product-${index % products}`, state: STATES[change % STATES.length]!, change }

@@ -20,7 +20,7 @@ const FIELDS = [
   { name: 'count', type: 'int' },
 ]
 const FIRST = { type: 'record', name: 'shop.Order', fields: FIELDS }
-/** With a default, the new schema can read what the old one has written. */
+/** The new field has a default, so the new schema can read records that were written with the old schema. */
 const SECOND = { ...FIRST, fields: [...FIELDS, { name: 'gift', type: 'boolean', default: false }] }
 
 export interface SchemasOptions {

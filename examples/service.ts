@@ -39,7 +39,7 @@ export class Service implements AsyncDisposable {
     return this.#options.group
   }
 
-  /** The number of records after the committed offsets of its group. */
+  /** Returns the number of records after the group's committed offsets. */
   async lag(): Promise<number> {
     const offsets = await listGroupOffsets(this.#client, this.#options.group)
     return offsets.reduce((sum, { lag }) => sum + Math.max(0, lag), 0)

@@ -10,5 +10,5 @@ export async function withBroker(
   await use(broker.bootstrap)
 }
 
-/** A new group starts at once. By default it waits three seconds for more members. */
+/** Lets a new group start immediately. By default, the coordinator waits three seconds for more members. */
 const QUICK_GROUPS = { 'group.initial.rebalance.delay.ms': '0' }

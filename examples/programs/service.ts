@@ -12,7 +12,7 @@ export class Orders {
     this.#reading = this.#read(consumer)
   }
 
-  /** Finishes the record in progress. */
+  /** Stops the service after the record in progress has been handled. */
   async end(): Promise<void> {
     this.#stop.abort()
     await this.#reading

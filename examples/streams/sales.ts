@@ -1,4 +1,7 @@
-/** Sales by country and minute: a lookup in a table, a window with final results, and topics for late and undecodable orders. */
+/**
+ * Sums sales by country and minute. The example shows a table lookup, a window that emits final results, and separate topics for late and
+ * undecodable orders.
+ */
 import { formats, TypedTopic } from '@ottla/client'
 import { count, StreamsApp, sum, tumbling } from '@ottla/streams'
 

@@ -1,4 +1,7 @@
-/** Reminders for unpaid orders: state and a timer for each order, and an asynchronous call to a payment service when it fires. */
+/**
+ * Sends reminders for unpaid orders. The example keeps state and a timer for each order, and calls a payment service asynchronously when
+ * the timer fires.
+ */
 import { formats, TypedTopic } from '@ottla/client'
 import { StreamsApp } from '@ottla/streams'
 

@@ -14,7 +14,8 @@ const USAGE = 'Usage: word-count.ts --brokers HOST:PORT --from TOPIC --to TOPIC 
 const WORD = /[\p{L}\p{M}\p{N}_]+/gu
 
 function wordCount(from: string, to: string): StreamsApp {
-  // Instances with the same id share the work. Counts of other topics are separate applications.
+  // Instances with the same application id share the work. The id includes the topic names, so counting other topics is a separate
+  // application.
   const app = new StreamsApp({ id: `word-count-${from}-${to}` })
   app
     .stream(new TypedTopic(from, { key: formats.bytes, value: formats.bytes }))

@@ -6,13 +6,10 @@ export function abortOf(options: { readonly signal?: AbortSignal }): { signal?: 
   return options.signal === undefined ? {} : { signal: options.signal }
 }
 
-/**
- * Settles as the promise does, or rejects with the signal's reason if that comes first. The work behind the promise
- * continues.
- */
+/** Settles like the promise, or rejects with the signal's reason if the signal aborts first. The underlying operation is not cancelled. */
 export async function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
   if (signal === undefined) return await promise
-  // The promise may reject after the caller has gone.
+  // The promise may reject after the caller has stopped waiting, which must not cause an unhandled rejection.
   promise.catch(() => {})
   signal.throwIfAborted()
   const aborted = deferred<never>()

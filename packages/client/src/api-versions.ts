@@ -14,11 +14,14 @@ const UNSUPPORTED_VERSION = errorCode('UNSUPPORTED_VERSION')
 /** The second attempt uses the version that the broker returned. There is no third attempt. */
 const ATTEMPTS_MAX = 2
 
-/** The caller on whose behalf a service of a broker connects. */
+/** The principal on whose behalf a broker-hosted service connects. */
 export interface Caller {
-  /** Signed by the broker that hosts the service (handlers/request/forwarded-principal.ts). */
+  /** The forwarded principal, signed by the broker that hosts the service (see handlers/request/forwarded-principal.ts). */
   readonly told: Buffer
-  /** Whether the broker must support forwarded principals. A broker that does not would give the caller this client's permissions. */
+  /**
+   * Whether the broker must support forwarded principals. A broker without that support would grant the caller the permissions of this
+   * client.
+   */
   readonly isRequired: boolean
 }
 

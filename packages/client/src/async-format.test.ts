@@ -8,7 +8,7 @@ import { settled } from './testing/fake-broker.ts'
 import { transactionFixture } from './testing/transaction-fixture.ts'
 import { type Sends, TypedTopic } from './typed-topic.ts'
 
-/** Waits for each value that begins with `?`, as for a schema that is not known yet. */
+/** A format that blocks on each value that begins with `?`, as if its schema were not cached yet. */
 class Slow implements AsyncFormat<string> {
   readonly isAsync = true
   readonly waiting: Deferred<string>[] = []
@@ -33,7 +33,7 @@ function slowTopic() {
   return { format, topic: new TypedTopic('t', { value: format }) }
 }
 
-test('a record whose schema is known does not overtake one whose schema is not', async () => {
+test('a record with a cached schema does not overtake an earlier record that waits for its schema', async () => {
   const { format, topic } = slowTopic()
   const sent: unknown[] = []
   const to = {
@@ -53,14 +53,14 @@ test('a record whose schema is known does not overtake one whose schema is not',
       [0, 1, 2, 3],
     ],
   )
-  // A record that cannot be encoded blocks no other one.
+  // A record that cannot be encoded does not block other records.
   const failed = topic.send(to, { value: '?' })
   const next = topic.send(to, { value: 'e' })
   format.waiting[2]!.reject(new Error('No schema'))
   await assert.rejects(failed, /No schema/)
   await next
   void topic.send(to, { value: 'f' })
-  // Nothing waits any more, so the record is taken at once.
+  // No earlier record is pending, so the producer accepts this record synchronously.
   assert.deepEqual(sent.slice(4), ['e', 'f'])
 })
 
@@ -77,7 +77,7 @@ test('a transaction waits for records that are still being encoded', async () =>
   assert.deepEqual(id.committed, ['a', 'b'])
 })
 
-test('a transaction fails with a record that cannot be encoded, and leaves none to the next one', async () => {
+test('a record that cannot be encoded fails its transaction, and no record leaks into the next transaction', async () => {
   const { format, topic } = slowTopic()
   const { time, producer, id } = await transactionFixture(2)
   for (const value of ['?', 'bad']) {

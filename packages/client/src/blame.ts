@@ -17,7 +17,8 @@ const OF_PROTOCOL: Partial<Record<ErrorName, Blame>> = {
   INVALID_RECORD: 'record',
   INVALID_TIMESTAMP: 'record',
   INVALID_TOPIC_EXCEPTION: 'record',
-  // The broker rejects the arguments of an admin call. If these were `environment` errors, a queue would retry them indefinitely.
+  // These errors mean that the broker rejected the arguments of an admin call. If they were classified as `environment`, a queue would
+  // retry them indefinitely.
   TOPIC_ALREADY_EXISTS: 'record',
   INVALID_PARTITIONS: 'record',
   INVALID_REPLICA_ASSIGNMENT: 'record',

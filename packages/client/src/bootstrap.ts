@@ -1,4 +1,4 @@
-/** Owns the text form of broker addresses: `host:port`, comma-separated, IPv6 in brackets. */
+/** Parses and formats lists of broker addresses: comma-separated `host:port`, with IPv6 hosts in brackets. */
 
 /** The string is not a valid list of broker addresses. */
 export class AddressError extends Error {
@@ -19,13 +19,13 @@ export const BOOTSTRAP_ADDRESSES_MAX = 1000
  * brokers print it, or with `PLAINTEXT://`, as in broker settings. Throws AddressError for anything else.
  */
 export function parseBootstrap(list: string): Address[] {
-  // Other libraries take an array.
+  // Other client libraries take an array, so JavaScript callers may pass one by mistake.
   if (typeof list !== 'string') throw new AddressError("The bootstrap list must be a string: 'HOST:PORT,HOST:PORT'")
   const texts = list.split(',').map((text) => text.trim())
   const addresses = texts.filter((text) => text.length > 0).map(parseAddress)
   if (addresses.length === 0) throw new AddressError(`"${list}" names no broker: give HOST:PORT[,HOST:PORT…]`)
   if (addresses.length > BOOTSTRAP_ADDRESSES_MAX)
-    throw new AddressError(`More than ${BOOTSTRAP_ADDRESSES_MAX} addresses`)
+    throw new AddressError(`The bootstrap list has more than ${BOOTSTRAP_ADDRESSES_MAX} addresses`)
   return addresses
 }
 

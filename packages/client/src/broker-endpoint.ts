@@ -1,4 +1,4 @@
-/** Owns the state of one address on one lane: its connection, the attempt to open one, and the failures so far. */
+/** Tracks one broker address on one lane: its connection, any pending connection attempt, and the number of failed attempts. */
 import { type Address, addressText } from './bootstrap.ts'
 import type { BrokerConnection } from './connection.ts'
 import { ConnectionClosedError } from './errors.ts'
@@ -10,7 +10,7 @@ import type { FrameMemory } from './frame-reader.ts'
  */
 export const SILENT_MS = 2_000
 
-/** There is at most one connection. `failures` counts the attempts to connect since the last success. */
+/** An endpoint has at most one connection. `failures` counts the failed connection attempts since the last success. */
 export class BrokerEndpoint {
   readonly address: Address
   /** Allocates the response buffers of this connection. If undefined, each response gets a new buffer. */

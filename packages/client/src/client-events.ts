@@ -25,7 +25,7 @@ export type ClientEventData =
   | { readonly type: 'connection-lost'; readonly broker: string; readonly error: Error; readonly requestCount: number }
   /** The client has exceeded its quota, and the broker throttles it for this long. */
   | { readonly type: 'throttled'; readonly broker: string; readonly throttleMs: number }
-  /** A batch was not stored and is retried. Emitted once for each batch. */
+  /** The broker did not store a batch, and the producer is retrying it. Emitted once per batch. */
   | {
       readonly type: 'send-retried'
       readonly topic: string
@@ -33,7 +33,7 @@ export type ClientEventData =
       readonly recordCount: number
       readonly error: Error
     }
-  /** Deprecated: use `send-retried`. Follows each such event, with the same fields. */
+  /** Deprecated: use `send-retried`. This event is emitted after each `send-retried` event, with the same fields. */
   | {
       readonly type: 'send-repeated'
       readonly topic: string

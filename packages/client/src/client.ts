@@ -33,7 +33,7 @@ export interface ClientOptions {
   readonly ssl?: boolean | SslOptions
   /** Authenticates with SASL. */
   readonly sasl?: SaslOptions | SaslTokenOptions
-  /** The caller on whose behalf a service of a broker connects. @internal */
+  /** The principal on whose behalf a broker-hosted service connects. @internal */
   readonly caller?: Caller
   /** The timeout for a response, in ms. Default: 30,000. */
   readonly requestTimeoutMs?: number
@@ -83,7 +83,7 @@ export async function openClient(options: ClientOptions = {}, abort: { signal?: 
   }
 }
 
-/** A producer, or a member of a group. */
+/** A producer or group member that uses this client. */
 export interface ClientPart extends AsyncDisposable {
   readonly bufferedBytes?: number
 }
@@ -114,7 +114,7 @@ export class Client {
       clientId,
       backoff: this.backoff,
       events: this.events,
-      // An error is reported when the metadata is next needed.
+      // A failed refresh is ignored here, because the error is reported when the metadata is next needed.
       onSilent: () => void this.metadata.refresh().catch(() => undefined),
       ...(sasl === undefined ? {} : { sasl }),
       ...(caller === undefined ? {} : { caller }),

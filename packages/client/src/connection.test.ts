@@ -69,7 +69,7 @@ test('matches pipelined requests to their responses, even when correlation ids w
   )
 })
 
-test('no more requests are in flight than inFlightMax, and one beyond waitingMax is rejected', async () => {
+test('limits in-flight requests to inFlightMax, and rejects a request if waitingMax requests are queued', async () => {
   const { time, broker, opened } = await fixture()
   broker.on(Metadata, () => null)
   const connection = await opened({ inFlightMax: 2, waitingMax: 1 })
@@ -132,7 +132,7 @@ test('a request timeout names the API and closes the connection', async () => {
   assert.equal(time.pendingTimers, 0)
 })
 
-test('a request without a response times out if it cannot be written', async () => {
+test('a request that expects no response times out if it cannot be written', async () => {
   const { time, network, broker, opened } = await fixture()
   broker.on(Produce, () => null)
   const connection = await opened({ inFlightMax: 1 })
@@ -174,7 +174,7 @@ test('times out after connectTimeoutMs if a broker accepts the connection but do
   await failure
 })
 
-test("a server that does not speak Kafka's protocol closes the connection with an error that says so", async () => {
+test("the connection fails with a descriptive error if the server does not speak the Kafka protocol", async () => {
   const { time, network, open } = await fixture()
   await network.join('web').listen({
     host: '',

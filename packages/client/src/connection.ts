@@ -57,7 +57,7 @@ export class BrokerConnection {
   readonly #resetsOnClose: boolean
   readonly #onThrottled: ((throttleMs: number) => void) | undefined
   readonly #sasl: SaslOptions | SaslTokenOptions | undefined
-  /** From this time on, the next request waits for re-authentication. */
+  /** The time after which the next request must wait for re-authentication. */
   #loginDueMs = Number.POSITIVE_INFINITY
   #isLoggingIn = false
   readonly #closed = deferred<Error>()
@@ -136,7 +136,7 @@ export class BrokerConnection {
     return this.#pending.inFlightCount
   }
 
-  /** How long requests have waited since the broker last showed that it is alive, in ms. 0 if no request waits. */
+  /** How long pending requests have waited since the broker last showed activity, in ms. 0 if no request is pending. */
   get silentMs(): number {
     return this.#pending.silentMs
   }
@@ -241,7 +241,7 @@ export class BrokerConnection {
   async #logIn(options: RequestOptions): Promise<void> {
     if (this.#sasl === undefined) return
     const { logIn } = await import('./sasl.ts')
-    // The session starts on the broker before the response arrives.
+    // The session lifetime is measured from the request, because the session starts on the broker before the response arrives.
     const beganMs = this.#clock.monotonicMs()
     const request: BrokerConnection['request'] = (api, value, own) =>
       this.request(api, value, { ...options, ...own, isLogin: true })
@@ -273,7 +273,7 @@ export class BrokerConnection {
     if (this.#closeReason === null) this.#pending.watch(pending.deadlineMs)
   }
 
-  /** If the value cannot be encoded, only this request fails: nothing of it was sent. */
+  /** Encodes and writes a request. If encoding fails, only this request fails, because none of its bytes have been sent. */
   #transmit(pending: Pending): void {
     const { api, version, value } = pending
     const correlationId = this.#correlationId
@@ -297,7 +297,7 @@ export class BrokerConnection {
     else this.#stream.write(parts, () => this.#taken(pending))
   }
 
-  /** This is also called after the connection was closed, when the request has already failed. */
+  /** Called when the socket has accepted the request. This may happen after the connection was closed and the request has failed. */
   #taken(pending: Pending): void {
     if (!this.#pending.taken(pending)) return
     pending.answer.resolve(undefined)
@@ -356,7 +356,7 @@ export class BrokerConnection {
   }
 
   #onStreamClosed(error: Error | null): void {
-    // A broker that requires authentication serves only ApiVersions before it.
+    // A broker that requires authentication closes the connection on the first unauthenticated request other than ApiVersions.
     const isFirst = this.#pending.next?.correlationId === this.#firstRequestId
     const hint = isFirst ? ' at the first request: does it require SASL authentication?' : ''
     const reason = error === null ? `the broker closed it${hint}` : error.message
@@ -364,7 +364,7 @@ export class BrokerConnection {
     this.#close(new ConnectionClosedError(`Connection to ${this.address} was lost: ${reason}`, options))
   }
 
-  /** Only the first reason is recorded. All pending requests fail with it. */
+  /** Closes the connection. Only the first reason is recorded, and all pending requests fail with it. */
   #close(reason: Error): void {
     if (this.#closeReason !== null) return
     this.#closeReason = reason
@@ -381,7 +381,7 @@ export class BrokerConnection {
   }
 }
 
-/** Throws the error, as an AuthenticationError if the TLS handshake failed because of a certificate. */
+/** Rethrows the error, converted to an AuthenticationError if the TLS handshake failed because of a certificate. */
 function refusal(error: unknown): never {
   if (error instanceof HandshakeError) throw new AuthenticationError(error.message, { cause: error })
   throw error

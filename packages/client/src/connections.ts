@@ -21,10 +21,12 @@ import { type Backoff, backoffMs, DEFAULT_BACKOFF } from './retry.ts'
 import type { SaslOptions, SaslTokenOptions } from './sasl.ts'
 
 /**
- * `main` is for requests that return immediately, `change` for cluster changes, which take longer, and `produce` for the Produce requests
- * of all non-transactional producers. Each reader has its own lane for its fetches. So does each group member, because a join waits for the
- * other members, which may belong to the same application. So does each transactional producer, because the first records of a transaction
- * wait for its coordinator.
+ * A lane is a separate connection to each broker for one kind of request. `main` carries requests that return immediately, `change` carries
+ * cluster changes, which take longer, and `produce` carries the Produce requests of all non-transactional producers.
+ *
+ * Each reader has its own lane for its fetches. Each group member has its own lane, because a JoinGroup waits for the other members, which
+ * may belong to the same application. Each transactional producer has its own lane, because the first records of a transaction wait for the
+ * transaction coordinator.
  */
 export type Lane = 'main' | 'change' | 'produce' | `reader ${number}` | `producer ${number}` | `member ${string}`
 
@@ -110,14 +112,14 @@ export class Connections {
     }
   }
 
-  /** The open connection, or null. Does not wait. */
+  /** Returns the open connection, or null if there is none. Does not wait. */
   ready(nodeId: number, lane: Lane): BrokerConnection | null {
     const broker = this.#brokers.get(nodeId)
     const connection = broker === undefined ? null : this.#endpoint(broker, lane).connection
     return connection === null || connection.isClosed ? null : connection
   }
 
-  /** Opens the connection if necessary. After a failure it first waits for the backoff. */
+  /** Returns a connection to the broker, opening it if necessary. After a failed attempt, waits for the backoff first. */
   async to(nodeId: number, lane: Lane, options: { signal?: AbortSignal } = {}): Promise<BrokerConnection> {
     const broker = this.#brokers.get(nodeId)
     if (broker === undefined)
@@ -197,7 +199,7 @@ export class Connections {
     await Promise.all(endpoints.map((endpoint) => endpoint.connection?.[Symbol.asyncDispose]()))
   }
 
-  /** Each address once, known brokers before bootstrap addresses. Both lists start at a random place. */
+  /** Returns the distinct addresses to try, known brokers before bootstrap addresses. Both lists start at a random position. */
   #candidates(): Address[] {
     const all = [...this.#rotated([...this.#brokers.values()]), ...this.#rotated(this.#options.bootstrap)]
     return [...new Map(all.map((address) => [addressText(address), address])).values()]
@@ -223,7 +225,7 @@ export class Connections {
   ): Promise<BrokerConnection> {
     if (endpoint.isOpen) return endpoint.connection!
     this.#disposing.signal.throwIfAborted()
-    // The caller may have closed its lane already, and would not close a new connection.
+    // The caller may already have closed its lane, in which case a new connection would leak.
     signal?.throwIfAborted()
     endpoint.opening ??= this.#connect(endpoint, connectTimeoutMs).finally(() => {
       endpoint.opening = null

@@ -36,10 +36,10 @@ interface LastingCall<A extends AnyApi> extends CoordinatorCall<A> {
   readonly retryForMs: number
 }
 
-/** From this version on the keys are a list. */
+/** The first version of FindCoordinator that takes a list of keys. */
 const LIST_VERSION_MIN = 4
 const KEY_TYPES = { group: 0, transaction: 1 } as const
-/** Version 0 only finds the coordinators of groups. */
+/** The first version with a key type. Version 0 can find only group coordinators. */
 const KEY_TYPE_VERSION_MIN = 1
 
 /** After these errors, the request may succeed once the coordinator is rediscovered. */
@@ -64,8 +64,8 @@ export class Coordinator {
   }
 
   /**
-   * Makes one attempt. Rejects with a retriable ProtocolError if the coordinator has moved or is not ready, with the
-   * error of FindCoordinator, or as a lost connection does. The caller checks for other errors in the response.
+   * Sends the request once. Rejects with a retriable ProtocolError if the coordinator has moved or is not ready, with the FindCoordinator
+   * error, or with a connection error. The caller checks the response for other errors.
    */
   async once<A extends AnyApi>(call: CoordinatorCall<A>): Promise<ResponseOf<A>> {
     const abort = abortOf(call)

@@ -14,7 +14,7 @@ import { ProtocolError } from '@ottla/protocol'
  */
 export type Blame = 'record' | 'transient' | 'environment' | 'fatal'
 
-/** The application misuses the client, regardless of the record. Applications see this error as a RangeError. */
+/** The application has used the client incorrectly, independently of any record. This error extends RangeError. */
 export class UsageError extends RangeError {
   readonly blame: Blame = 'fatal'
 }

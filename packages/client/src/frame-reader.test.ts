@@ -24,7 +24,7 @@ function readIn(chunks: Buffer[], bytesMax = 1000): Buffer[] {
   return frames
 }
 
-test('frames do not depend on chunk boundaries, and outlive the input buffer', () => {
+test('frames are parsed regardless of chunk boundaries, and stay valid after the input buffer is reused', () => {
   const bodies = fc.array(fc.uint8Array({ maxLength: 40 }), { maxLength: 6 })
   fc.assert(
     fc.property(bodies, fc.integer({ min: 1, max: 50 }), (arrays, step) => {
@@ -60,7 +60,7 @@ test("bytes read directly into a frame's buffer are not copied, whatever the chu
   )
 })
 
-test('a frame larger than what is reserved at once arrives whole', () => {
+test('a frame that exceeds the initial allocation is read completely', () => {
   const body = Buffer.alloc(20 * 1024 * 1024, 7)
   const stream = framed(body)
   const chunks = [stream.subarray(0, 3), stream.subarray(3, 9_000_000), stream.subarray(9_000_000)]
@@ -73,7 +73,7 @@ test('a frame of the maximum size is read, and a larger one is rejected before i
   assert.throws(() => readIn([Buffer.from([0xff, 0xff, 0xff, 0xff])]), FrameSizeError)
 })
 
-test('several frames can use the same memory, one after another', () => {
+test('consecutive frames can reuse the same buffer', () => {
   let memory = Buffer.alloc(0)
   const frames: string[] = []
   const reader = new FrameReader({
@@ -90,7 +90,7 @@ test('several frames can use the same memory, one after another', () => {
   assert.deepEqual(frames, bodies)
 })
 
-test('a frame that outgrows its memory keeps its first bytes', () => {
+test('a frame that outgrows its buffer keeps the bytes that were already read', () => {
   const lent: Buffer[] = []
   const body = Buffer.alloc(20 * 1024 * 1024, 'growing')
   const reader = new FrameReader({

@@ -49,7 +49,9 @@ export class FrameReader {
     return this.#frame.subarray(this.#have, this.#size)
   }
 
-  /** Takes the next bytes of the stream. The caller may reuse them afterwards, unless they are in `room`. Throws FrameSizeError. */
+  /**
+   * Consumes the next bytes of the stream. The caller may reuse them afterwards, unless they were read into `room`. Throws FrameSizeError.
+   */
   push(bytes: Buffer): void {
     if (this.#isInPlace(bytes)) return this.#advance(bytes.length)
     let at = 0

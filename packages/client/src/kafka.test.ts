@@ -20,7 +20,7 @@ async function fixture(options: Partial<KafkaOptions> = {}) {
   return { ...cluster, kafka: new Kafka({ brokers: ['broker:9092'], ports: cluster.ports, ...options }) }
 }
 
-test('everything created from one Kafka shares a client, which the first call opens', async () => {
+test('all objects created from one Kafka instance share a client, which is opened on first use', async () => {
   const { time, kafka, broker } = await fixture()
   assert.equal(broker.asked.length, 0)
   const [producer, admin, client] = await settled(time, Promise.all([kafka.producer(), kafka.admin(), kafka.client()]))
@@ -31,7 +31,7 @@ test('everything created from one Kafka shares a client, which the first call op
     topics.map(({ name }) => name),
     ['t'],
   )
-  // The types are those of the functions, without the client.
+  // The methods have the same types as the standalone functions, without the client parameter.
   const create: (topics: readonly NewTopic[]) => Promise<{ error: unknown }[]> = admin.createTopics
   assert.equal(typeof create, 'function')
 })
@@ -75,7 +75,7 @@ test('closing ends consumers before producers, so that the last handler can stil
   assert.equal(it.committed.get(0), values.length)
 })
 
-test('closing ends an attempt to connect', async () => {
+test('closing aborts a pending connection attempt', async () => {
   const { time, ports } = await fakeCluster()
   const kafka = new Kafka({ brokers: 'late:9092', ports, waitForBrokersMs: 60_000 })
   const failed = assert.rejects(kafka.producer(), DisposedError)
@@ -85,13 +85,13 @@ test('closing ends an attempt to connect', async () => {
   assert.equal(time.pendingTimers, 0)
 })
 
-/** A broker with a name of its own that begins to listen now. */
+/** Starts a broker that has its own host name and begins to listen only now. */
 async function startLate(network: MemoryNetwork): Promise<void> {
   const broker = await FakeBroker.start(network.join('late'), 9092)
   broker.on(Metadata, () => metadataAnswer({ names: ['t'], partitions: 1 }))
 }
 
-test('a Kafka that was never used closes, and one that could not connect retries', async () => {
+test('an unused Kafka instance can be closed, and an instance that failed to connect retries on the next call', async () => {
   const { time, network, ports } = await fakeCluster()
   const kafka = new Kafka({ brokers: 'late:9092', ports })
   await settled(time, new Kafka({ brokers: 'late:9092', ports }).close())
@@ -101,7 +101,7 @@ test('a Kafka that was never used closes, and one that could not connect retries
   await settled(time, kafka.close())
 })
 
-test('the brokers option is required, under that name', () => {
+test('the brokers option is required, and other names for it are rejected', () => {
   assert.throws(
     () => new Kafka({ bootstrap: 'a:1' } as unknown as KafkaOptions),
     /name the brokers with brokers: \['HOST:PORT'/,
@@ -110,7 +110,7 @@ test('the brokers option is required, under that name', () => {
   assert.throws(() => new Kafka({ brokers: [] }), /addresses of some brokers/)
 })
 
-test('a client waits for brokers that are starting, if it is asked to', async () => {
+test('a client can be configured to wait for brokers that are still starting', async () => {
   const { time, network, ports } = await fakeCluster()
   const open = (waitForBrokersMs: number) => openClient({ bootstrap: 'late:9092', ports, waitForBrokersMs })
   await assert.rejects(settled(time, open(0)), BrokersUnreachableError)

@@ -88,7 +88,7 @@ export class Kafka {
    * with TypeError for unknown options, and with TlsSettingsError.
    */
   async registry(options: Partial<SchemaRegistryOptions> = {}): Promise<SchemaRegistry> {
-    // Applications without schemas do not load this code.
+    // The module is imported lazily, so that applications without schemas do not load it.
     const { SchemaRegistry } = await import('./registry/schema-registry.ts')
     const { builtInAddress } = await import('./registry/built-in-address.ts')
     const { tlsOf } = await import('./ssl.ts')
@@ -136,7 +136,10 @@ export class Kafka {
     await this.close()
   }
 
-  /** Once open, the parts stay available during `close`: the handlers that it waits for may add jobs to any queue. */
+  /**
+   * Opens the resources that queues share. They stay available during `close`, because the handlers that `close` waits for may add jobs to
+   * any queue.
+   */
   async #openQueueParts(): Promise<QueueParts> {
     const client = this.#queueParts?.client ?? (await this.client())
     this.#queueParts ??= { client, producer: new Producer(client, { autoCreateTopics: false }) }

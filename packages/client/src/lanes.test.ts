@@ -41,7 +41,7 @@ test('records are acknowledged while the first records of a transaction wait for
   await settled(time, new Producer(client).send('t', { partition: 0, value: 'y' }), 100)
 })
 
-test('the main lane, which carries commits and heartbeats, is served while a Produce waits for replicas', async () => {
+test('commits and heartbeats on the main lane are not blocked by a Produce that waits for replicas', async () => {
   const { time, broker, open } = await fakeCluster()
   broker.on(Produce, () => Promise.withResolvers<null>().promise)
   const client = await open()
@@ -66,7 +66,7 @@ for (const version of [1, 2] as const) {
   })
 }
 
-test('a change of the cluster goes to a broker with an open connection', async () => {
+test('an admin request that changes the cluster is sent to a broker with an open connection', async () => {
   const { time, network, broker, ports } = await fakeCluster()
   const second = await FakeBroker.start(network.join('second'), 9092)
   const brokers = ['broker', 'second'].map((host, i) => ({ nodeId: i + 1, host, port: 9092 }))
@@ -81,7 +81,7 @@ test('a change of the cluster goes to a broker with an open connection', async (
   assert.deepEqual([broker.count(CreateTopics), second.count(CreateTopics)], [0, 10])
 })
 
-test('a slow cluster change is awaited, even if the broker advertises another name than the bootstrap address', async () => {
+test('waits for a slow admin request, even if the advertised name differs from the bootstrap address', async () => {
   const { time, network, broker: service, open } = await fakeCluster()
   const listed = await FakeBroker.start(network.join('listed'), 9092)
   const brokers = [{ nodeId: 1, host: 'listed', port: 9092 }]
@@ -111,7 +111,7 @@ test('a lane that is closed while connecting leaks no connection', async () => {
   assert.equal(network.openEnds, before)
 })
 
-test('a closed producer stays a part of its client until its abort has ended, so that closing the client waits for it', async () => {
+test('closing a client waits until a closed producer has finished aborting its transaction', async () => {
   const { time, broker, client, producer } = await transactionFixture(2)
   for (const api of [Produce, EndTxn]) broker.on(api, () => Promise.withResolvers<null>().promise)
   producer.transaction((tx) => tx.send('t', { partition: 0, value: 'x' })).catch(() => {})

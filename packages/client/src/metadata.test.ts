@@ -78,7 +78,7 @@ test("a topic's metadata request is retried if the broker closes the connection"
   await assert.rejects(settled(time, client.metadata.refresh(), 1000), /was lost/)
 })
 
-/** A client that has used `t`, which is deleted then. */
+/** Creates a client that has used the topic `t`, and then deletes the topic. */
 async function withGoneTopic() {
   const { time, broker, open } = await fakeCluster()
   const client = await open()
@@ -87,7 +87,7 @@ async function withGoneTopic() {
   broker.on(Metadata, ({ topics }) => {
     return metadataAnswer({ names: topics!.map(({ name }) => name ?? ''), partitions: 0, error })
   })
-  /** The topics that the client asks for when it refreshes what it knows. */
+  /** Returns the topics that the client requests when it refreshes its metadata. */
   const refreshed = async () => {
     await settled(time, client.metadata.refresh(), 1000)
     const { value } = broker.asked.findLast(({ name }) => name === 'Metadata')!
@@ -109,7 +109,7 @@ test('a deleted topic is evicted once it is no longer used', async () => {
   assert.deepEqual(await refreshed(), [])
 })
 
-test('a reader that continues after a long time learns that its topic is gone', async () => {
+test('a reader that resumes after a long pause detects that its topic was deleted', async () => {
   const { time, client, refreshed } = await withGoneTopic()
   const fetcher = new Fetcher(client)
   fetcher.add([new PartitionPosition({ topic: 't', partition: 0, offset: 0, untilOffset: Infinity })])
@@ -137,7 +137,7 @@ test('reconnects to lost brokers, no more often than the backoff allows', async 
   assert.ok(broker.count(ApiVersions) >= 1)
 })
 
-test('two queries for one partition go into two requests, as brokers demand', async () => {
+test('two queries for the same partition are sent in separate requests, as brokers require', async () => {
   const { time, broker, open } = await fakeCluster()
   broker.on(ListOffsets, ({ topics }) => ({
     topics: topics.map(({ name, partitions }) => ({
@@ -157,7 +157,7 @@ test('two queries for one partition go into two requests, as brokers demand', as
   )
 })
 
-test('a nonexistent partition is rejected with its number', async () => {
+test('a nonexistent partition is rejected with an error that includes the partition number', async () => {
   const { time, open } = await fakeCluster()
   const client = await open()
   const asking = listOffsets(client, [{ topic: 't', partition: 3, at: 'end' }])

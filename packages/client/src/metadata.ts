@@ -72,7 +72,7 @@ const DOUBT_MS_MAX = 60_000
  * would go to it again. The margin covers the time to connect, and timers that fire early.
  */
 const PATIENCE_MS = SILENT_MS + 500
-/** How many topics one client can use. */
+/** The maximum number of topics that one client can use. */
 const TOPICS_MAX = 100_000
 /** A nonexistent topic is evicted if it has not been used for this long, in ms. Like Kafka's metadata.max.idle.ms. */
 const GONE_MS_MAX = 300_000
@@ -133,7 +133,7 @@ export class Metadata {
     return known
   }
 
-  /** The leader, if it is known and in the cluster, without a request. */
+  /** Returns the cached leader of the partition if that broker is in the cluster. Sends no request. */
   leader(topic: string, partition: number): PartitionMetadata | undefined {
     const known = this.topic(topic)?.partitions[partition]
     return known === undefined || known.leaderId < 0 || !this.#connections.brokers.has(known.leaderId)
@@ -226,7 +226,9 @@ export class Metadata {
     }
   }
 
-  /** Without this, an application that uses many topics for a short time would reach TOPICS_MAX. */
+  /**
+   * Evicts nonexistent topics that are no longer used. Otherwise an application that uses many short-lived topics would reach TOPICS_MAX.
+   */
   #forgetGone(): void {
     const nowMs = this.#clock.monotonicMs()
     for (const [name, askedMs] of this.#goneMs) {
@@ -237,8 +239,8 @@ export class Metadata {
   }
 
   /**
-   * If a broker is unresponsive or closes the connection, the next broker is tried. The last one gets the full request timeout. A closed
-   * connection may also mean that the broker has restarted, so it may respond on a new connection.
+   * Requests metadata, and tries the next broker if a broker is unresponsive or closes the connection. The last attempt gets the full
+   * request timeout. A broker that closed the connection may only have restarted, and may respond on a new connection.
    */
   async #ask(names: readonly string[], options: Question): Promise<MetadataResponse> {
     for (let left = this.#connections.brokers.size; ; left--) {
@@ -271,7 +273,7 @@ export class Metadata {
     const connecting = nodeId === undefined ? this.#connections.any(abort) : this.#connections.to(nodeId, 'main', abort)
     const connection = await connecting
     const request = { topics: names.map((name) => ({ name })), allowAutoTopicCreation: autoCreate }
-    // In version 0 an empty list means all topics. Before version 4 a request cannot prevent that a topic is created.
+    // In version 0, an empty list means all topics. Before version 4, a request cannot disable topic auto-creation.
     const versionMin = names.length === 0 ? 1 : 0
     return await connection.request(MetadataApi, request, { versionMin, ...abort })
   }
@@ -315,7 +317,7 @@ export class Metadata {
     })
   }
 
-  /** Whether the new topic id has been reported for long enough, for a client that can reach only some of the brokers. */
+  /** Whether the new topic id has been reported for long enough to be accepted by a client that can reach only some of the brokers. */
   #isSaidForLong(name: string, topicId: string): boolean {
     const nowMs = this.#clock.monotonicMs()
     const doubt = this.#doubts.get(name)
@@ -337,7 +339,7 @@ export class Metadata {
   }
 }
 
-/** An error that names the topic and says what to do. */
+/** Returns an error that names the topic and suggests a remedy. */
 export function topicError(name: string, error: ErrorName): ProtocolError {
   if (error !== 'UNKNOWN_TOPIC_OR_PARTITION') return new ProtocolError(error, `Cannot use topic "${name}": ${error}`)
   return new ProtocolError(error, `Topic "${name}" does not exist: create it, or check its name`)
@@ -363,7 +365,7 @@ function newerOf(known: readonly PartitionMetadata[], next: readonly PartitionMe
   return next.map((row, index) => {
     const before = known[index]
     if (before === undefined || row.leaderEpoch < 0 || row.leaderEpoch >= before.leaderEpoch) return row
-    assert(before.partition === row.partition, 'Partitions are in order')
+    assert(before.partition === row.partition, 'Partitions must be sorted by partition number')
     return before
   })
 }

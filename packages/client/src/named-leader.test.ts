@@ -13,8 +13,8 @@ import { FakeBroker, FakeLog, fakeCluster, metadataAnswer, settled, TOPIC_ID } f
 const NEXT = { nodeId: 2, host: 'next', port: 9092 }
 
 /**
- * The metadata says that broker 1 leads, but broker 2 does, and only broker 1's errors reveal that. Requests are logged as `<broker>
- * <api>`.
+ * The metadata names broker 1 as the leader, but broker 2 is the leader, which only broker 1's error responses reveal. Requests are logged
+ * as `<broker> <api>`.
  */
 async function fixture(hint: { leaderId: number; leaderEpoch: number } = { leaderId: 2, leaderEpoch: 1 }) {
   const cluster = await fakeCluster()
@@ -22,7 +22,7 @@ async function fixture(hint: { leaderId: number; leaderEpoch: number } = { leade
   const [log, asked] = [new FakeLog(), [] as string[]]
   const state = { error: 'NOT_LEADER_OR_FOLLOWER' as 'NOT_LEADER_OR_FOLLOWER' | 'FENCED_LEADER_EPOCH', hint }
   const refusal = () => ({ errorCode: errorCode(state.error), currentLeader: state.hint })
-  // Like a lagging broker, it returns metadata that is older than the hint.
+  // The broker returns metadata that is older than the leader hint, as a lagging broker would.
   cluster.broker.on(Metadata, () => metadataAnswer({ names: ['t'], partitions: 1 }))
   const on = (broker: FakeBroker, id: number): void => {
     const nodeEndpoints = [NEXT]
@@ -67,7 +67,7 @@ test('a producer retries immediately at the leader from a leader hint', async ()
   assert.deepEqual(w.asked, ['1 Produce', '2 Produce'])
 })
 
-test('several batches that were rejected at one time all go to the leader at once, in order', async () => {
+test('batches that were rejected together are all resent to the new leader immediately and in order', async () => {
   const w = await fixture()
   const producer = new Producer(w.client, { batchBytesMax: 100, lingerMs: 1 })
   const sends = Array.from({ length: 4 }, (_, i) => producer.send('t', { value: `${i}`.repeat(60) }))
@@ -78,7 +78,7 @@ test('several batches that were rejected at one time all go to the leader at onc
   )
 })
 
-test('a consumer fetches immediately from the leader in a leader hint, with either error', async () => {
+test('a consumer fetches immediately from the hinted leader, for both errors that carry a leader hint', async () => {
   for (const error of ['NOT_LEADER_OR_FOLLOWER', 'FENCED_LEADER_EPOCH'] as const) {
     const w = await fixture()
     w.state.error = error
@@ -89,7 +89,7 @@ test('a consumer fetches immediately from the leader in a leader hint, with eith
   }
 })
 
-test('a hint that is not newer, or names no leader, causes no endless requests', async () => {
+test('a leader hint that is stale or names no leader does not cause an endless request loop', async () => {
   for (const hint of [
     { leaderId: 1, leaderEpoch: 0 },
     { leaderId: 2, leaderEpoch: -1 },

@@ -10,7 +10,7 @@ import { deleteRecords } from './admin/records.ts'
 import { listOffsets } from './offsets.ts'
 import { FakeBroker, fakeCluster, metadataAnswer, settled } from './testing/fake-broker.ts'
 
-/** A client that knows `t` with one partition, led by the first broker; the topic has grown to two since. */
+/** Creates a client that has cached `t` with one partition, led by the first broker. The topic now has two partitions. */
 async function grownTopic() {
   const { time, broker, open } = await fakeCluster()
   broker.on(ListOffsets, ({ topics }) => ({
@@ -25,7 +25,7 @@ async function grownTopic() {
   return { time, client }
 }
 
-test('offsets of a partition that was added to a known topic are found', async () => {
+test('finds the offsets of a partition that was added after the topic\'s metadata was cached', async () => {
   const { time, client } = await grownTopic()
   const [found] = await settled(time, listOffsets(client, [{ topic: 't', partition: 1, at: 'end' }]), 1000)
   assert.equal(found?.offset, 5)
@@ -33,7 +33,7 @@ test('offsets of a partition that was added to a known topic are found', async (
   await assert.rejects(missing, /has no partition 2: it has 2/)
 })
 
-test("a group's lag includes a partition that was added to a known topic", async () => {
+test("a group's lag includes a partition that was added after the topic's metadata was cached", async () => {
   const { time, client } = await grownTopic()
   const ends = await settled(time, endOffsets(client, [{ topic: 't', partition: 1 }]), 1000)
   assert.deepEqual([...ends.values()], [5])

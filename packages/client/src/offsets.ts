@@ -1,6 +1,6 @@
 /**
- * Owns ListOffsets: it finds the first and the last offset of partitions, and the first record at or after a time. It
- * sends one request to each leader, and follows leaders that move.
+ * Sends ListOffsets requests to find the start and end offsets of partitions, or the first record at or after a timestamp. It sends one
+ * request to each leader, and follows leader changes.
  */
 
 import { getOrInsert } from '@ottla/base'
@@ -77,7 +77,7 @@ export async function listOffsets(
   return queries.map((query) => answers.get(query)!)
 }
 
-/** A request can name a partition only once. A second query for it waits for the next round. */
+/** Splits the queries into rounds, because a request can contain each partition only once. */
 function roundsOf(queries: readonly OffsetQuery[]): OffsetQuery[][] {
   const rounds: OffsetQuery[][] = []
   const counts = new Map<string, number>()
@@ -241,11 +241,14 @@ function requestOf(client: Client, queries: readonly OffsetQuery[], options: Off
     topic.partitions.push({ partitionIndex, currentLeaderEpoch, timestamp: timestampOf(at) })
   }
   const isolationLevel = options.isolation === 'read_committed' ? 1 : 0
-  // Version 1 has no isolation level. Brokers without version 2 have no transactions.
+  // Version 1 has no isolation level, which is harmless because brokers without version 2 do not support transactions.
   return { replicaId: -1, isolationLevel, topics: [...topics.values()] }
 }
 
-/** No record is older than the Unix epoch, and negative timestamps are special: −1 would mean the end offset. */
+/**
+ * Returns the timestamp to send. A negative timestamp is raised to 0, because no record is older than the Unix epoch and negative values
+ * are special: −1 would mean the end offset.
+ */
 function timestampOf(at: OffsetSpec): number {
   return typeof at === 'string' ? NAMED[at].timestamp : Math.max(0, at.timestampMs)
 }

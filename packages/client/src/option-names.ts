@@ -113,7 +113,7 @@ const QUEUE_WORK = {
 }
 const QUEUE_RETRY_DEAD = { countMax: true, signal: true }
 
-/** The compiler checks in wrong-use.test.ts that these are the keys of the types of the options. */
+/** The valid option names. A type check in wrong-use.test.ts verifies that they match the keys of the option types. */
 export const OPTION_NAMES = {
   Kafka: KAFKA,
   openClient: CLIENT,
@@ -154,7 +154,7 @@ const HABITS: ReadonlyMap<string, string> = new Map([
   ['partitionsconsumedconcurrently', 'write concurrency'],
 ])
 
-/** A shorter prefix would match too many options. */
+/** The minimum length of a name that is matched as a prefix of an option. A shorter prefix would match too many options. */
 const BEGINNING_LENGTH_MIN = 3
 
 /**
@@ -182,13 +182,13 @@ function adviceFor(
   if (BROKERS.includes(plain) && of === 'openClient') return "name the brokers with bootstrap: 'HOST:PORT,HOST:PORT'"
   const habit = HABITS.get(plain)
   if (habit !== undefined) return habit
-  // A name without its unit differs by too many letters for `nearest`.
+  // Prefixes are matched separately, because a name that lacks its unit suffix differs by too many letters for `nearest`.
   const isBeginning = (of: string): boolean => plain.length >= BEGINNING_LENGTH_MIN && plainName(of).startsWith(plain)
   const meant = known.find(isBeginning) ?? nearest(name, known)
   return meant === null ? null : `did you mean "${meant}"?`
 }
 
-/** `linger.ms` and `lingerMs` are the same name. */
+/** Normalizes an option name, so that `linger.ms` and `lingerMs` compare as equal. */
 function plainName(name: string): string {
   return name.toLowerCase().replaceAll(/[^a-z]/g, '')
 }

@@ -18,7 +18,7 @@ export interface Pending {
   readonly isLogin: boolean
   readonly deadlineMs: number
   correlationId: number
-  /** The caller has aborted the request. The response is read and dropped. */
+  /** Whether the caller has aborted the request. Its response is still read, and then discarded. */
   isAbandoned: boolean
 }
 
@@ -41,8 +41,8 @@ export class PendingRequests {
   #timer: Timer | null = null
   #timerMs = 0
   /**
-   * When the broker last showed that it is alive: it sent bytes or, while no response is due, it read some. If no
-   * request was waiting, the time at which the first one was sent.
+   * When the broker last showed activity, by sending bytes or, while no response is due, by reading bytes. After an idle period, this is
+   * the time at which the first request was sent.
    */
   #heardMs = 0
   /** The broker throttles this client until this time (KIP-219). */
@@ -50,7 +50,7 @@ export class PendingRequests {
 
   constructor(options: PendingRequestsOptions) {
     this.#options = options
-    // One extra slot, so that authentication never waits.
+    // The queue has one extra slot, so that an authentication request never has to wait.
     this.#inFlight = new BoundedQueue({ lengthMax: options.inFlightMax + 1 })
     this.#waiting = new BoundedQueue({ lengthMax: options.waitingMax })
   }
@@ -74,17 +74,17 @@ export class PendingRequests {
     return this.#inFlight.peek()
   }
 
-  /** How long requests have waited since the broker last showed that it is alive, in ms. 0 if no request waits. */
+  /** How long pending requests have waited since the broker last showed activity, in ms. 0 if no request is pending. */
   get silentMs(): number {
     if (this.#underWayCount === 0) return 0
     const sinceMs = Math.max(this.#heardMs, this.#readsAgainMs)
     return Math.max(0, this.#nowMs - sinceMs - (this.next?.waitMs ?? 0))
   }
 
-  /** The request is being sent. */
+  /** Registers a request that is being sent. */
   send(pending: Pending): void {
     if (this.#underWayCount === 0) this.#heardMs = this.#nowMs
-    if (pending.expectsAnswer) assert(this.#inFlight.push(pending), 'A request is sent only below the in-flight limit')
+    if (pending.expectsAnswer) assert(this.#inFlight.push(pending), 'A request must not be sent above the in-flight limit')
     else this.#leaving.add(pending)
   }
 
@@ -96,7 +96,7 @@ export class PendingRequests {
     return true
   }
 
-  /** Returns the request whose response has come. */
+  /** Removes and returns the request whose response has arrived. */
   answered(): Pending | undefined {
     return this.#inFlight.shift()
   }
@@ -111,7 +111,7 @@ export class PendingRequests {
     return this.#waiting.shift()
   }
 
-  /** The broker has sent bytes. */
+  /** Records that bytes were received from the broker. */
   heard(): void {
     this.#heardMs = this.#nowMs
   }

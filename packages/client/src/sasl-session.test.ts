@@ -59,7 +59,7 @@ test('re-authenticates with the first request near the end of the session, and p
   assert.deepEqual(asked(), ['Metadata'])
 })
 
-test('also re-authenticates before a request that was queued until then', async () => {
+test('re-authenticates before sending a request that was queued until near the end of the session', async () => {
   const { time, state, connection, asked } = await loggedIn({ inFlightMax: 1 })
   const gate = deferred<void>()
   state.answers = gate.promise

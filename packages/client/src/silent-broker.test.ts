@@ -14,7 +14,7 @@ import type { ProducerOptions } from './producer/producer-options.ts'
 import { FakeBroker, FakeLog, fakeCluster, metadataAnswer, settled, TOPIC_ID } from './testing/fake-broker.ts'
 
 const REQUEST_MS = 30_000
-/** A check every second for brokers that have been unresponsive for two, plus the latency of what was in flight. */
+/** The client checks every second for brokers that have been unresponsive for two seconds. The latency of in-flight data is added. */
 const NOTICED_MS = 5_000
 
 /** Two brokers with one log, as if replicated. `state` is the cluster metadata that both report. */
@@ -54,13 +54,13 @@ function answerOf({ leaderId, listed }: { leaderId: number; listed: readonly num
 }
 
 for (const bootstrap of ['second:9092', 'broker:9092,second:9092', 'broker:9092']) {
-  test(`a batch at a stalled leader goes to the next leader once that is elected (bootstrap ${bootstrap})`, async () => {
+  test(`a batch sent to a stalled leader is resent to the newly elected leader (bootstrap ${bootstrap})`, async () => {
     const { time, first, log, state, producer } = await fixture(bootstrap)
     await settled(time, producer.send('t', { value: 'before' }))
     first.standStill()
     const sending = producer.send('t', { value: 'in flight' })
     await time.run(2 * NOTICED_MS)
-    assert.deepEqual(log.values, ['before', 'in flight'], 'it had taken the batch')
+    assert.deepEqual(log.values, ['before', 'in flight'], 'the stalled leader had stored the batch')
     Object.assign(state, { leaderId: 2, listed: [2] })
     await settled(time, sending, NOTICED_MS)
     await settled(time, producer.send('t', { value: 'after' }))
@@ -68,7 +68,7 @@ for (const bootstrap of ['second:9092', 'broker:9092,second:9092', 'broker:9092'
   })
 }
 
-test('a batch with acks 0 that its leader does not read goes to the next leader', async () => {
+test('with acks 0, a batch that the leader never reads is resent to the next leader', async () => {
   const { time, network, log, state, producer } = await fixture('second:9092', { acks: 0 })
   await settled(time, producer.send('t', { value: 'before' }))
   network.cut('client', 'broker')
@@ -80,7 +80,7 @@ test('a batch with acks 0 that its leader does not read goes to the next leader'
   assert.deepEqual(log.values, ['before', 'in flight'])
 })
 
-test('an unanswered connection attempt is aborted when its broker leaves the cluster', async () => {
+test('a pending connection attempt is aborted when its broker leaves the cluster', async () => {
   const { time, first, log, state, producer } = await fixture('second:9092')
   first.standStill()
   const sending = producer.send('t', { value: 'x' })

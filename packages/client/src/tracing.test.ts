@@ -4,7 +4,7 @@ import type { ConsumerRecord } from './consumer/fetched-batch.ts'
 import type { ProducerRecord } from './producer/producer-record.ts'
 import { type OpenTelemetryApi, Tracing } from './tracing.ts'
 
-/** Contexts are the ids of spans. The active one is that of the innermost function. */
+/** Each context is a span id. The active context is the one that the innermost function was called with. */
 function fakeApi() {
   const spans: Record<string, unknown>[] = []
   let active = 'none'
@@ -85,7 +85,7 @@ test('the trace context propagates from the send span to the process span', asyn
   ])
 })
 
-test('a failure is in the span, and reaches the application', async () => {
+test('a failure is recorded in the span, and is also propagated to the application', async () => {
   const { api, spans } = fakeApi()
   const sending = new Tracing(api).send(producer([]), 'orders', { value: 'bad' })
   await assert.rejects(sending, RangeError)

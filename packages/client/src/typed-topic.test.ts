@@ -10,7 +10,7 @@ interface Order {
   readonly count: number
 }
 
-/** Also accepts counts as strings, and returns numbers, like a transforming schema. */
+/** A schema that also accepts counts as strings and converts them to numbers, like a transforming schema. */
 const orderSchema: StandardSchema<{ book: string; count: number | string }, Order> = {
   '~standard': {
     version: 1,
@@ -25,14 +25,14 @@ const orderSchema: StandardSchema<{ book: string; count: number | string }, Orde
 
 const orders = new TypedTopic('orders', { value: formats.json(orderSchema) })
 
-/** What a consumer gets of a record that was sent. */
+/** Converts a sent record to the form in which a consumer receives it. */
 function received({ key = null, value, headers = [] }: ProducerRecord): ConsumerRecord {
   const bytes = (part: typeof key): Buffer | null => (part === null ? null : Buffer.from(part as string))
   const place = { topic: 'orders', partition: 0, offset: 7, timestampMs: 0 }
   return { ...place, key: bytes(key), value: bytes(value), headers: headers as ConsumerRecord['headers'] }
 }
 
-test('a value goes through a topic with its type, and a schema converts it', async () => {
+test('a value round-trips through a typed topic, and the schema transforms it', async () => {
   const sent: ProducerRecord[] = []
   const producer = {
     send: async (topic: string, record: ProducerRecord) => {
@@ -51,7 +51,7 @@ test('a value goes through a topic with its type, and a schema converts it', asy
   assert.equal(sent.length, 1)
 })
 
-test('a tombstone has no value to decode, and a record without a key no key', () => {
+test('decoding skips the value of a tombstone and the key of a keyless record', () => {
   const order = orders.decode(received(orders.encode({ value: null })))
   assert.deepEqual([order.error, order.key, order.value], [null, null, null])
 })
@@ -70,7 +70,7 @@ test("a decoding error includes the record's position and bytes", () => {
   }
 })
 
-test('formats reject what they cannot store', () => {
+test('formats reject values that they cannot encode', () => {
   assert.throws(() => formats.json().encode(undefined), /Cannot encode a value of type undefined as JSON/)
   const slow = { '~standard': { version: 1, vendor: 'test', validate: async (value: unknown) => ({ value }) } } as const
   assert.throws(() => formats.json(slow).encode({}), /use a synchronous schema/)

@@ -1,4 +1,4 @@
-/** The errors for JavaScript applications, and for option names of other libraries. */
+/** Tests the errors that untyped JavaScript applications get for invalid arguments, and for option names of other libraries. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { NetworkError } from '@ottla/base/network'
@@ -97,7 +97,7 @@ type NamesOfTypes = { [Of in keyof OptionTypes]: Record<keyof OptionTypes[Of], b
 OPTION_NAMES satisfies NamesOfTypes
 OPTION_NAMES as NamesOfTypes satisfies typeof OPTION_NAMES
 
-test('an object that older applications pass may have other fields, and one for Kafka may not', async () => {
+test('extra fields are allowed in option objects of the older API, but rejected in the options of Kafka', async () => {
   const { open } = await fakeCluster()
   checkOptions('sasl', { mechanism: 'PLAIN', username: 'ann', password: 'secret', ca: 'PEM', constructor: 1 })
   new Producer(await open(), { acks: 'all', tenant: 'a' } as object)
@@ -116,7 +116,7 @@ test('malformed headers are rejected with the expected form', async () => {
   }
 })
 
-test('a key or value that is neither text nor bytes is rejected with what to do, and nothing of its batch is stored', async () => {
+test('a key or value that is neither text nor bytes is rejected with a hint, and none of its batch is stored', async () => {
   const { time, open } = await fakeCluster()
   const producer = new Producer(await open())
   const rows: [record: object, told: RegExp][] = [
@@ -166,7 +166,7 @@ for (const [code, outcome, withinMs] of [
   })
 }
 
-test('an admin function that receives a kafkajs object, or a single name, shows its usage', async () => {
+test('an admin function that is passed a kafkajs object or a single name fails with a usage message', async () => {
   const { open } = await fakeCluster()
   const client = await open()
   const rows: [call: Promise<unknown>, told: RegExp][] = [

@@ -22,7 +22,7 @@ test('recomputes a failed result on the next request, however long the failure t
   assert.equal(await memory.shared('overview', async () => 'well'), 'well')
 })
 
-test('a result that was slow because of an unresponsive broker expires after a second, with its inputs', async () => {
+test('a result that was delayed by an unresponsive broker expires after a second, as do its inputs', async () => {
   const time = new FakeTime()
   const memory = new ClusterMemory(time)
   const topics = memory.shared('topics', async () => {
@@ -41,7 +41,7 @@ test('a result that was slow because of an unresponsive broker expires after a s
   for (const name of ['topics', 'overview']) assert.equal(await memory.shared(name, async () => 'new'), 'new')
 })
 
-test('a slow result expires after 30 seconds', async () => {
+test('a result that was slow to compute expires after 30 seconds', async () => {
   const time = new FakeTime()
   const memory = new ClusterMemory(time)
   const first = memory.shared('overview', async () => {
@@ -110,7 +110,7 @@ test('the rate of an idle topic is zero after ten seconds', () => {
   assert.equal(rate, 0)
 })
 
-test('the return of a partition’s leader is not counted as growth', () => {
+test('a partition whose leader becomes available again is not counted as growth', () => {
   const time = new FakeTime()
   const rates = new GrowthRates(time)
   const counts = [

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import * as fc from '@ottla/base/testing/fast-check.ts'
 import { fieldText, type JsonNode, readJson } from './json-text.ts'
 
-/** As JSON.stringify writes it, but with the text of each number. */
+/** Serializes like JSON.stringify, but writes the original text of each number. */
 function written(node: JsonNode): string {
   if (node.kind === 'object')
     return `{${node.fields.map(({ name, value }) => `${JSON.stringify(name)}:${written(value)}`).join(',')}}`
@@ -33,7 +33,7 @@ test('returns null for invalid JSON', () => {
   }
 })
 
-test('the tree of a truncated text contains its complete parts', () => {
+test('parsing a truncated text returns the parts that are complete', () => {
   const text = '{"a":{"b":[1,2,{"c":"long"}]},"d":1}'
   const at = (length: number) => written(readJson(text.slice(0, length), { isCut: true })!)
   assert.equal(at(text.length), text)
@@ -52,7 +52,7 @@ test('a field is found by its path', () => {
   assert.deepEqual([fieldText(dotted, 'customer.id'), fieldText(dotted, 'in.a.b.c')], ['17', '1'])
 })
 
-test('in a truncated text, fields after the truncation and a number at it are unknown', () => {
+test('in a truncated text, fields after the cut and a number that ends at the cut are reported as unknown', () => {
   const text = '{"total":12345,"list":[1,2,3],"status":"failed"}'
   const fields = (length: number) => {
     const node = readJson(text.slice(0, length), { isCut: true })

@@ -1,4 +1,4 @@
-/** The two forms of messages and options. */
+/** Tests the conversion of messages and options between the kafkajs format and Ottla's format. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { clientOptions, consumerOptions, producerOptions } from './kafkajs-options.ts'

@@ -1,4 +1,4 @@
-/** NestJS applications on the broker of this repository: on Ottla's client, and beside others on kafkajs. */
+/** Tests NestJS applications against this repository's broker, both with Ottla's client and together with applications that use kafkajs. */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { type KafkaContext, RpcException } from '@nestjs/microservices'
@@ -39,7 +39,7 @@ const PAIRS: readonly (readonly [server: Library, client: Library])[] = [
 ]
 
 for (const [server, client] of PAIRS) {
-  test(`a server on ${server} answers a client on ${client}: values, streams, errors, and events`, async () => {
+  test(`a ${server} server and a ${client} client exchange values, streams, errors and events`, async () => {
     const topic = (name: string): string => `${server}-${client}-${name}`
     const event = deferred<unknown>()
     const price = ({ book }: { book: string }): unknown => {
@@ -70,7 +70,7 @@ for (const [server, client] of PAIRS) {
   })
 }
 
-test('a message whose handler fails is redelivered, and goes to the topic for dead letters after the last attempt', async () => {
+test('a message whose handler fails is redelivered, and is dead-lettered after the last attempt', async () => {
   const seen: string[] = []
   const last = deferred<void>()
   const ottla = { attempts: 3, backoff: { firstMs: 1, maxMs: 2 }, deadLetters: 'failing-dlt' }
@@ -118,7 +118,7 @@ test('closing a server finishes and commits the current message, and the next se
   assert.equal(await second.promise, 'two')
 })
 
-test('closing a server does not wait for the next attempt at a message whose handler fails', async () => {
+test('closing a server does not wait for the next retry of a failed message', async () => {
   const failed = deferred<void>()
   const ottla = { backoff: { firstMs: 3_600_000, maxMs: 3_600_000 } }
   const { service } = await listening('ottla', options('hopeless', { ottla }), {
@@ -136,7 +136,7 @@ test('closing a server does not wait for the next attempt at a message whose han
   assert.equal(left?.lag, 1)
 })
 
-test('a handler commits, pauses and resumes by the consumer of its context, as with kafkajs', async () => {
+test('a handler can commit, pause and resume through the consumer in its context, as with kafkajs', async () => {
   const done = deferred<KafkaContext>()
   const run = { autoCommit: false }
   const { service } = await listening('ottla', options('by-hand', { run }), {

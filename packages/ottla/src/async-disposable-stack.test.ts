@@ -4,7 +4,7 @@ import { PlainAsyncDisposableStack } from './async-disposable-stack.ts'
 
 for (const [name, Stack] of Object.entries({ ours: PlainAsyncDisposableStack, "Node's": AsyncDisposableStack })) {
   describe(`AsyncDisposableStack, ${name}`, () => {
-    it('disposes once, in reverse order, one after the other', async () => {
+    it('disposes each resource once, sequentially and in reverse order', async () => {
       const done: string[] = []
       const stack = new Stack()
       stack.use({ [Symbol.dispose]: () => void done.push('first') })
@@ -46,7 +46,7 @@ for (const [name, Stack] of Object.entries({ ours: PlainAsyncDisposableStack, "N
       assert.deepEqual(done, ['first'])
     })
 
-    it('move gives its content to a new stack', async () => {
+    it('move transfers the resources to a new stack', async () => {
       const done: string[] = []
       const stack = new Stack()
       stack.defer(() => void done.push('held'))

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 
-/** A directory with an application that prints a word. Each run is a process of its own. */
+/** Creates a directory with an application that prints a word. Each run starts a separate process. */
 function installed(context: TestContext) {
   const directory = realpathSync(mkdtempSync(join(tmpdir(), 'ottla-code-cache-')))
   context.after(() => rmSync(directory, { recursive: true }))
@@ -21,7 +21,7 @@ function installed(context: TestContext) {
   return { run, write, cache, cacheFile: () => join(cache, readdirSync(cache)[0]!) }
 }
 
-test('the second run takes the cache of the first, but not for another source of the same length', (context) => {
+test('the second run reuses the code cache, unless the source has changed, even to one of the same length', (context) => {
   const { run, write, cacheFile } = installed(context)
   assert.equal(run(), 'one')
   const { ino } = statSync(cacheFile())
@@ -43,7 +43,7 @@ test('a cache that is damaged or empty is recreated', (context) => {
   }
 })
 
-test('an application runs where no cache can be written', (context) => {
+test('an application runs even if the cache cannot be written', (context) => {
   const { run, cache } = installed(context)
   writeFileSync(cache, 'a file is in the way')
   assert.equal(run(), 'one')

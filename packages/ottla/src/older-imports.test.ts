@@ -1,6 +1,6 @@
 /**
- * The modules that the first applications on Ottla import, before there was a package. The check of types fails if one of the names is not
- * there any more.
+ * Covers the modules that early applications imported before the `ottla` package existed. The type check fails if one of these exports is
+ * removed.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -34,7 +34,7 @@ export type Names = [
   Assignment,
 ]
 
-test('an application with the imports of the first documentation runs', async () => {
+test('an application that uses the import paths of the earliest documentation still runs', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0 })
   await using client = await openClient({ bootstrap: broker.bootstrap })
   const settings: ProducerOptions = { lingerMs: 1 }

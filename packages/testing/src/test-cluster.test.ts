@@ -23,7 +23,7 @@ async function values(cluster: TestCluster, topic = 'orders'): Promise<string[]>
   return (await cluster.records(topic)).map(({ value }) => String(value))
 }
 
-/** The values that a consumer has handled so far. It runs until its client closes. */
+/** Returns the values that a consumer has handled so far. The consumer runs until its client closes. */
 function handled(consumer: {
   forEach(handler: (record: Pick<ConsumerRecord, 'value'>) => void): Promise<void>
 }): string[] {
@@ -32,11 +32,11 @@ function handled(consumer: {
   return seen
 }
 
-test('each API has the key that the protocol gives it', () => {
+test('each API name maps to its API key in the Kafka protocol', () => {
   for (const [name, key] of Object.entries(API_KEYS)) assert.equal(everyApi.get(key)?.name, name)
 })
 
-test('a failed request is not executed, and only the selected requests fail', async () => {
+test('an injected failure affects only the selected requests, and those requests are not executed', async () => {
   await using cluster = await TestCluster.start({ topics })
   await using shop = clientOf(cluster)
   await using other = clientOf(cluster, 'other')
@@ -49,7 +49,7 @@ test('a failed request is not executed, and only the selected requests fail', as
   const retried = cluster.failRequests('Produce', { error: 'NOT_ENOUGH_REPLICAS', count: 3 })
   await producer.send('orders', { value: 'retried' })
   assert.equal(retried.hits, 3)
-  // The broker loads the code of this API with its first request.
+  // The broker loads the code of this API lazily, on the first request.
   cluster.failRequests('DeleteTopics', { error: 'POLICY_VIOLATION' })
   assert.equal((await (await shop.admin()).deleteTopics(['orders']))[0]!.error?.error, 'POLICY_VIOLATION')
   assert.deepEqual(await values(cluster), ['of the other', 'retried'])
@@ -72,7 +72,7 @@ test('after a dropped response an idempotent producer stores a record once, and 
   assert.deepEqual(await values(cluster), ['once', 'without a response', 'twice', 'twice'])
 })
 
-test('a delayed response comes after its request was executed, and a cut connection ends the wait', async () => {
+test('a delayed response arrives after its request was executed, and a dropped connection ends the delay', async () => {
   await using cluster = await TestCluster.start({ topics })
   await using kafka = clientOf(cluster)
   const producer = await kafka.producer()
@@ -91,7 +91,7 @@ test('a delayed response comes after its request was executed, and a cut connect
   assert.deepEqual(await values(cluster), ['slow', 'stuck'])
 })
 
-test('large records pass the proxy, and bytes of another protocol close the connection', async () => {
+test('the proxy forwards large records, and closes a connection that uses another protocol', async () => {
   await using cluster = await TestCluster.start({ topics })
   await using kafka = clientOf(cluster)
   const sent = Array.from({ length: 12 }, (_, index) => String(index % 10).repeat(900_000))
@@ -118,7 +118,7 @@ for (const protocol of ['classic', 'consumer'] as const) {
   })
 }
 
-test('a chain of groups catches up, whatever transaction markers follow', async () => {
+test('waiting for a chain of groups to catch up succeeds even if their topics end with transaction markers', async () => {
   await using cluster = await TestCluster.start({ topics: [{ name: 'orders', partitions: 3 }, { name: 'invoices' }] })
   await using kafka = clientOf(cluster)
   const producer = await kafka.producer({ transactionalId: 'billing' })
@@ -142,7 +142,7 @@ test('a chain of groups catches up, whatever transaction markers follow', async 
   assert.deepEqual(invoices, ['x', 'x'])
 })
 
-test('a cluster serves while a broker is stopped, and the broker comes back with its records', async () => {
+test('a cluster stays available while a broker is stopped, and the broker restarts with its records', async () => {
   await using cluster = await TestCluster.start({ brokers: 3, topics: [{ name: 'orders', partitions: 3 }] })
   await using kafka = clientOf(cluster)
   const [producer, admin] = [await kafka.producer(), await kafka.admin()]
@@ -151,7 +151,7 @@ test('a cluster serves while a broker is stopped, and the broker comes back with
     await producer.send('orders', { partition: id - 1, value: `without ${id}` })
     await cluster.startBroker(id)
   }
-  // The fetches of followers get no faults.
+  // Faults are not injected into follower fetches.
   const fault = cluster.failRequests('Fetch', { error: 'UNKNOWN_SERVER_ERROR', count: Number.POSITIVE_INFINITY })
   await cluster.advanceClock(24 * HOUR_MS)
   await producer.send('orders', { partition: 2, value: 'a day later' })
@@ -165,7 +165,7 @@ test('a cluster serves while a broker is stopped, and the broker comes back with
   assert.equal((await admin.describeTopics(['orders']))[0]!.partitions[0]!.isr.length, 3)
 })
 
-test('advancing the clock applies retention, and nothing else does', async () => {
+test('retention is applied only when the clock is advanced', async () => {
   await using cluster = await TestCluster.start({ topics: [{ name: 'orders', configs: { 'retention.ms': '60000' } }] })
   await using kafka = clientOf(cluster)
   await (await kafka.producer()).send('orders', { value: 'a' })
@@ -201,7 +201,7 @@ test('advancing the clock expires the session of a member without heartbeats', a
   fault.clear()
 })
 
-test('a new share group gets what is sent after its consumer was returned, although nothing reads yet', async () => {
+test('a new share group receives records sent after its consumer was created, even before it starts reading', async () => {
   await using cluster = await TestCluster.start({ topics })
   await using kafka = clientOf(cluster)
   const producer = await kafka.producer()
@@ -213,7 +213,7 @@ test('a new share group gets what is sent after its consumer was returned, altho
   assert.deepEqual(seen, ['after'])
 })
 
-test('a new share group also gets what is sent to a partition that cached metadata lacks', async () => {
+test('a new share group also receives records of a partition that is missing from the cached metadata', async () => {
   await using cluster = await TestCluster.start({ topics })
   await using kafka = clientOf(cluster)
   await using other = clientOf(cluster, 'other')
@@ -221,7 +221,7 @@ test('a new share group also gets what is sent to a partition that cached metada
   await (await other.admin()).createPartitions([{ name: 'orders', total: 2 }])
   const producer = await other.producer()
   await producer.send('orders', { partition: 1, value: 'before' })
-  // With a member that has never fetched, the next one gets its assignment with the first heartbeat.
+  // If the existing member has never fetched, the next member receives its assignment with its first heartbeat.
   const idle = ShareConsumer.join(await other.client(), { group: 'mails', topics: ['orders'] })
   while (idle.assignment.length < 2) await cluster.records('orders')
   cluster.delayResponses('Metadata', { delayMs: 300, clientId: 'shop', count: 1 })
@@ -251,7 +251,7 @@ test('advancing the clock delivers a delayed record to a share group', async () 
   assert.equal(seen.at(-1), 'later')
 })
 
-test('a reset leaves nothing of a test, and clients that stay connected work in the next one', async () => {
+test('a reset removes the state of a test, and clients that stay connected work in the next test', async () => {
   await using cluster = await TestCluster.start({ topics })
   await using kafka = clientOf(cluster)
   const [producer, admin] = [await kafka.producer(), await kafka.admin()]
@@ -281,7 +281,7 @@ test('a reset leaves nothing of a test, and clients that stay connected work in 
   assert.deepEqual([await values(cluster), seen], [['c'], ['a', 'b', 'c']])
 })
 
-test('a reset is not disturbed by a client that creates topics automatically', async () => {
+test('a reset succeeds even if a client auto-creates topics meanwhile', async () => {
   await using cluster = await TestCluster.start({ topics: [{ name: 'orders', partitions: 2 }] })
   const admin = new kafkajs.Kafka({ brokers: [cluster.bootstrap], logLevel: kafkajs.logLevel.NOTHING }).admin()
   await admin.connect()
@@ -293,7 +293,7 @@ test('a reset is not disturbed by a client that creates topics automatically', a
   await Promise.all([reset, ask()]).finally(() => admin.disconnect())
 })
 
-test('a group has not caught up with an offset beyond the end, as a consumer from before a reset commits it', async () => {
+test('a group is not considered caught up if a consumer from before a reset commits an offset beyond the end', async () => {
   await using cluster = await TestCluster.start({ topics })
   await using kafka = clientOf(cluster)
   await (await kafka.producer()).send('orders', { value: 'a' })
@@ -301,7 +301,7 @@ test('a group has not caught up with an offset beyond the end, as a consumer fro
   await assert.rejects(cluster.caughtUp('stale', { timeoutMs: 0 }), /offset 7 in "orders-0", beyond its end/)
 })
 
-test('a reset ends the delay of a response', async () => {
+test('a reset releases a delayed response', async () => {
   await using cluster = await TestCluster.start({ topics })
   await using kafka = clientOf(cluster)
   const fault = cluster.delayResponses('Produce', { delayMs: HOUR_MS })
@@ -312,7 +312,7 @@ test('a reset ends the delay of a response', async () => {
   assert.deepEqual(await values(cluster), [])
 })
 
-test('a group has not caught up with a record after an open transaction', async () => {
+test('a group is not considered caught up while an unread record follows an open transaction', async () => {
   await using cluster = await TestCluster.start({ topics })
   await using kafka = clientOf(cluster)
   const seen = handled(await kafka.consumer({ ...GROUP, isolation: 'read_committed' }))
@@ -327,7 +327,7 @@ test('a group has not caught up with a record after an open transaction', async 
 })
 
 for (const protocol of ['classic', 'consumer'] as const) {
-  test(`a group has not caught up with a topic that is not assigned yet, with the ${protocol} protocol`, async () => {
+  test(`a group is not considered caught up while a subscribed topic is unassigned (${protocol} protocol)`, async () => {
     await using cluster = await TestCluster.start({ topics })
     await using kafka = clientOf(cluster)
     const seen = handled(await kafka.consumer({ ...GROUP, protocol, topics: ['orders', 'refunds'] }))
@@ -338,7 +338,7 @@ for (const protocol of ['classic', 'consumer'] as const) {
   })
 }
 
-test('with one of two brokers, transactions work and a partition without a leader is named', async () => {
+test('with one of two brokers running, transactions work and the error names a leaderless partition', async () => {
   await using cluster = await TestCluster.start({
     brokers: 2,
     topics: [...topics, { name: 'solo', assignments: [[2]] }],
@@ -352,7 +352,7 @@ test('with one of two brokers, transactions work and a partition without a leade
   await assert.rejects(cluster.caughtUp('idle', { timeoutMs: 0 }), /Timed out.*"solo-0" has no leader/)
 })
 
-test('wrong use is rejected with advice', async () => {
+test('invalid use of the test cluster is rejected with an actionable message', async () => {
   await assert.rejects(TestCluster.start({ broker: 3 } as never), /did you mean "brokers"/)
   await assert.rejects(TestCluster.start({ settings: { listeners: 'SSL://:0' } }), /Cannot set "listeners"/)
   await assert.rejects(TestCluster.start({ topics: [{ name: 'a b' }] }), { error: 'INVALID_TOPIC_EXCEPTION' })

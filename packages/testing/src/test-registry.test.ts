@@ -29,7 +29,7 @@ test('kafka.registry() uses the registry of a test cluster, and fails over to a 
   })
 })
 
-test('injected faults do not affect the registry, and its schemas outlast a reset and a jump of the clock', async () => {
+test('injected faults do not affect the registry, and its schemas survive a reset and a clock jump', async () => {
   await using cluster = await TestCluster.start()
   await using kafka = new Kafka({ brokers: cluster.bootstrap })
   const registry = await kafka.registry()

@@ -1,4 +1,4 @@
-/** Owns access control lists: listing, adding and removing entries. */
+/** Lists, creates and deletes ACLs. */
 import {
   ACL_OPERATIONS,
   ACL_PATTERN_TYPES,
@@ -121,6 +121,6 @@ function aclOf(codes: AclCodes): Acl {
 
 function known<Name extends string>(table: { readonly [name in Name]: number }, code: number): Name {
   const name = nameOfCode(table, code)
-  if (name === undefined) throw new Error(`An ACL has a code that this client does not know: ${code}`)
+  if (name === undefined) throw new Error(`The broker returned an ACL with an unknown code: ${code}`)
   return name
 }

@@ -94,14 +94,14 @@ export async function ask<A extends AnyApi>(
   try {
     return await retryRequest(client, attempt, { timeoutMs, canRetry, ...abort })
   } catch (error) {
-    // A later error would suggest that nothing was changed.
+    // If the first attempt may have succeeded, its error is thrown, because a later error would suggest that nothing was changed.
     throw mayBeDone() && isRetriable(error) ? retryState!.lost : error
   }
 }
 
 /**
- * Like `ask`, for requests that only the controller can serve. ZooKeeper-based brokers do not forward them. If all error codes of the
- * response indicate this, nothing was changed, and the request is sent once to the controller itself.
+ * Like `ask`, but for requests that only the controller can serve. ZooKeeper-based brokers do not forward such requests. If every error
+ * code in the response says that the broker is not the controller, nothing was changed, and the request is resent once to the controller.
  */
 export async function askController<A extends AnyApi>(
   client: Client,

@@ -1,4 +1,4 @@
-/** Owns operations on a cluster as a whole: its brokers, and the content of their log directories. */
+/** Cluster-wide admin operations: describes and unregisters brokers, and describes their log directories. */
 
 import type { ProtocolError } from '@ottla/protocol'
 import { DescribeLogDirs } from '@ottla/protocol/apis/35-describe-log-dirs.ts'
@@ -10,7 +10,9 @@ import { type AdminOptions, ask, errorOf, errorUnlessDone, RetryState } from './
 
 export interface ClusterDescription {
   readonly clusterId: string | null
-  /** −1 if unknown. With KRaft this is any live broker, which forwards requests to the controller. */
+  /**
+   * The controller's node id, or −1 if unknown. With KRaft, this is an arbitrary live broker, which forwards requests to the controller.
+   */
   readonly controllerId: number
   /** Sorted by node id. */
   readonly brokers: readonly {
@@ -18,7 +20,7 @@ export interface ClusterDescription {
     readonly host: string
     readonly port: number
     readonly rack: string | null
-    /** Set if the broker is registered but fenced. Only with `includeFenced`. */
+    /** Set if the broker is registered but fenced. Fenced brokers are returned only with `includeFenced`. */
     readonly isFenced?: true
   }[]
 }

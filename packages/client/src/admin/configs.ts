@@ -22,7 +22,7 @@ const SOURCES = [
 ] as const
 const OPERATIONS = { set: 0, delete: 1, append: 2, subtract: 3 } as const
 
-/** The first version with the documentation of settings. */
+/** The first API version that returns the documentation of settings. */
 const DOCUMENTATION_VERSION_MIN = 3
 
 /** Where the value of a setting comes from. */
@@ -57,7 +57,7 @@ export interface ConfigDescription {
 export interface ConfigChange {
   readonly name: string
   readonly operation: keyof typeof OPERATIONS
-  /** Null for `delete`, which restores the default. */
+  /** The new value. Null for the `delete` operation, which restores the default. */
   readonly value: string | null
 }
 
@@ -69,7 +69,7 @@ interface DescribeOptions extends AdminOptions {
   readonly nodeId?: number
 }
 
-/** The settings of topics, brokers or groups, in the order of the resources. */
+/** Returns the settings of topics, brokers or groups, in the order of `resources`. */
 export async function describeConfigs(
   client: Client,
   resources: readonly ConfigResource[],
@@ -77,7 +77,7 @@ export async function describeConfigs(
 ): Promise<ConfigDescription[]> {
   checkList('describeConfigs', resources)
   const descriptions: ConfigDescription[] = []
-  // One request per resource, because a broker knows only its own settings.
+  // Each resource needs a separate request, because a broker knows only its own settings.
   for (const resource of resources) descriptions.push(await describeResource(client, resource, options))
   return descriptions
 }
@@ -112,7 +112,7 @@ export async function incrementalAlterConfigs(
   return outcomes
 }
 
-/** The names of all resources of this type that have settings. */
+/** Returns the names of all resources of this type that have settings. */
 export async function listConfigResources(
   client: Client,
   type: keyof typeof RESOURCE_TYPES,

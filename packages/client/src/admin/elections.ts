@@ -8,7 +8,7 @@ import { ADMIN_TIMEOUT_MS, type AdminOptions, askController, errorOf, errorUnles
 export interface ElectionOutcome {
   readonly topic: string
   readonly partition: number
-  /** Null if a leader was elected. ELECTION_NOT_NEEDED if the partition already had that leader. */
+  /** Null if a leader was elected. ELECTION_NOT_NEEDED if the replica to elect was already the leader. */
   readonly error: ProtocolError | null
   /** After an unclean election by Ottla, a description of each replica's log. Otherwise null. */
   readonly replicas: string | null

@@ -1,4 +1,4 @@
-/** Owns the feature levels of a cluster (KIP-584): reading, raising and lowering them. */
+/** Describes, upgrades and downgrades the feature levels of a cluster (KIP-584). */
 import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
 import { UpdateFeatures } from '@ottla/protocol/apis/57-update-features.ts'
 import { CLIENT_SOFTWARE_NAME, CLIENT_SOFTWARE_VERSION } from '../api-versions.ts'
@@ -14,7 +14,7 @@ export interface FeatureUpdate {
 }
 
 const UPGRADE_TYPES = { upgrade: 1, 'safe downgrade': 2, 'unsafe downgrade': 3 } as const
-/** The first version with downgrades. */
+/** The first API version that supports downgrades. */
 const DOWNGRADES_FROM = 1
 
 export interface FeatureLevel {
@@ -26,7 +26,7 @@ export interface FeatureLevel {
   readonly levelMax: number
 }
 
-/** The first version with features. */
+/** The first version of ApiVersions that returns features. */
 const TOLD_FROM = 3
 
 /** Returns the features known to the cluster or the responding broker, with their levels, sorted by name. */

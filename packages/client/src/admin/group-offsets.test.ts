@@ -11,8 +11,8 @@ import { alterGroupOffsets, listGroupOffsets, resetGroupOffsets } from './group-
 const END = 5
 
 /**
- * The topic `t` with two partitions. In partition 0 offset 2 is from time 1000, in partition 1 all records are older. A transaction
- * is about to change the group's offset 3 of partition 0.
+ * Creates the topic `t` with two partitions. In partition 0, offset 2 has timestamp 1000; in partition 1, all records are older. An open
+ * transaction is about to change the group's committed offset 3 of partition 0.
  */
 async function fixture() {
   const { broker, open, time } = await fakeCluster({ partitions: 2 })

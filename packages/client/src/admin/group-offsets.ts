@@ -27,8 +27,8 @@ export interface GroupOffset extends CommittedOffset {
   /** The end offset of the partition, or −1 if the partition does not exist or has no leader. */
   readonly endOffset: number
   /**
-   * The number of retained records between the two offsets, excluding those that a share group has completed. −1 if the end offset is
-   * unknown.
+   * The number of retained records between the committed offset and the end offset, excluding records that a share group has completed. −1
+   * if the end offset is unknown.
    */
   readonly lag: number
 }
@@ -43,8 +43,8 @@ export interface ResetOffset extends PartitionOutcome {
 }
 
 /**
- * Returns all committed offsets of a group with their lag, sorted by topic and partition. For a share group, returns the start offsets:
- * those of the first records that are not completed.
+ * Returns all committed offsets of a group with their lag, sorted by topic and partition. For a share group, returns the start offsets,
+ * which are the offsets of the first uncompleted records.
  */
 export async function listGroupOffsets(
   client: Client,
@@ -90,7 +90,7 @@ export async function endOffsets(
   }
   const isLed = ({ topic, partition }: GroupPartition): boolean =>
     client.metadata.leader(topic, partition) !== undefined
-  // The partition may be newer than the metadata, or may have a leader again.
+  // The cached metadata may be stale: the partition may have been created, or may have regained a leader, since the last refresh.
   if (!partitions.every(isLed)) await client.metadata.refresh(abortOf(options))
   const led = partitions.filter(isLed)
   const queries = led.map(({ topic, partition }) => ({ topic, partition, at: 'end' as const }))
@@ -114,7 +114,7 @@ export async function alterGroupOffsets(
   if (share) return await alterShareOffsets(coordinator, offsets, options)
   if (await hasShareSettings(client, coordinator, options)) {
     const altered = await alterShareOffsets(coordinator, offsets, options).catch((error: unknown) => {
-      // A group of another type has this id.
+      // This error means that the id belongs to a group of another type.
       if (error instanceof ProtocolError && error.error === 'GROUP_ID_NOT_FOUND') return null
       throw error
     })

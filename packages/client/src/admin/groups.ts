@@ -54,7 +54,7 @@ export interface GroupDescription {
   readonly members: readonly GroupMember[]
 }
 
-/** The first version with a list of members. */
+/** The first version of LeaveGroup that takes a list of members. */
 const LEAVE_VERSION_MIN = 3
 const NO_ASSIGNMENT = { assignment: [], assignmentError: null }
 
@@ -85,7 +85,7 @@ export async function listGroups(
     .sort((a, b) => (a.groupId < b.groupId ? -1 : 1))
 }
 
-/** The state and the members of groups, in the order of the ids. A group that does not exist has the error GROUP_ID_NOT_FOUND. */
+/** Returns the state and members of each group, in the order of the ids. A group that does not exist has the error GROUP_ID_NOT_FOUND. */
 export async function describeGroups(
   client: Client,
   groupIds: readonly string[],
@@ -239,7 +239,7 @@ async function describeClassic(coordinator: Coordinator, options: AdminOptions):
       groupInstanceId: member.groupInstanceId,
       clientId: member.clientId,
       host: member.clientHost,
-      // With other protocol types the assignment has another format.
+      // The assignment is decoded only for the `consumer` protocol type, because other protocol types use other formats.
       ...(row?.protocolType === 'consumer' ? readAssignment(member.memberAssignment) : NO_ASSIGNMENT),
     })),
   }
@@ -257,8 +257,8 @@ function readAssignment(bytes: Buffer): Pick<GroupMember, 'assignment' | 'assign
 type Described = ResponseOf<typeof StreamsGroupDescribe>['groups'][number]
 
 /**
- * Describes a streams group (KIP-1071) in the form of other groups: its tasks as the partitions that they read.
- * Returns null if the group is of another type, or if the broker does not support streams groups.
+ * Describes a streams group (KIP-1071) in the same form as other groups, by mapping its tasks to the partitions that they read. Returns
+ * null if the group is of another type, or if the broker does not support streams groups.
  */
 async function describeStreamsGroup(client: Client, coordinator: Coordinator, options: AdminOptions) {
   const groupId = coordinator.key

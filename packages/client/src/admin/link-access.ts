@@ -1,6 +1,6 @@
 /**
- * Checks what a link's user may describe and read in the source cluster. Kafka omits from its lists what a user may not describe, so a list
- * alone never proves that nothing is missing.
+ * Checks what the user of a cluster link may describe and read in the source cluster. Kafka omits from its listings the resources that a
+ * user may not describe, so a listing alone never proves that nothing is missing.
  */
 import { matchesWildcards } from '@ottla/base'
 import { errorName, ProtocolError } from '@ottla/protocol'
@@ -25,14 +25,17 @@ export interface SourceSurvey {
   readonly groups: readonly GroupListing[]
   /** Permissions that the user is known to lack. */
   readonly denied: readonly LinkDifference[]
-  /** Patterns that may match more than the source has listed. */
+  /** Patterns that may match resources which the source cluster has not listed. */
   readonly uncertain: readonly LinkDifference[]
 }
 
-/** `all`: the source has no authorizer. `listed`: the user may describe the cluster. `filtered`: it may not. */
+/**
+ * How complete the source's listings are. `all`: the source has no authorizer. `listed`: the user may describe the cluster. `filtered`: the
+ * user may not describe the cluster.
+ */
 type Visibility = 'all' | 'listed' | 'filtered'
 
-/** Replaces `*`, to probe a pattern that matches nothing visible. */
+/** The text that is substituted for `*` to probe the permissions for a pattern that matches no visible resource. */
 const PROBE = 'ottla-link-probe'
 /** The last version of Fetch that identifies topics by name. */
 export const FETCH_BY_NAME_MAX = 12
@@ -56,7 +59,7 @@ export async function surveySource(
   patterns: LinkPatterns,
   options: AdminOptions,
 ): Promise<SourceSurvey> {
-  // The permissions are read after the lists, so that one that is revoked in between cannot hide anything.
+  // The permissions are checked after the listings, so that a permission that is revoked in between cannot hide a resource.
   const [allTopics, allGroups] = await Promise.all([
     listTopics(source, options),
     patterns.groups.length === 0 ? [] : listGroups(source, options),
@@ -88,7 +91,10 @@ export async function surveySource(
   return { topics, groups, denied: denied.flat(), uncertain }
 }
 
-/** No broker lists the groups of a partition of `__consumer_offsets` that has no leader. */
+/**
+ * Reports that the group listing is incomplete if a partition of `__consumer_offsets` has no leader, because no broker lists the groups of
+ * that partition.
+ */
 function offlineGroups(topics: readonly TopicDescription[]): LinkDifference[] {
   const offline = topics.find(({ name }) => name === '__consumer_offsets')?.partitions.find(({ leader }) => leader < 0)
   if (offline === undefined) return []
@@ -115,7 +121,7 @@ async function storedTopics(source: Client, options: AdminOptions): Promise<stri
   return [...names].filter((name) => !/^__(consumer_offsets|transaction_state|share_group_state)$/.test(name))
 }
 
-/** A name for each pattern that matches nothing in a list that may be incomplete. */
+/** Returns a name to probe for each pattern that has no match in a possibly incomplete listing. */
 function probes(patterns: readonly string[], names: readonly string[], isComplete: boolean): string[] {
   if (isComplete) return []
   const unmatched = patterns.filter((pattern) => !names.some((name) => matchesWildcards(pattern, name)))
@@ -154,7 +160,7 @@ async function unreadableTopics(source: Client, topics: readonly TopicDescriptio
     .map(({ topic }) => missingPermission(`records:${topic}`, 'Read on this topic'))
 }
 
-/** As for topics, the request can go to any broker. */
+/** The request can go to any broker, because a broker checks ACLs first. */
 async function undescribedGroups(source: Client, groups: string[], options: AdminOptions): Promise<LinkDifference[]> {
   if (groups.length === 0) return []
   const response = await ask(source, { api: DescribeGroups, request: { groups }, reads: true }, options)

@@ -1,4 +1,4 @@
-/** Owns the request that compares a cluster with the source of one of its links. */
+/** Sends the request that compares a cluster with the source cluster of one of its links. */
 import { VerifyLink } from '@ottla/protocol/apis/10011-verify-link.ts'
 import { abortOf } from '../abort.ts'
 import type { Client } from '../client.ts'
@@ -29,20 +29,23 @@ export interface LinkComparison {
 export interface VerifyOptions extends AdminOptions {
   /** Default: all topics of the link. */
   readonly topics?: readonly string[] | undefined
-  /** Compare the checksum of every batch. Both clusters send all their records to a broker. */
+  /** Whether to compare the checksum of every batch. This transfers all records of both clusters to one broker. */
   readonly records?: boolean | undefined
 }
 
 /** The timeout of each request that the broker sends to either cluster. */
 const REQUEST_TIMEOUT_MS = 10_000
-/** A comparison of thousands of topics makes many requests. */
+/** The timeout is long because the broker sends many requests to compare thousands of topics. */
 const RESPONSE_TIMEOUT_MS = 300_000
 
-/** `timeoutMs` bounds each request of the broker. Rejects with UnsupportedVersionError if the broker is of an earlier release. */
+/**
+ * Compares the cluster with the link's source. `timeoutMs` limits each request that the broker sends. Rejects with UnsupportedVersionError
+ * if the broker is too old to support the comparison.
+ */
 export async function verifyLink(client: Client, link: string, options: VerifyOptions = {}): Promise<LinkComparison> {
   const { topics = null, records = false, timeoutMs = REQUEST_TIMEOUT_MS } = options
   await client.metadata.refresh(abortOf(options))
-  // The controller runs the link, and immediately mirrors whatever it finds missing.
+  // The request goes to the controller, because it runs the link and can immediately mirror anything that it finds missing.
   const { controllerId } = client.metadata
   const broker = client.connections.brokers.has(controllerId) ? { nodeId: controllerId } : {}
   const send = async (resumeFrom: readonly { topic: string; partition: number; offset: number }[]) => {

@@ -8,7 +8,7 @@ import { CreatePartitions } from '@ottla/protocol/apis/37-create-partitions.ts'
 import { fakeCluster, settled, TOPIC_ID } from '../testing/fake-broker.ts'
 import { createPartitions, createTopics, deleteTopics } from './topics.ts'
 
-/** The fate of the first request. In both cases the connection breaks before the response. */
+/** What happens to the first request. In both cases, the connection closes before the response arrives. */
 const FATES = ['carried out', 'lost'] as const
 
 /** A cluster with the topic `old`, which has one partition. */
@@ -59,7 +59,7 @@ async function fixture(fate: (typeof FATES)[number]) {
 }
 
 for (const fate of FATES) {
-  test(`a topic is created, and partitions are added, although the first request was ${fate} without a response`, async () => {
+  test(`creating a topic and adding partitions succeed if the first request was ${fate} without a response`, async () => {
     const { client, time } = await fixture(fate)
     const creating = createTopics(client, [{ name: 'new', partitions: 3, replicationFactor: 1 }])
     const [created] = await settled(time, creating, 2000)
@@ -70,14 +70,14 @@ for (const fate of FATES) {
   })
 }
 
-test('a topic with other partitions that exists already is reported, also after a lost response', async () => {
+test('reports an existing topic with a different partition count, even after a lost response', async () => {
   const { client, time } = await fixture('carried out')
   const creating = createTopics(client, [{ name: 'old', partitions: 3, replicationFactor: 1 }])
   const [created] = await settled(time, creating, 2000)
   assert.equal(created?.error?.error, 'TOPIC_ALREADY_EXISTS')
 })
 
-test('a deletion whose response is lost is never retried: the client checks whether the topic is gone', async () => {
+test('a topic deletion is not retried after a lost response; the client checks whether the topic is gone', async () => {
   const { client, time, topics, broker } = await fixture('carried out')
   const [deleted] = await settled(time, deleteTopics(client, ['old']), 2000)
   assert.deepEqual([deleted?.error, topics.size, broker.count(DeleteTopics)], [null, 0, 1])

@@ -24,12 +24,12 @@ export interface MirrorDescription {
   readonly endOffset: number
   /** The end offset of the partition in the source cluster, or −1 until the source has responded. */
   readonly sourceOffset: number
-  /** How long the mirror has been missing a record of the source, in ms, or −1 if unknown. */
+  /** How long the mirror has lagged behind the source, in ms, or −1 if unknown. */
   readonly behindMs: number
   readonly error: string | null
 }
 
-/** Sorted by topic and partition. Omits partitions without a leader. */
+/** Describes the mirror partitions, sorted by topic and partition. Omits partitions without a leader. */
 export async function describeMirrors(
   client: Client,
   { link = null, ...options }: AdminOptions & { readonly link?: string | null } = {},

@@ -40,7 +40,7 @@ export async function listQuotas(
   }))
 }
 
-/** Resolves with an outcome for each change, in their order: null if the limits were set or removed. */
+/** Alters quotas. Resolves with one outcome per change, in the same order. The outcome is null if the quotas were set or removed. */
 export async function alterQuotas(
   client: Client,
   changes: readonly QuotaChange[],

@@ -1,4 +1,4 @@
-/** Owns moving partitions to other brokers: starting and cancelling reassignments, and listing those in progress. */
+/** Starts, cancels and lists partition reassignments. */
 
 import type { ProtocolError, RequestInputOf, ResponseOf } from '@ottla/protocol'
 import { AlterPartitionReassignments } from '@ottla/protocol/apis/45-alter-partition-reassignments.ts'
@@ -36,7 +36,7 @@ export interface ReassignmentOptions extends AdminOptions {
   readonly allowReplicationFactorChange?: boolean
 }
 
-/** The first version with this option. */
+/** The first API version that supports `allowReplicationFactorChange`. */
 const FACTOR_CHANGE_SINCE = 1
 
 /** Starts or cancels partition reassignments. Resolves when they have started; they continue in the background. */
@@ -79,7 +79,7 @@ async function askToReassign(
   try {
     return await askController(client, strict, options)
   } catch (error) {
-    // The client detects this before it sends the request.
+    // An UnsupportedVersionError is raised by the client before the request is sent, so nothing has been changed yet.
     if (!(error instanceof UnsupportedVersionError)) throw error
     return await askController(client, call, options)
   }
@@ -115,7 +115,7 @@ function byTopic<Row extends { readonly topic: string }>(rows: readonly Row[]): 
   return Map.groupBy(rows, ({ topic }) => topic)
 }
 
-/** If the broker is not the controller, the response has one error code for everything. */
+/** Returns the top-level error code, which is where a broker reports that it is not the controller. */
 function codes({ errorCode }: { readonly errorCode: number }): number[] {
   return [errorCode]
 }

@@ -52,8 +52,8 @@ export async function listShareOffsets(coordinator: Coordinator, options: AdminO
 }
 
 /**
- * Share settings are the only way to recognize a share group that has never had a member. Returns false if the client may not describe the
- * group's settings.
+ * Returns whether the group has share settings, which are the only way to recognize a share group that has never had a member. Returns
+ * false if the client may not describe the group's settings.
  */
 export async function hasShareSettings(
   client: Client,

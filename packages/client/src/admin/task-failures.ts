@@ -1,4 +1,4 @@
-/** Owns the request for the background tasks that are failing on Ottla's brokers. */
+/** Lists the background tasks that are failing on Ottla brokers. */
 import { DescribeTaskFailures } from '@ottla/protocol/apis/10010-describe-task-failures.ts'
 import type { Client } from '../client.ts'
 import { type AdminOptions, ask } from './call.ts'
@@ -6,7 +6,10 @@ import { type AdminOptions, ask } from './call.ts'
 export interface TaskFailure {
   readonly nodeId: number
   readonly task: string
-  /** Empty if the task fails as a whole. For a link, the subject starts with the link's name and a space. */
+  /**
+   * The item for which the task fails, or an empty string if the whole task fails. For a link, the subject starts with the link's name and
+   * a space.
+   */
   readonly subject: string
   readonly message: string
   readonly durationMs: number

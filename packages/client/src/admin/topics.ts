@@ -1,4 +1,4 @@
-/** Owns operations on topics: create, delete, add partitions, describe and list. Each topic has its own outcome. */
+/** Creates, deletes, describes and lists topics, and adds partitions. Each topic in a request has its own outcome. */
 
 import { type ErrorName, errorName, type ResponseOf, ZERO_UUID } from '@ottla/protocol'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
@@ -60,7 +60,7 @@ export interface TopicDescription extends Outcome {
 /** How long to wait for a topic to disappear after a lost response, in ms. */
 const DELETION_MS_MAX = 5_000
 
-/** The first version that can use the broker's defaults. */
+/** The first version of CreateTopics that supports the broker's default partition count and replication factor. */
 const DEFAULTS_VERSION_MIN = 4
 
 /**
@@ -178,7 +178,10 @@ async function remove(client: Client, names: readonly string[], options: AdminOp
   return { outcomes, throttleTimeMs: answer.throttleTimeMs }
 }
 
-/** Polls for a few seconds, because the broker that lost the connection may still be processing the request. */
+/**
+ * Returns whether the topics no longer exist. Polls for a few seconds, because the broker may still be processing the request whose
+ * connection was lost.
+ */
 async function areGone(client: Client, names: readonly string[], options: AdminOptions): Promise<boolean> {
   const { clock, timers } = client.ports
   const deadlineMs = clock.monotonicMs() + DELETION_MS_MAX
@@ -224,14 +227,14 @@ async function grow(
         )
   const outcomes = answer.results.map(({ name, errorCode, errorMessage }) => {
     const total = topics.find((topic) => topic.name === name)?.total
-    // The first attempt added the partitions.
+    // If the topic already has the requested partition count, the first attempt succeeded.
     const isDone = found.some((topic) => topic.name === name && topic.partitions.length === total)
     return { name, error: isDone ? null : errorOf(`add partitions to topic "${name}"`, errorCode, errorMessage) }
   })
   return { outcomes, throttleTimeMs: answer.throttleTimeMs }
 }
 
-/** The partitions and leaders of topics, in the order of the names. A topic that does not exist has an error. */
+/** Returns the partitions and leaders of each topic, in the order of the names. A topic that does not exist has an error. */
 export async function describeTopics(
   client: Client,
   names: readonly string[],
@@ -257,7 +260,7 @@ async function describe(
   options: AdminOptions,
 ): Promise<TopicDescription[]> {
   const request = { topics, allowAutoTopicCreation: false }
-  // Before version 4 this request would create the topic.
+  // Before version 4, a Metadata request would auto-create a missing topic.
   const answer = await ask(
     client,
     { api: Metadata, request, reads: true, versionMin: topics === null ? 1 : 4 },

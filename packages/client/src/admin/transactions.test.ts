@@ -8,7 +8,7 @@ import { abortTransaction, listTransactions } from './transactions.ts'
 
 const EMPTY_LIST = { errorCode: 0, unknownStateFilters: [], transactionStates: [] }
 
-test('listing waits for a coordinator that is still loading its transactions', async () => {
+test('listing transactions waits for a coordinator that is still loading', async () => {
   const { broker, open, time } = await fakeCluster()
   const row = { transactionalId: 'a', producerId: 3, transactionState: 'Ongoing' }
   broker.on(ListTransactions, () =>

@@ -56,9 +56,9 @@ export interface PartitionProducer {
   /** The epoch of the coordinator that wrote the last marker; −1 before the first marker. */
   readonly coordinatorEpoch: number
   readonly lastSequence: number
-  /** The timestamp of its last record, in ms since the Unix epoch. */
+  /** The timestamp of the producer's last record, in ms since the Unix epoch. */
   readonly lastTimestampMs: number
-  /** The first offset of its open transaction; −1 if it has none. */
+  /** The first offset of the producer's open transaction, or −1 if it has no open transaction. */
   readonly transactionStartOffset: number
 }
 
@@ -77,7 +77,7 @@ export interface TransactionToAbort extends GroupPartition {
 const AGE_VERSION_MIN = 1
 const PATTERN_VERSION_MIN = 2
 
-/** All transactional ids that the brokers coordinate, sorted by id. */
+/** Returns all transactional ids that the brokers coordinate, sorted by id. */
 export async function listTransactions(
   client: Client,
   options: AdminOptions & TransactionFilter = {},
@@ -107,7 +107,7 @@ async function listAt(
     if (error !== null) throw error
     return answer
   }
-  // `ask` retries everything except an error response, such as that of a coordinator that is still loading its state.
+  // `ask` does not retry error responses, so retriable errors, such as from a coordinator that is still loading, are retried here.
   const canRetry = (error: unknown): boolean => error instanceof ProtocolError && error.retriable
   const { timeoutMs = ADMIN_TIMEOUT_MS } = options
   const answer = await retryRequest(client, attempt, { timeoutMs, canRetry, ...abortOf(options) })
@@ -116,7 +116,7 @@ async function listAt(
   })
 }
 
-/** The state of each transactional id, in the order of the ids. */
+/** Returns the state of each transactional id, in the order of the ids. */
 export async function describeTransactions(
   client: Client,
   transactionalIds: readonly string[],
@@ -200,8 +200,8 @@ async function producersAt(
 }
 
 /**
- * Writes an abort marker to one partition, so that `read_committed` consumers can advance. Use it only for a hanging transaction, which its
- * coordinator does not know. Any other transaction would be aborted in this partition alone.
+ * Writes an abort marker to one partition, so that `read_committed` consumers can advance. Use it only for a hanging transaction, which is
+ * unknown to its coordinator. Any other transaction would be aborted in this partition only, which breaks its atomicity.
  */
 export async function abortTransaction(
   client: Client,

@@ -24,7 +24,7 @@ export interface NewUserCredential {
   readonly password: string
   /** Default: SCRAM-SHA-256. */
   readonly mechanism?: ScramMechanism
-  /** 4,096 to 16,384; Default: 4,096. */
+  /** The SCRAM iteration count, from 4,096 to 16,384. Default: 4,096. */
   readonly iterations?: number
 }
 
@@ -32,7 +32,8 @@ const SALT_BYTES = 18
 
 /** Lists the users that have SCRAM credentials. Passwords are never returned. */
 export async function listUserCredentials(client: Client, options: AdminOptions = {}): Promise<UserCredential[]> {
-  // Null also means all users. But Apache Kafka fails to build an error response for it, and never responds on that connection again.
+  // An empty list requests all users. So does null, but Apache Kafka fails to build an error response for null, and then never responds on
+  // that connection again.
   const call = { api: DescribeUserScramCredentials, request: { users: [] }, reads: true }
   const answer = await ask(client, call, options)
   const error = errorOf('list the users', answer.errorCode, answer.errorMessage)

@@ -29,7 +29,7 @@ function batch(baseOffset: number, values: readonly string[], fields: BatchField
   return bytes
 }
 
-/** A broker with these batches in partition 0; `answer` may change what a fetch gets. */
+/** Starts a broker with these batches in partition 0. `answer` may modify a fetch response. */
 async function fixture(batches: readonly Buffer[], logStart = 0) {
   const cluster = await fakeCluster()
   const end = batches.length === 0 ? logStart : batchLastOffset(batches.at(-1)!, 0) + 1
@@ -92,13 +92,13 @@ async function gather(consumer: AssignedConsumer): Promise<string[]> {
 
 const log = [batch(0, ['a', 'b', 'c']), batch(3, ['d']), batch(4, ['e', 'f'])]
 
-test('everything from beginning to end is read once and in order, then reading ends', async () => {
+test('reads all records from the beginning to the end once and in order, and then stops', async () => {
   const { read } = await fixture(log)
   const { all } = await read({})
   assert.deepEqual(await all(), ['0:a', '1:b', '2:c', '3:d', '4:e', '5:f'])
 })
 
-test('omits records below the requested offset, and from until on', async () => {
+test('omits records before the start offset, and records at or after the until offset', async () => {
   const { read } = await fixture(log)
   assert.deepEqual(await (await read({ from: 1, until: 5 })).all(), ['1:b', '2:c', '3:d', '4:e'])
 })
@@ -115,7 +115,7 @@ test('resolves a timestamp, and uses the end offset if all records are older', a
   assert.deepEqual(await (await read({ from: { timestampMs: 9999 } })).all(), [])
 })
 
-test('a batch that is truncated at the end of a response is fetched again', async () => {
+test('refetches a batch that is truncated at the end of a response', async () => {
   const { read, script } = await fixture(log)
   let cuts = 0
   script.answer = (_request, plain) => {
@@ -126,7 +126,7 @@ test('a batch that is truncated at the end of a response is fetched again', asyn
   assert.equal(cuts, 2)
 })
 
-test('an out-of-range offset fails with advice, or is reset according to the policy', async () => {
+test('an out-of-range offset fails with a helpful message, or is reset according to the reset policy', async () => {
   const { read } = await fixture(log.slice(1), 3)
   await assert.rejects(
     (await read({ from: 1 })).all(),
@@ -150,7 +150,7 @@ test('does not reread records when a new leader has a lower log start offset', a
   assert.deepEqual(await all(), ['0:a', '1:b', '2:c', '3:d', '4:e', '5:f'])
 })
 
-test('control batches are hidden, and reading ends after them', async () => {
+test('skips control batches, and stops reading if only control batches remain', async () => {
   const marker = { commit: true, producerId: 9, producerEpoch: 0, coordinatorEpoch: 0, timestampMs: 0 }
   const { read } = await fixture([...log, buildEndTransactionBatch({ ...marker, baseOffset: 6 })])
   assert.deepEqual((await (await read({})).all()).length, 6)
@@ -249,7 +249,7 @@ test('fetching stops when bufferBytesMax is reached, and resumes when the reader
   await consumer[Symbol.asyncDispose]()
 })
 
-test('an aborted wait ends with the reason, disposing ends the reader and leaves no timer', async () => {
+test('an aborted wait rejects with the abort reason, and disposing stops the reader without leaking a timer', async () => {
   const { read, time, client } = await fixture(log)
   const { consumer } = await read({ from: 'end', until: 100 })
   const abort = new AbortController()
@@ -277,7 +277,7 @@ test('a reader that stops or fails in the middle of a batch misses nothing when 
   assert.deepEqual(await all(), ['2:c', '3:d', '4:e', '5:f'])
 })
 
-test('a record or batch whose handler fails is the first one that the next reader gets', async () => {
+test('a record or batch whose handler fails is redelivered first to the next reader', async () => {
   const { read, time } = await fixture(log)
   const { consumer, all } = await read({})
   const seen: (number | string)[] = []
@@ -317,7 +317,7 @@ test('forEach ends at the end position, or on abort after the current record', a
   assert.deepEqual(seen, [0, 1, 2, 3, 4, 5])
 })
 
-test('an aborted reader rejects before the next record, and leaves the rest for the next reader', async () => {
+test('an aborted reader rejects before the next record, and the next reader receives the remaining records', async () => {
   const { read, time } = await fixture(log)
   const { consumer, all } = await read({})
   const patience = new AbortController()
@@ -400,7 +400,7 @@ test('a reader of whole topics also gets the records of partitions that are adde
   }
 })
 
-test('forEach of a reader without an end resolves when the reader is closed, and a later call rejects', async () => {
+test('forEach of an unbounded reader resolves when the reader is closed, and a later call rejects', async () => {
   const { time, read } = await fixture(log)
   const { consumer } = await read({ until: Number.POSITIVE_INFINITY })
   const reading = consumer.forEach(() => {})
@@ -413,7 +413,7 @@ test('forEach of a reader without an end resolves when the reader is closed, and
 })
 
 for (const way of ['records', 'batches'] as const) {
-  test(`a loop over the ${way} of a reader without an end ends when its client is closed`, async () => {
+  test(`a loop over the ${way} of an unbounded reader ends when its client is closed`, async () => {
     const { time, read, client } = await fixture(log)
     const { consumer } = await read({ from: 'end', until: Number.POSITIVE_INFINITY })
     const next = consumer[way]().next()

@@ -75,7 +75,7 @@ export class AssignedConsumer {
       for (let record = read.nextRecord(); record !== null; record = read.nextRecord()) {
         try {
           const waiting = handler(record)
-          // An unconditional await would cost as much as processing the record.
+          // The code awaits only if necessary, because an await costs as much as processing the record.
           if (waiting !== undefined) await waiting
         } catch (error) {
           read.takeBack(record)
@@ -169,7 +169,7 @@ export class AssignedConsumer {
         const positions = added.length === 0 ? [] : await resolvePositions(client, added, { isolation, signal })
         if (!signal.aborted) this.#fetcher.add(positions)
       } catch {
-        // If the error persists, fetching reports it to the reader.
+        // The error is ignored here. If it persists, the fetcher reports it to the reader.
       }
     }
   }
@@ -181,7 +181,7 @@ export class AssignedConsumer {
     return added.map(({ partition }) => ({ topic, partition, from: 'beginning' }))
   }
 
-  /** Stops fetching. A current reader ends, with DisposedError if all its partitions have an `until`. Idempotent. */
+  /** Stops fetching. An active reader ends, and fails with DisposedError if all its partitions have an `until`. Idempotent. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#disposing.abort()
     await this.#fetcher[Symbol.asyncDispose]()
@@ -216,7 +216,7 @@ class BatchRead implements RecordSource {
   }
 }
 
-/** Looks up beginnings and ends that are not given as offsets, with one query for all of them. */
+/** Resolves the start and end positions that are not given as offsets, using a single lookup for all of them. */
 async function resolvePositions(
   client: Client,
   assignments: readonly Assignment[],
@@ -239,7 +239,7 @@ async function resolvePositions(
   const ends = await resolve((assignment) => (needsEnd(client, assignment) ? 'end' : undefined))
   const from = await resolve((assignment) => assignment.from)
   const until = await resolve((assignment) => assignment.until)
-  // If all records are older than the time, reading begins at the end, as it was just before.
+  // If all records are older than the timestamp, reading starts at the end offset that was looked up just before.
   const orEnd = (offset: number, index: number): number => (offset < 0 ? ends[index]! : offset)
   return assignments.map(({ topic, partition }, index) => {
     return new PartitionPosition({
@@ -251,7 +251,10 @@ async function resolvePositions(
   })
 }
 
-/** The end is needed if a time may be newer than all records, and to find out that a partition does not exist. */
+/**
+ * Returns whether the end offset is needed: as the fallback for a timestamp that is newer than all records, or to detect that the partition
+ * does not exist.
+ */
 function needsEnd(client: Client, { topic, partition, from, until }: Assignment): boolean {
   const isKnown = client.metadata.topic(topic)?.partitions[partition] !== undefined
   return !isKnown || typeof from === 'object' || typeof until === 'object'

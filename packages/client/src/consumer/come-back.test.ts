@@ -1,4 +1,4 @@
-/** A consumer that joins its group again, or reads other topics, without being recreated. */
+/** Tests a consumer that rejoins its group, or changes its subscription, without being recreated. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { RequestOf } from '@ottla/protocol'
@@ -43,7 +43,7 @@ for (const [name, open] of [
   })
 }
 
-test('an error that ends the member is reported once, and the next forEach rejoins', async () => {
+test('a fatal member error is reported once, and the next forEach rejoins the group', async () => {
   const it = await classicFixture()
   it.script.assigned = places(0)
   const consumer = await it.join()
@@ -85,7 +85,7 @@ test('an application that was idle beyond the processing timeout can resume read
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test('a consumer that has left does not rejoin', async () => {
+test('a consumer does not rejoin after it has left the group', async () => {
   const it = await classicFixture()
   const consumer = await it.join({ processingTimeoutMs: 8000 })
   await slowOnce(it, consumer)

@@ -1,4 +1,4 @@
-/** Applications process records of a group through random faults. */
+/** Tests applications that consume in a group while random faults are injected. */
 import { test } from 'node:test'
 import { eachSeed } from '@ottla/base/testing/seeds.ts'
 import { CopyModel, type Processing } from '../testing/copy-model.ts'
@@ -14,10 +14,10 @@ async function run(processing: Processing): Promise<void> {
   })
 }
 
-test('an application that copies records in transactions copies each one once, through faults of all kinds', async () => {
+test('an application that copies records in transactions copies each record exactly once despite random faults', async () => {
   await run('transactions')
 })
 
-test('an application that commits regularly processes each record, through faults of all kinds', async () => {
+test('an application that commits regularly processes every record despite random faults', async () => {
   await run('regular commits')
 })

@@ -18,7 +18,7 @@ const CONSUMERS: Record<string, (it: Fixture) => Promise<GroupConsumer | Assigne
 
 for (const [name, open] of Object.entries(CONSUMERS)) {
   for (const way of ['forEach', 'forEachBatch', 'records', 'batches'] as const) {
-    test(`${name} lets the process do other work between slow handlers that do not wait (${way})`, async () => {
+    test(`${name} yields to the event loop between slow synchronous handlers (${way})`, async () => {
       const it = await classicFixture()
       const consumer = await open(it)
       const happened: string[] = []

@@ -7,12 +7,12 @@ import type { Clock, Timers } from '@ottla/base/time'
 
 /** A reader yields after occupying the event loop for this long, in ms. */
 const BUSY_MS_MAX = 20
-/** Reading the clock costs up to half as much as a record, so the clock is not read for each. */
+/** The maximum number of records between clock reads. Reading the clock costs up to half as much as processing a record. */
 const RECORDS_MAX = 64
 
 export class EventLoopShare {
   readonly #ports: { readonly clock: Clock; readonly timers: Timers }
-  /** The next turn of the event loop. Null if the loop has turned since the clock was last read. */
+  /** Resolves on the next event loop iteration. Null if the event loop has run since the clock was last read. */
   #turn: Deferred<void> | null = null
   /** When `#turn` was requested. */
   #busySinceMs = 0

@@ -26,7 +26,7 @@ function push(buffer: FetchBuffer, batches: readonly FetchedBatch[]): void {
 
 const nameOf = (one: FetchedBatch | undefined) => one && `${one.partition}:${one.header.baseOffset}`
 
-/** Takes all batches, one at a time, and returns which they were. */
+/** Drains the buffer one batch at a time, and returns the batches in the order of delivery. */
 function drain(buffer: FetchBuffer): (string | undefined)[] {
   const names = []
   for (let one = buffer.shift(); one !== undefined; one = buffer.shift()) {
@@ -46,7 +46,7 @@ test('a reader that always lags does not retain consumed batches', () => {
   assert.ok(queryObjects(FetchedBatch, { format: 'count' }) < 10)
 })
 
-test('partitions take turns, each with the batches that it has when its turn begins', () => {
+test('serves partitions round-robin, each with the batches that were buffered when its turn began', () => {
   const buffer = new FetchBuffer()
   push(buffer, [batch(0, 0), batch(1, 0), batch(2, 0), batch(1, 1)])
   const first = buffer.shift()!
@@ -56,7 +56,7 @@ test('partitions take turns, each with the batches that it has when its turn beg
   assert.equal(buffer.bytes, 0)
 })
 
-test('a partition has no further batch while the reader works on one, and what is put back comes first', () => {
+test('hands out one batch per partition at a time, and hands out a returned batch first', () => {
   const buffer = new FetchBuffer()
   push(buffer, [batch(0, 0), batch(0, 1), batch(1, 0), batch(1, 1)])
   const [one, other] = [buffer.shift()!, buffer.shift()!]
@@ -81,7 +81,7 @@ test('removing a partition frees its batches', () => {
   assert.equal(buffer.bytes, 0)
 })
 
-test('joins further batches of a partition, up to the record limit', () => {
+test('merges consecutive batches of a partition, up to the record limit', () => {
   const buffer = new FetchBuffer()
   push(buffer, [batch(0, 0), batch(1, 0), batch(0, 1), batch(2, 0), batch(0, 2), batch(1, 1), batch(0, 3)])
   const bytes = buffer.bytes / 7
@@ -92,7 +92,7 @@ test('joins further batches of a partition, up to the record limit', () => {
   assert.deepEqual(drain(buffer).sort(), ['0:3', '1:0', '1:1', '2:0'])
 })
 
-test('large batches are not joined', () => {
+test('does not merge large batches', () => {
   const buffer = new FetchBuffer()
   push(
     buffer,
@@ -102,7 +102,7 @@ test('large batches are not joined', () => {
   assert.deepEqual(buffer.takeMore(first, 500).map(nameOf), ['0:1'])
 })
 
-test('batches are not joined across a log truncation', () => {
+test('does not merge batches across a log truncation', () => {
   const buffer = new FetchBuffer()
   push(buffer, [batch(0, 8), batch(0, 9), batch(0, 4), batch(0, 5)])
   const first = buffer.shift()!
@@ -111,7 +111,7 @@ test('batches are not joined across a log truncation', () => {
   assert.deepEqual(buffer.takeMore(buffer.shift()!, 500).map(nameOf), ['0:5'])
 })
 
-test('the header, bytes and records of a joined batch cover all its parts', () => {
+test('the header, size and records of a merged batch cover all of its source batches', () => {
   const joined = FetchedBatch.joined([batch(0, 4), batch(0, 5), batch(0, 8)])
   const { baseOffset, lastOffset, recordCount, sizeBytes, maxTimestampMs } = joined.header
   assert.deepEqual([baseOffset, lastOffset, recordCount, maxTimestampMs], [4, 8, 3, 8])

@@ -1,7 +1,7 @@
 /**
- * Owns the batches that were fetched and that the reader has not taken yet, and counts their bytes. Each partition has a
- * queue. The reader takes one batch of a partition, and releases the partition when it has processed that batch. So it can
- * work on several partitions at the same time, and gets the batches of each partition in order.
+ * Buffers the fetched batches that the reader has not consumed yet, and tracks their size. Each partition has a queue. The reader takes one
+ * batch of a partition, and releases the partition after processing that batch. It can therefore process several partitions concurrently,
+ * and still receives the batches of each partition in order.
  */
 import { getOrInsert } from '@ottla/base'
 import type { FetchedBatch, ReaderPosition } from './fetched-batch.ts'
@@ -9,12 +9,12 @@ import type { PartitionPosition } from './partition-position.ts'
 
 /** The empty slots at the front of a queue are removed when there are this many. */
 const EMPTY_SLOTS_MAX = 1024
-/** The size limit for joined batches, before decompression. A larger batch is efficient by itself. */
+/** The size limit for merged batches, before decompression. Larger batches gain nothing from merging. */
 const JOINED_BYTES_MAX = 1024 * 1024
 
 export class FetchBuffer {
   readonly #queues = new Map<ReaderPosition, PartitionQueue>()
-  /** The queues from which the reader can take a batch, the next one first. */
+  /** The queues from which the reader can take a batch, in the order in which they are served. */
   #ready: PartitionQueue[] = []
   #bytes = 0
 
@@ -28,7 +28,7 @@ export class FetchBuffer {
     return this.#ready.length > 0
   }
 
-  /** Whether the partition has batches here, or is taken. */
+  /** Whether the partition has buffered batches, or the reader is processing one of its batches. */
   holds(position: PartitionPosition): boolean {
     const queue = this.#queues.get(position)
     return queue !== undefined && (queue.isTaken || queue.length > 0)
@@ -77,7 +77,7 @@ export class FetchBuffer {
     return more
   }
 
-  /** The batch becomes the next one of its partition, and the partition the next one after its release. */
+  /** Returns a batch to the front of its partition's queue. Once released, that partition is served next. */
   putBack(batch: FetchedBatch): void {
     const queue = this.#queueOf(batch)
     if (queue === undefined) return
@@ -86,7 +86,7 @@ export class FetchBuffer {
     this.#bytes += batch.sizeBytes
   }
 
-  /** The reader has processed the batch that it took from this partition, or has put it back. */
+  /** Called when the reader has processed the batch that it took from this partition, or has put the batch back. */
   release(position: ReaderPosition): void {
     const queue = this.#queues.get(position)
     if (queue === undefined) return
@@ -94,7 +94,7 @@ export class FetchBuffer {
     this.#offer(queue)
   }
 
-  /** The reader gets no batch of the partition until `resume`. */
+  /** Withholds the partition's batches from the reader until `resume` is called. */
   pause(position: PartitionPosition): void {
     position.isPaused = true
     const queue = this.#queues.get(position)
@@ -169,13 +169,13 @@ class PartitionQueue {
   readonly position: PartitionPosition
   /** Whether the reader is processing a batch of this partition. */
   isTaken = false
-  /** Whether it is in the list of ready queues. */
+  /** Whether this queue is in the list of ready queues. */
   isOffered = false
-  /** How many batches the reader still takes before it turns to the next partition. 0 between two turns. */
+  /** The number of batches that the reader may still take before it moves on to the next partition. 0 between turns. */
   turnLeft = 0
   /**
-   * Slots before `#at` are null, because their batches were taken. A batch retains the whole response, and a reader that always lags never
-   * empties the queue.
+   * The queued batches. Slots before `#at` are set to null once their batches are taken, because a batch retains the whole fetch response,
+   * and a reader that always lags never empties the queue.
    */
   #batches: (FetchedBatch | null)[] = []
   #at = 0
@@ -219,7 +219,7 @@ class PartitionQueue {
   dropNew(): FetchedBatch[] {
     const left = this.#batches.slice(this.#at).filter((batch) => batch !== null)
     const kept = this.#hasRest ? left.splice(0, 1) : []
-    // Otherwise the batch would keep the whole response in memory.
+    // The remaining batch is copied, because it would otherwise retain the whole fetch response.
     this.#batches = kept.map((batch) => batch.withOwnMemory())
     this.#at = 0
     return left

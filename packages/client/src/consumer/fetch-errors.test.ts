@@ -22,7 +22,7 @@ function batch(offset: number, value = String(offset)): Buffer {
   return bytes
 }
 
-/** Three records, one per batch. `script` determines the result of each fetch. */
+/** Serves three records, one per batch. `script` determines the result of each fetch. */
 async function fixture() {
   const cluster = await fakeCluster()
   const batches = Array.from({ length: RECORDS }, (_, offset) => batch(offset))
@@ -100,7 +100,7 @@ test('a retained record does not keep its fetch response in memory', async () =>
   assert.ok(record)
   const kept = [record.key!, record.value!, record.headers[0]!.value!]
   assert.deepEqual(kept.map(String), ['key 0', '0', 'x'])
-  for (const { buffer } of kept) assert.ok(buffer.byteLength < 100_000, `${buffer.byteLength} bytes are held`)
+  for (const { buffer } of kept) assert.ok(buffer.byteLength < 100_000, `${buffer.byteLength} bytes are retained`)
 })
 
 test('a group member continues while a deleted topic is still assigned to it', async () => {

@@ -11,7 +11,7 @@ export const RETRY_MS_MAX = 30_000
 /** Partition errors that may be transient, or specific to the current leader. */
 const MAY_LAST: readonly ErrorName[] = ['CORRUPT_MESSAGE', 'UNKNOWN_SERVER_ERROR']
 
-/** Whether the partition is worth another attempt after this error. */
+/** Returns whether the fetch of the partition should be retried after this error. */
 export function isWorthRetrying(error: ProtocolError): boolean {
   return error.retriable || MAY_LAST.includes(error.error)
 }
@@ -21,7 +21,7 @@ export interface FetchFailure {
   readonly partition: number
   /** The error of the last attempt. */
   readonly error: Error
-  /** Since the first failed attempt, in ms. */
+  /** The time since the first failed attempt, in ms. */
   readonly failingMs: number
   /** The topic's metadata. Undefined if it was never fetched, or was evicted. */
   readonly known: TopicMetadata | undefined
@@ -29,7 +29,7 @@ export interface FetchFailure {
   readonly topicTimeoutMs: number
 }
 
-/** Returns the error that ends the reader, or null if it should try again. */
+/** Returns the error that is fatal to the reader, or null if the reader should retry. */
 export function lastingError(failure: FetchFailure): Error | null {
   const { topic, partition, error, failingMs, known, topicTimeoutMs } = failure
   if (error instanceof ProtocolError && MAY_LAST.includes(error.error) && failingMs >= RETRY_MS_MAX) return error

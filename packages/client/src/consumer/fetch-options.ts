@@ -26,13 +26,13 @@ export interface FetchOptions {
    */
   readonly bufferBytesMax?: number
   /**
-   * How long a topic may be missing before reading fails, in ms. Default: 30,000. A member of a group waits as
-   * long as it has the partition.
+   * How long a topic may be missing before reading fails, in ms. Default: 30,000. A group member keeps waiting for as long as the partition
+   * is assigned to it.
    */
   readonly topicTimeoutMs?: number
   /** With read_committed, also delivers the records of aborted transactions, in batches marked as aborted. Default: false. @internal */
   readonly marksAborted?: boolean
-  /** Deliver control batches, too. Default: false. @internal */
+  /** Whether control batches are also delivered. Default: false. @internal */
   readonly showsControl?: boolean
   /** Wakes a waiting reader after each response, because positions also advance without records. Default: false. @internal */
   readonly reportsProgress?: boolean

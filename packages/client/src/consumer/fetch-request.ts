@@ -15,7 +15,7 @@ export interface FetchSettings {
   readonly fetchBytesMin: number
   readonly fetchBytesMax: number
   readonly partitionBytesMax: number
-  /** The consumer's location, as in the brokers' `broker.rack`. Empty if there is none. */
+  /** The consumer's rack, matching the brokers' `broker.rack`. Empty if the consumer has no rack. */
   readonly rack: string
 }
 
@@ -23,12 +23,12 @@ export type PartitionAnswer = ResponseOf<typeof Fetch>['responses'][number]['par
 
 export interface FetchedPartition {
   readonly position: PartitionPosition
-  /** The position's `moves` when the request was sent. */
+  /** The value of the position's `moves` counter when the request was sent. */
   readonly moves: number
   readonly answer: PartitionAnswer
   /** The leader epoch in the request. */
   readonly leaderEpoch: number
-  /** The partition has an error, and the response names a leader that the client did not know (KIP-951). */
+  /** Whether the partition has an error and the response names a leader that the client did not know (KIP-951). */
   readonly namesLeader: boolean
 }
 
@@ -36,7 +36,7 @@ export interface FetchedPartition {
 const ANSWER_MARGIN_MS = 30_000
 /** The last version that identifies topics by name. */
 const BY_NAME_VERSION_MAX = 12
-/** The first version with the epoch of the consumer's newest record. */
+/** The first Fetch version that includes the last fetched epoch. */
 const EPOCHS_VERSION_MIN = 12
 
 interface Asked {
@@ -67,8 +67,8 @@ export async function fetchFrom(
 ): Promise<FetchedPartition[]> {
   const { brokerId, positions, settings, lane, session, signal } = call
   const connection = await client.connections.to(brokerId, lane, { signal })
-  // The leader may have changed while the client was connecting. If the request carried the new leader's epoch, the old leader would accept
-  // it. But the old leader may lack records, and would return OFFSET_OUT_OF_RANGE.
+  // The leader may have changed while the client was connecting, so partitions that have moved are omitted. If the request carried the new
+  // leader's epoch, the old leader would accept it, but might lack records and return OFFSET_OUT_OF_RANGE.
   const asked = positions.filter((one) => isReadAt(client, one, brokerId)).map((one) => askedOf(client, one))
   if (asked.length === 0) return []
   const byName = asked.some(({ topicId }) => topicId === ZERO_UUID)
@@ -93,7 +93,7 @@ export async function fetchFrom(
     }
     const error = errorName(answer.errorCode)
     session.refused(error)
-    // The next request is a full fetch, so it cannot fail for the same reason.
+    // After a session error, the next request is a full fetch, which cannot fail for the same reason.
     if (request.isFull || !SESSION_ERRORS.includes(error)) throw new ProtocolError(error)
   }
 }
@@ -165,7 +165,7 @@ function byTopic<T>(rows: readonly SessionRow[], of: (row: SessionRow) => T) {
   return [...topics.values()]
 }
 
-/** An incremental response contains only partitions that have changed. */
+/** Treats partitions that are absent from the response as unchanged, because an incremental response contains only changed partitions. */
 function confirmUnnamed(asked: readonly Asked[], parts: readonly FetchedPartition[]): void {
   const named = new Set(parts.map(({ position }) => position))
   for (const one of asked) if (!named.has(one.position) && one.position.moves === one.moves) one.position.confirm(one)

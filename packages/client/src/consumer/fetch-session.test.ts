@@ -15,14 +15,14 @@ const row = (partition: number, fetchOffset: number, topicId = 'first'): Session
   partitionMaxBytes: 1000,
 })
 
-/** The next request's session, and the partitions that it includes and removes. */
+/** Returns the session of the next request, and the partitions that the request includes and removes. */
 function asked(session: FetchSession, rows: readonly SessionRow[], how = BY_ID) {
   const { sessionId, sessionEpoch, named, forgotten } = session.next(rows, how)
   const offsets = named.map(({ partition, fetchOffset }) => [partition, fetchOffset])
   return [sessionId, sessionEpoch, offsets, forgotten.map(({ partition, topicId }) => `${topicId} ${partition}`)]
 }
 
-/** A session with id 9 that knows partitions 0 at offset 5 and 1 at offset 7. */
+/** Creates a session with id 9 that contains partition 0 at offset 5 and partition 1 at offset 7. */
 function opened(): FetchSession {
   const session = new FetchSession()
   const rows = [row(0, 5), row(1, 7)]
@@ -37,7 +37,7 @@ function opened(): FetchSession {
       ],
       [],
     ],
-    'the first request wants no session',
+    'the first request does not create a session',
   )
   session.answered(0, 2)
   assert.deepEqual(asked(session, rows), [
@@ -70,7 +70,7 @@ test('an incremental fetch includes changed partitions, and removes omitted ones
   assert.deepEqual(asked(session, [row(0, 6), row(1, 7), row(2, 1)]), [9, 3, [[1, 7]], []])
 })
 
-test('a partition of a topic that was recreated is forgotten by id, but not by name', () => {
+test('a partition of a recreated topic is listed as forgotten when fetching by topic id, but not by name', () => {
   const session = opened()
   assert.deepEqual(asked(session, [row(0, 0, 'second'), row(1, 7)]), [9, 1, [[0, 0]], ['first 0']])
   const named = { usesIds: false }
@@ -104,7 +104,7 @@ test('after a lost response or a session error, the next request is a full fetch
   assert.deepEqual(asked(mixed, [row(0, 5, ZERO_UUID)], { usesIds: false }), [9, 0, [[0, 5]], []])
 })
 
-test('a session that does not know all partitions is not used', () => {
+test('does not use a session that lacks some of the partitions', () => {
   const session = new FetchSession()
   const rows = [row(0, 5), row(1, 7)]
   asked(session, rows)

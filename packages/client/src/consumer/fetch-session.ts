@@ -36,7 +36,7 @@ const EPOCH_MAX = 0x7fff_ffff
 
 export class FetchSession {
   #id = 0
-  /** An application that reads a range needs only a few requests, so the first one asks for no session. */
+  /** The first request creates no session, because an application that reads a short range needs only a few requests. */
   #epoch = NO_EPOCH
   #usesIds = true
   /** The fetch parameters last sent for each partition, by topic and partition. */
@@ -44,7 +44,7 @@ export class FetchSession {
 
   /** Builds the request for these partitions; all others are removed from the session. With `usesIds`, topics are identified by id. */
   next(rows: readonly SessionRow[], { usesIds }: { usesIds: boolean }): SessionRequest {
-    // A session identifies all topics in the same way.
+    // A session cannot switch between topic names and topic ids, so a switch starts a new session.
     if (this.#epoch > FIRST_EPOCH && usesIds !== this.#usesIds) this.lost()
     this.#usesIds = usesIds
     const isFull = this.#epoch <= FIRST_EPOCH
@@ -64,7 +64,7 @@ export class FetchSession {
   answered(sessionId: number, partitionCount: number): void {
     const isComplete = this.#epoch > FIRST_EPOCH || partitionCount === this.#known.size
     this.#id = sessionId
-    // A broker that does not know all partitions, as one that throttles this client, would never send the records of the others.
+    // If the session lacks some partitions, as happens when the broker throttles this client, the broker would never return their records.
     if (sessionId === 0 || !isComplete) this.lost()
     else this.#epoch = this.#epoch === EPOCH_MAX ? 1 : Math.max(this.#epoch, FIRST_EPOCH) + 1
   }

@@ -18,7 +18,9 @@ import {
 
 /** The maximum size of a copy, unless a single record is larger. A record that the application keeps retains this much memory. */
 const COPY_BYTES_MAX = 64 * 1024
-/** The objects of smaller records fill the young heap soon enough. */
+/**
+ * The size from which a record counts as large. Smaller records allocate enough objects to trigger young-generation collections in time.
+ */
 const LARGE_RECORD_BYTES = 512
 
 export interface ConsumerRecord {
@@ -52,7 +54,7 @@ export interface FetchedBatchOptions {
   /** The partition's high watermark when the batch was fetched. */
   readonly highWatermark: number
   readonly isAborted?: boolean
-  /** The position that it was fetched for. */
+  /** The reader position for which the batch was fetched. */
   readonly position?: ReaderPosition
 }
 
@@ -68,7 +70,7 @@ export class FetchedBatch {
   /** The original batches, as the producers sent them. */
   readonly #parts: readonly Buffer[]
   #bytes: Buffer | null = null
-  /** Cached, because it is read for each record. */
+  /** The leader epoch is cached because it is read for each record. */
   #leaderEpoch: number | null = null
   readonly #fromOffset: number
   readonly #untilOffset: number
@@ -92,7 +94,7 @@ export class FetchedBatch {
     this.#untilOffset = options.untilOffset
   }
 
-  /** The same batch without the records below this offset. */
+  /** Returns the same batch without the records below this offset. */
   startingAt(fromOffset: number): FetchedBatch {
     return this.#with({ fromOffset: Math.max(fromOffset, this.#fromOffset) })
   }
@@ -110,7 +112,7 @@ export class FetchedBatch {
     return new FetchedBatch({ ...same, ...asked, bytes: parts[0]!, parts, ...changes })
   }
 
-  /** The position that it was fetched for, or null. @internal */
+  /** The reader position for which the batch was fetched, or null. @internal */
   get position(): ReaderPosition | null {
     return this.#position
   }
@@ -190,7 +192,7 @@ export class FetchedBatch {
     return records
   }
 
-  /** The same records one after another, with memory of their own. @internal */
+  /** Returns a decoder that yields the records one at a time, as copies that do not retain the fetch response. @internal */
   singly(): SingleRecords {
     return new SingleRecords(this, this.#parts)
   }
@@ -210,8 +212,8 @@ export interface RecordRange {
 }
 
 /**
- * Decodes the records of batches one at a time, for an application that keeps a few of many: a value of 1 KB must not keep the
- * fetched response in memory. So records are views of copies. A copy has several records, because a copy for each would double the
+ * Decodes the records of batches one at a time. An application may retain a few of them, and a value of 1 KB must not keep the whole fetch
+ * response in memory, so the records are views of copies. Each copy holds several records, because one copy per record would double the
  * cost of a small record.
  */
 export class SingleRecords {
@@ -223,10 +225,10 @@ export class SingleRecords {
   #reader: RecordReader | null = null
   /** The cursor at the current record. */
   #cursor: RecordCursor | null = null
-  /** Whether the reader has decompressed the records, into memory that nothing else uses. */
+  /** Whether the records were decompressed into a private buffer. */
   #isDecompressed = false
   #hasLargeRecords = false
-  /** The records up to this position of the cursor are in memory that an application may keep. */
+  /** The cursor position up to which the records are in memory that the application may retain. */
   #copiedTo = 0
   readonly #garbage = new YoungGarbage()
 
@@ -281,7 +283,7 @@ export class SingleRecords {
   }
 }
 
-/** The current record of the reader. */
+/** Returns the record at the cursor's current position. */
 function recordAt(
   reader: RecordReader,
   { topic, partition }: { readonly topic: string; readonly partition: number },
@@ -290,7 +292,10 @@ function recordAt(
   return { topic, partition, offset, timestampMs, key: cursor.key(), value: cursor.value(), headers }
 }
 
-/** For an application that keeps a record of `FetchedBatch.records`: a value of 1 KB must not keep 16 MiB in memory. */
+/**
+ * Copies a record from `FetchedBatch.records`, so that an application that retains a value of 1 KB does not keep a response of 16 MiB in
+ * memory.
+ */
 export function withOwnMemory(record: ConsumerRecord): ConsumerRecord {
   const { key, value, headers } = record
   const ownHeaders = headers.length === 0 ? headers : headers.map((row) => ({ key: row.key, value: copyOf(row.value) }))

@@ -6,7 +6,7 @@ import { fakeCluster, settled } from '../testing/fake-broker.ts'
 import { Fetcher } from './fetcher.ts'
 import { PartitionPosition } from './partition-position.ts'
 
-test('a partition that the reader keeps, and whose batches fill the buffer, does not delay the next fetch of another one', async () => {
+test('a partition whose unprocessed batches fill the buffer does not delay fetches of another partition', async () => {
   const { time, open, broker } = await fakeCluster({ partitions: 2 })
   broker.on(Fetch, ({ topics }) => ({
     responses: topics.map(({ topicId, partitions }) => ({

@@ -27,18 +27,18 @@ const PARTITION_BYTES_MIN = 64 * 1024
 export class Fetcher {
   readonly #client: Client
   readonly #settings: FetcherSettings
-  /** Like `#settings`, for the number of partitions that the reader works on. */
+  /** A copy of `#settings` that is adjusted to the number of partitions that the reader processes concurrently. */
   #requestSettings: FetcherSettings
   readonly #lane: Lane
   /**
-   * In the order in which they are requested. A partition that has sent records moves to the end, so that each gets its
-   * turn within `fetchBytesMax`.
+   * The fetch positions, in request order. A partition that has returned records moves to the end, so that `fetchBytesMax` does not starve
+   * the other partitions.
    */
   #positions: PartitionPosition[] = []
   readonly #fetching = new Set<number>()
   readonly #disposing = new AbortController()
   readonly #buffer = new FetchBuffer()
-  /** The reader reports to this pool what it does with each batch. */
+  /** The pool of response buffers. The reader reports to the pool when it has finished or exposed a batch. */
   readonly memory = new ResponseMemory()
   /** Yields to the event loop in the loops that deliver records. */
   readonly share: EventLoopShare
@@ -49,12 +49,12 @@ export class Fetcher {
   #error: Error | null = null
   #isWaiting = false
   readonly #unread: UnreadPartitions
-  /** One for each broker. */
+  /** The fetch sessions, by broker id. */
   readonly #sessions = new Map<number, FetchSession>()
 
   constructor(client: Client, options: FetchOptions = {}) {
     this.#client = client
-    // On a shared connection, the fetches of another reader would delay those of this one.
+    // Each reader has its own lane, because on a shared connection the fetches of other readers would delay its fetches.
     this.#lane = client.connections.newLane('reader', (bytes) => this.memory.take(bytes))
     this.#settings = { ...FETCH_DEFAULTS, ...options }
     this.#requestSettings = this.#settings
@@ -73,8 +73,8 @@ export class Fetcher {
   }
 
   /**
-   * Sets how many partitions the reader processes concurrently. The partitions that it has taken may buffer up to `bufferBytesMax` together
-   * when nothing else is left in the buffer.
+   * Sets how many partitions the reader processes concurrently. If the buffer holds nothing else, the partitions being processed may
+   * together buffer up to `bufferBytesMax`.
    */
   readSideBySide(partitionsMax: number): void {
     const { bufferBytesMax, partitionBytesMax } = this.#settings
@@ -86,7 +86,7 @@ export class Fetcher {
   add(positions: readonly PartitionPosition[]): void {
     this.#positions = [...this.#positions, ...positions]
     const places = new Set(this.#positions.map(({ topic, partition }) => `${topic} ${partition}`))
-    assert(places.size === this.#positions.length, 'A partition is fetched once at a time')
+    assert(places.size === this.#positions.length, 'A partition must not have two fetch positions')
     if (this.#changes.hasWaiters) this.#fetch()
   }
 
@@ -99,7 +99,7 @@ export class Fetcher {
     if (this.#changes.hasWaiters) this.#fetch()
   }
 
-  /** Gives the reader no more batches of the partition, and fetches none, until `resume`. */
+  /** Stops fetching and delivering batches of the partition until `resume` is called. */
   pause(position: PartitionPosition): void {
     this.#buffer.pause(position)
   }
@@ -116,7 +116,7 @@ export class Fetcher {
     this.#continue()
   }
 
-  /** Whether `next` has a batch without waiting. */
+  /** Whether `next` would return a batch without waiting. */
   get isReady(): boolean {
     return this.#buffer.isReady
   }
@@ -132,8 +132,9 @@ export class Fetcher {
       const batch = this.poll()
       if (batch !== undefined) return batch
       if (options.ends && this.#positions.every((position) => position.isFinished)) {
-        assert(this.#buffer.bytes === 0, 'The reader has released each batch that it got')
-        // An application that reads many ranges without disposing the readers would otherwise leak connections.
+        assert(this.#buffer.bytes === 0, 'The reader must have released every batch that it took')
+        // The connections are closed here, because an application that reads many ranges without disposing its readers would otherwise leak
+        // them.
         this.#disconnect()
         return undefined
       }
@@ -149,22 +150,19 @@ export class Fetcher {
     return batch
   }
 
-  /** Fetches, and resolves when `poll` may have another result. */
+  /** Starts any due fetches, and resolves when `poll` may return a different result. */
   changed(options: { signal?: AbortSignal }): Promise<void> {
     const changed = this.#changes.wait(options)
     this.#fetch()
     return changed
   }
 
-  /** Whether fetched batches of the partition are waiting, or one is not released. */
+  /** Whether the partition has buffered batches, or a batch that the reader has not released. */
   holds(position: PartitionPosition): boolean {
     return this.#buffer.holds(position)
   }
 
-  /**
-   * Returns the batch together with further ones of its partition that are fetched already, up to this many records in
-   * all. Does not wait.
-   */
+  /** Merges the batch with already fetched batches of the same partition, up to `recordsMax` records in total. Does not wait. */
   join(batch: FetchedBatch, recordsMax: number): FetchedBatch {
     const more = this.#buffer.takeMore(batch, recordsMax - batch.recordCount)
     if (more.length === 0) return batch
@@ -172,9 +170,9 @@ export class Fetcher {
     return FetchedBatch.joined([batch, ...more])
   }
 
-  /** The reader has processed the batch, or has put back the rest of it. */
+  /** Called when the reader has processed the batch, or has put back its remaining records. */
   release({ position }: FetchedBatch): void {
-    assert(position !== null, 'A fetched batch has a position')
+    assert(position !== null, 'A fetched batch must have a position')
     this.#buffer.release(position)
     this.#continue()
   }
@@ -186,7 +184,7 @@ export class Fetcher {
     else this.#fetch()
   }
 
-  /** Takes back a batch, or the rest of one. After `release` it is the next batch. */
+  /** Returns a batch, or its unprocessed rest, to the buffer. It is delivered next after `release`. */
   putBack(rest: FetchedBatch): void {
     if (this.#disposing.signal.aborted) return
     this.#buffer.putBack(rest)
@@ -217,7 +215,7 @@ export class Fetcher {
   #disconnect(): void {
     const { connections } = this.#client
     for (const [brokerId, session] of this.#sessions) {
-      // Without a connection the broker may be unreachable. It evicts the session itself.
+      // If there is no connection, the broker may be unreachable, so the session is left for the broker to evict.
       if (connections.ready(brokerId, this.#lane) !== null) endSession(this.#client, session, brokerId)
     }
     this.#sessions.clear()
@@ -226,8 +224,8 @@ export class Fetcher {
 
   /** Sends a fetch to each broker that has none in flight and leads a partition to be read. */
   #fetch(): void {
-    // The reader waits although the buffer is full: it works on the partitions whose batches fill the buffer, or has paused
-    // them. The other partitions must not wait for these.
+    // The reader may be waiting although the buffer is full, because the buffered batches belong to partitions that it is processing or has
+    // paused. Fetching must then continue for the other partitions.
     const isStarving = !this.#buffer.isReady && this.#changes.hasWaiters
     if (this.#isFull && isStarving) this.#buffer.dropPaused()
     const isFull = this.#isFull
@@ -314,7 +312,7 @@ export class Fetcher {
     this.#fetch()
   }
 
-  /** Adds the position to `served` if there were records. */
+  /** Processes the response for one partition, and adds the position to `served` if the response contained records. */
   async #take(
     { position, moves, answer, leaderEpoch, namesLeader }: FetchedPartition,
     served: Set<PartitionPosition>,
@@ -327,10 +325,11 @@ export class Fetcher {
       return
     }
     const isTruncated = error === 'NONE' && answer.divergingEpoch.endOffset >= 0
-    // A follower may lag, or know another leader. Only the leader knows which records are gone.
+    // A follower may lag or have stale leader information. Only the leader knows which records are really gone, so the fetch falls back to
+    // the leader.
     if ((error !== 'NONE' || isTruncated) && position.readFromLeader())
       return this.#unread.retryLater(position, new ProtocolError(isTruncated ? 'OFFSET_NOT_AVAILABLE' : error))
-    // The new leader is known, so the next fetch goes there at once. The refresh updates the rest.
+    // The response named the new leader, so the next fetch goes there immediately. The refresh updates the remaining metadata.
     if (namesLeader) return this.#unread.refresh()
     if (error !== 'NONE') return await this.#unread.refused(position, error)
     if (isTruncated) return await this.#unread.truncated(position, answer.divergingEpoch)
@@ -343,7 +342,7 @@ export class Fetcher {
         if (batches.length > 0) served.add(position)
         const turn = this.#taking.next()
         if (turn !== null) await turn
-        // The buffer was emptied meanwhile.
+        // The partition may have been removed or repositioned meanwhile, in which case its buffer was cleared.
         if (position.isRemoved || position.moves !== moves || this.#disposing.signal.aborted) return
       }
     } catch (error) {
@@ -353,7 +352,10 @@ export class Fetcher {
     position.failures = 0
   }
 
-  /** The timer keeps the process alive: if no broker is reachable, nothing else does in an application that only consumes. */
+  /**
+   * Schedules the next fetch attempt. The timer keeps the process alive, because a consume-only application has no other active handle
+   * while no broker is reachable.
+   */
   #wakeAt(atMs: number): void {
     const { signal } = this.#disposing
     if (this.#isWaiting || signal.aborted) return

@@ -53,7 +53,7 @@ test('consumer protocol: a member that leaves during a revocation commits, and s
   await settled(it.time, consumer.leave(), 100)
 })
 
-test('leave can be called in the callback that leave itself calls', async () => {
+test('leave can be called again from a rebalance callback that leave has triggered', async () => {
   const it = await classicFixture()
   const consumer: GroupConsumer = await it.join(leavingIn('onRevoked', it.events, () => consumer))
   it.happened()
@@ -75,7 +75,7 @@ test('a member can leave when its first partitions are assigned or lost, and rea
   }
 })
 
-test('leave waits for a running callback if it is called outside of it', async () => {
+test('leave waits for a running callback if leave is called from outside that callback', async () => {
   const it = await classicFixture()
   const consumer = await it.join({
     onRevoked: async () => {

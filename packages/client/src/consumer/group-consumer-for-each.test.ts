@@ -11,7 +11,7 @@ type Fixture = Awaited<ReturnType<typeof classicFixture>>
 const FAILURE = new Error('the database is unavailable')
 const STOP = new Error('enough')
 
-/** A member that has partition 0 alone: six records in two batches. */
+/** Creates a member that is assigned only partition 0, which has six records in two batches. */
 async function member(options: Partial<GroupConsumerOptions> = {}, fixture: () => Promise<Fixture> = classicFixture) {
   const it = await fixture()
   it.script.assigned = places(0)
@@ -20,7 +20,7 @@ async function member(options: Partial<GroupConsumerOptions> = {}, fixture: () =
   return { ...it, consumer }
 }
 
-/** Handles records up to this one, fails there, and returns those that the handler received. */
+/** Handles records until the given record, fails on it, and returns the records that the handler received. */
 async function failAt(it: Fixture & { consumer: GroupConsumer }, failing: number, first = () => {}): Promise<number[]> {
   const seen: number[] = []
   const reading = it.consumer.forEach(async ({ offset }) => {
@@ -34,7 +34,7 @@ async function failAt(it: Fixture & { consumer: GroupConsumer }, failing: number
   return seen
 }
 
-/** Handles all that is left, and stops. */
+/** Handles all remaining records, and then stops. */
 async function rest(it: Fixture & { consumer: GroupConsumer }): Promise<number[]> {
   const seen: number[] = []
   const stop = new AbortController()
@@ -50,7 +50,7 @@ for (const failing of [0, 1, 2, END - 1]) {
   test(`forEach: record ${failing}, whose handler fails, is not committed and is redelivered`, async () => {
     const it = await member()
     assert.deepEqual(await failAt(it, failing), [0, 1, 2, 3, 4, 5].slice(0, failing + 1))
-    // The application waits before it retries; the member stays, and commits what was done.
+    // While the application waits to retry, the member stays in the group and commits the processed records.
     await it.time.run(20_000)
     assert.equal(it.committed.get(0) ?? 0, failing)
     assert.deepEqual(await rest(it), [0, 1, 2, 3, 4, 5].slice(failing))
@@ -59,7 +59,7 @@ for (const failing of [0, 1, 2, END - 1]) {
   })
 }
 
-test('forEach: after a failure records() and batches() begin with the record that failed, too', async () => {
+test('forEach: after a handler failure, records() and batches() also resume at the failed record', async () => {
   const it = await member()
   await failAt(it, 1)
   const records = it.consumer.records()
@@ -121,7 +121,7 @@ test('forEachBatch: an already aborted signal delivers nothing, not even a redel
   await settled(it.time, it.consumer.leave(), 1000)
 })
 
-test('forEachBatch: a batch whose handler fails is redelivered from its first record that was not committed', async () => {
+test('forEachBatch: a batch whose handler fails is redelivered from its first uncommitted record', async () => {
   for (const committed of [null, 4]) {
     const it = await member()
     const seen: number[][] = []
@@ -145,7 +145,7 @@ test('forEachBatch: a batch whose handler fails is redelivered from its first re
 })
 
 for (const isFailing of [true, false]) {
-  const outcome = isFailing ? 'fails, and commits only what is before it' : 'ends, and commits it'
+  const outcome = isFailing ? 'fails, and commits only the earlier records' : 'returns, and commits its record'
   test(`forEach: a revocation waits until the handler ${outcome}`, async () => {
     const it = await nextFixture()
     it.script.assigned = places(0, 1)
@@ -158,7 +158,7 @@ for (const isFailing of [true, false]) {
     const ended = isFailing ? assert.rejects(reading, (error) => error === FAILURE) : reading
     it.assignedOnce([1], 1)
     await it.time.run(10_000)
-    assert.deepEqual(it.happened(), [], 'the handler has a record of it')
+    assert.deepEqual(it.happened(), [], 'the handler is still processing a record of the partition')
     if (isFailing) work.reject(FAILURE)
     else work.resolve()
     await it.time.run(1000)
@@ -208,7 +208,7 @@ for (const way of ['forEach', 'forEachBatch'] as const) {
   })
 }
 
-test('forEach: leave does not wait for a handler that hangs, or that leaves by itself', async () => {
+test('forEach: leave does not wait for a handler that hangs, or for the handler that called leave', async () => {
   for (const isInside of [false, true]) {
     const it = await member({ autoCommit: { everyMs: 1e6 } })
     const leave = async (): Promise<void> => await it.consumer.leave()

@@ -48,7 +48,7 @@ for (const [name, open] of [
 ] as const) {
   const farewell = name === 'classic' ? 'leave m' : 'beat -1'
 
-  test(`${name}, from error: a partition without a committed offset ends the consumer, which leaves the group`, async () => {
+  test(`${name}, from: 'error': the consumer fails and leaves if a partition has no committed offset`, async () => {
     const it = await open()
     for (const partition of [0, 2]) it.committed.set(partition, 4)
     const consumer = await it.join({ from: 'error' })
@@ -66,7 +66,7 @@ for (const [name, open] of [
     assert.equal(it.broker.count(ListOffsets), 0)
   })
 
-  test(`${name}, from error: resumes if each partition has a committed offset`, async () => {
+  test(`${name}, from: 'error': the consumer resumes if each partition has a committed offset`, async () => {
     const it = await open()
     for (const partition of [0, 1, 2]) it.committed.set(partition, 5)
     const consumer = await it.join({ from: 'error' })
@@ -76,7 +76,7 @@ for (const [name, open] of [
     await settled(it.time, consumer.leave(), 1000)
   })
 
-  test(`${name}, from error: a committed offset that is not in the log ends the consumer, which leaves the group`, async () => {
+  test(`${name}, from: 'error': the consumer fails and leaves if a committed offset is out of range`, async () => {
     const it = await open()
     refuseOutside(it as Fixture)
     for (const [partition, offset] of [END, END, 99].entries()) it.committed.set(partition, offset)
@@ -108,7 +108,7 @@ for (const [name, open] of [
     })
   }
 
-  test(`${name}, from end: a partition that is added while the group reads is read from its first record`, async () => {
+  test(`${name}, from: 'end': a partition that is added later is read from its first record`, async () => {
     const it = await open()
     const metadata = (partitions: number) => metadataAnswer({ names: ['t'], partitions })
     it.broker.on(Metadata, () => metadata(2))

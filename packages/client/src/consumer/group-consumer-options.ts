@@ -1,4 +1,4 @@
-/** Owns the options of a group consumer, and the parts of them for its fetcher and its membership. */
+/** Defines the options of a group consumer, and derives the options of its fetcher and its membership from them. */
 
 import type { Backoff } from '../retry.ts'
 import type { FetchOptions } from './fetch-options.ts'

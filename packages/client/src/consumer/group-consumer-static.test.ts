@@ -49,7 +49,7 @@ test('classic: a static member does not leave the group, and resumes its partiti
   for (const { name, value } of asked) assert.equal((value as { groupInstanceId: string }).groupInstanceId, 'i', name)
 })
 
-test('classic: a leader that rejoins a stable group still sees new partitions', async () => {
+test('classic: a static group leader that rejoins a stable group still detects new partitions', async () => {
   const it = await staticFixture()
   await settled(it.time, (await it.join(STATIC)).leave(), 1000)
   const consumer = await it.join(STATIC)
@@ -99,7 +99,7 @@ async function holdingFixture(holder: { memberId: string; isAway: boolean } | nu
   return { ...it, state }
 }
 
-test('consumer protocol: a static member that never got the response to its join takes its instance id back', async () => {
+test('consumer protocol: a static member reclaims its instance id after its join response was lost', async () => {
   const it = await holdingFixture()
   it.state.loses = true
   const consumer = await it.join(STATIC)
@@ -109,7 +109,7 @@ test('consumer protocol: a static member that never got the response to its join
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test('consumer protocol: a static member that was fenced takes its instance id back', async () => {
+test('consumer protocol: a static member reclaims its instance id after it was fenced', async () => {
   const it = await holdingFixture()
   const consumer = await it.join(STATIC)
   it.happened()
@@ -120,7 +120,7 @@ test('consumer protocol: a static member that was fenced takes its instance id b
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test('consumer protocol: a live member keeps its instance id', async () => {
+test('consumer protocol: the instance id of a live member cannot be taken over', async () => {
   const other = { memberId: 'other', isAway: false }
   const it = await holdingFixture(other)
   const consumer = await it.join(STATIC)
@@ -128,7 +128,7 @@ test('consumer protocol: a live member keeps its instance id', async () => {
   assert.equal(it.state.holder, other)
 })
 
-test('a member that rejoins while another has its instance id loses its partitions and commits nothing', async () => {
+test('a member that rejoins while another member holds its instance id loses its partitions without a commit', async () => {
   const [classic, next] = [await staticFixture(), await nextFixture()]
   const consumers = [await classic.join(STATIC), await next.join(STATIC)]
   for (const it of [classic, next]) it.happened()

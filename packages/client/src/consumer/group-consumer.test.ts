@@ -12,7 +12,7 @@ import { settled } from '../testing/fake-broker.ts'
 import { classicFixture, END, nextFixture, places, take } from '../testing/group-fixture.ts'
 import { encodeAssignment } from './group/consumer-protocol.ts'
 
-test('classic: a member joins with the id that it is given, leads, reads from what is committed, commits and leaves', async () => {
+test('classic: a member joins with its assigned id, becomes leader, resumes at the committed offset, and leaves', async () => {
   const it = await classicFixture()
   it.committed.set(1, 4)
   const consumer = await it.join({ autoCommit: { everyMs: 1e6 } })
@@ -45,7 +45,7 @@ test('classic: a member joins with the id that it is given, leads, reads from wh
   assert.equal(it.time.pendingTimers, 0)
 })
 
-test('classic, eager: before it rejoins a member lets the application finish, and commits', async () => {
+test('classic, eager: a member waits for the application and commits before it rejoins', async () => {
   const it = await classicFixture()
   const consumer = await it.join({ assignors: ['range'], autoCommit: { everyMs: 1e6 } })
   it.happened()
@@ -53,19 +53,19 @@ test('classic, eager: before it rejoins a member lets the application finish, an
   assert.equal(await take(it, records), '0:0')
   it.script.heartbeat = 'REBALANCE_IN_PROGRESS'
   await it.time.run(10_000)
-  assert.deepEqual(it.happened(), [], 'the application holds a record')
-  assert.ok(it.broker.count(Heartbeat) >= 4, 'heartbeats go on meanwhile')
+  assert.deepEqual(it.happened(), [], 'the application is still processing a record')
+  assert.ok(it.broker.count(Heartbeat) >= 4, 'heartbeats continue during the wait')
   const next = take(it, records)
   await it.time.run(1000)
   const [commit, revoked, ...rest] = it.happened()
   assert.equal(commit, 'commit 0@1 1@0 2@0 as 1')
   assert.equal(revoked, 'revoked 0,1,2')
   assert.deepEqual(rest, ['join m with 0,1,2', 'sync 1', 'assigned 0,1,2'])
-  assert.equal(await next, '0:1', 'neither again nor left out')
+  assert.equal(await next, '0:1', 'no record is duplicated or skipped')
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test('classic, cooperative: removed partitions are committed and revoked, the rest continue, and the member rejoins', async () => {
+test('classic, cooperative: a member commits and revokes only the removed partitions, and then rejoins', async () => {
   const it = await classicFixture()
   const consumer = await it.join({ autoCommit: { everyMs: 1e6 } })
   it.happened()
@@ -97,7 +97,7 @@ test('classic: a removed member loses its partitions without a commit, and rejoi
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test('classic: a fenced instance id fails the consumer with advice, and a moved coordinator is rediscovered', async () => {
+test('classic: a fenced instance id fails the consumer with a hint, and a moved coordinator is rediscovered', async () => {
   const it = await classicFixture()
   const consumer = await it.join()
   const found = it.broker.count(FindCoordinator)
@@ -115,7 +115,7 @@ test('classic: a fenced instance id fails the consumer with advice, and a moved 
   )
 })
 
-test('consumer protocol: revoke first, then acknowledge, and only then read what is new', async () => {
+test('consumer protocol: a member revokes, then acknowledges the assignment, and only then reads new partitions', async () => {
   const it = await nextFixture()
   it.script.assigned = places(0, 1)
   const consumer = await it.join({ autoCommit: { everyMs: 1e6 } })
@@ -125,7 +125,7 @@ test('consumer protocol: revoke first, then acknowledge, and only then read what
   it.assignedOnce([1], 1)
   const beats = it.broker.count(ConsumerGroupHeartbeat)
   await it.time.run(10_000)
-  assert.deepEqual(it.happened(), [], 'nothing is acknowledged while the application holds a record')
+  assert.deepEqual(it.happened(), [], 'the assignment is not acknowledged while the application is processing a record')
   assert.ok(it.broker.count(ConsumerGroupHeartbeat) >= beats + 9)
   assert.equal(await take(it, records), '1:0')
   assert.deepEqual(it.happened(), ['commit 0@1 as 1', 'revoked 0', 'beat 1 with [1]'])
@@ -165,7 +165,7 @@ test('consumer protocol: sends a full heartbeat after a lost connection', async 
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test('consumer protocol: an instance id that is in use is an error that says what to do', async () => {
+test('consumer protocol: an instance id that is already in use fails with an actionable error', async () => {
   const it = await nextFixture()
   it.script.next = () => ({ errorCode: errorCode('UNRELEASED_INSTANCE_ID') })
   const consumer = await it.join({ groupInstanceId: 'i' })
@@ -188,10 +188,10 @@ test('a commit waits for a rebalance to end, and is rejected if the member was r
   await it.time.run(1000)
   await refused
   await settled(it.time, consumer.leave(), 1000)
-  assert.ok(!it.happened().some((event) => event.includes('@6')), 'nothing is committed unasked')
+  assert.ok(!it.happened().some((event) => event.includes('@6')), 'nothing is committed without an explicit commit')
 })
 
-test('a partition is not released while a commit of it is retried, which would replace the commits of the next member', async () => {
+test('a partition is not released while its commit is retried, so the next owner\'s commits are not overwritten', async () => {
   const it = await nextFixture()
   it.script.assigned = places(0, 1)
   const consumer = await it.join({ autoCommit: false })
@@ -210,7 +210,7 @@ test('a partition is not released while a commit of it is retried, which would r
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test("a partition is not released while an application's commit is queued after an automatic one", async () => {
+test("a partition is not released while a manual commit is queued behind an automatic commit", async () => {
   const it = await nextFixture()
   it.script.assigned = places(0, 1)
   const consumer = await it.join({ autoCommit: { everyMs: 1e6 } })
@@ -265,7 +265,7 @@ test('a member whose group was deleted during a network partition rejoins, even 
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test('an idle application leaves the group, and receives an error', async () => {
+test('the member leaves the group if the application is idle for too long, and the application gets an error', async () => {
   const it = await classicFixture()
   const consumer = await it.join({ processingTimeoutMs: 8000 })
   const records = consumer.records()
@@ -300,7 +300,7 @@ test('leaving times out if the coordinator is unresponsive', async () => {
   await settled(it.time, consumer.leave(), 15_000)
 })
 
-test('a partition that is lost during onAssigned is not read', async () => {
+test('a partition that is lost during onAssigned is not consumed', async () => {
   const it = await classicFixture()
   const prepared = deferred<void>()
   let calls = 0
@@ -336,7 +336,7 @@ test('aborting a reader does not affect the consumer', async () => {
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test('an aborted record loop rejects before the next record, and leaves the rest for the next reader', async () => {
+test('an aborted record loop rejects before the next record, and the next reader gets the remaining records', async () => {
   const it = await classicFixture()
   it.script.assigned = places(0)
   const consumer = await it.join()
@@ -364,7 +364,7 @@ test('classic: a member also sends LeaveGroup to an old broker', async () => {
 })
 
 for (const sessionTimeoutMs of [6_000, 45_000]) {
-  test(`classic: a member with a dead connection heartbeats on a new one before its session of ${sessionTimeoutMs} ms expires`, async () => {
+  test(`classic: a member replaces a dead connection before its session of ${sessionTimeoutMs} ms expires`, async () => {
     const it = await classicFixture()
     const consumer = await it.join({ sessionTimeoutMs })
     const heardMs: number[] = []
@@ -378,7 +378,7 @@ for (const sessionTimeoutMs of [6_000, 45_000]) {
     await it.time.run(3 * sessionTimeoutMs)
     assert.equal(lost > 0, true)
     const silences = heardMs.slice(1).map((atMs, index) => atMs - heardMs[index]!)
-    assert.ok(Math.max(...silences) < sessionTimeoutMs, `silent for ${Math.max(...silences)} ms`)
+    assert.ok(Math.max(...silences) < sessionTimeoutMs, `no heartbeat for ${Math.max(...silences)} ms`)
     await settled(it.time, consumer.leave(), 1000)
   })
 }

@@ -39,7 +39,7 @@ const BATCH_TIME_SHARE = 0.01
 
 export type { GroupConsumerOptions } from './group-consumer-options.ts'
 
-/** Small batches are joined up to this many records, for an application that handles the records of a batch at the same time. */
+/** With concurrency by key, small batches are merged up to this many records, so that more records can be handled concurrently. */
 const KEYED_BATCH_RECORDS = 500
 
 /** A member of a consumer group. The group assigns it partitions, and stores its committed offsets. */
@@ -48,7 +48,7 @@ export class GroupConsumer {
   /** The options for rejoining, if an error ends this member. */
   #joining: GroupMemberOptions
   #member: GroupMember
-  /** Serializes calls of `subscribe`, so that a later call does not move the end offsets that an earlier one has found. */
+  /** Serializes `subscribe` calls, so that a later call does not overwrite the end offsets that an earlier call has looked up. */
   #subscribing: Promise<void> = Promise.resolve()
   #hasLeft = false
   readonly #share: EventLoopShare
@@ -135,7 +135,7 @@ export class GroupConsumer {
   ): Promise<void> {
     const keys = keysOf(options)
     await this.#process(options, {
-      // With keys, the slowest record of a batch blocks the next batch.
+      // With concurrency by key, batches are merged, because the slowest record of a batch blocks the next batch.
       recordsMax: () => (keys === null ? 0 : Math.max(KEYED_BATCH_RECORDS, keys)),
       process: (delivery, handlers) =>
         keys === null
@@ -367,7 +367,7 @@ export class GroupConsumer {
     }
   }
 
-  /** For an application that processes one batch at a time in its own loop. */
+  /** Yields deliveries to an application that processes one batch at a time in its own loop. */
   async *#deliveries(
     { signal = new AbortController().signal }: { signal?: AbortSignal },
     recordsMax: () => number,
@@ -396,7 +396,7 @@ export class GroupConsumer {
   }
 }
 
-/** How many records of a partition are handled at the same time; null if only partitions are. */
+/** Returns how many records of one partition are handled concurrently, or null if only different partitions are handled concurrently. */
 function keysOf({ concurrency }: ForEachOptions): number | null {
   return typeof concurrency === 'object' && concurrency !== null ? checkedCount(concurrency.keys) : null
 }
@@ -420,7 +420,7 @@ class BatchSize {
     this.#quickMs = options.processingTimeoutMs * BATCH_TIME_SHARE
   }
 
-  /** Larger batches are not joined with others. */
+  /** The maximum number of records in a merged batch. Larger batches are not merged with others. */
   get recordsMax(): number {
     return this.#recordsMax
   }

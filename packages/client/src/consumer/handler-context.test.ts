@@ -1,4 +1,4 @@
-/** The context of a handler call, and what `consumer.commit()` and `sendOffsets(consumer)` take from their caller. */
+/** Tests the context of a handler call, and which offsets `consumer.commit()` and `sendOffsets(consumer)` derive from their caller. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred } from '@ottla/base'
@@ -17,7 +17,7 @@ const BACKOFF = { firstMs: 10, maxMs: 10 }
 async function transactional(options: { groupInstanceId?: string } = {}) {
   const it = await classicFixture()
   const { id } = serveTransactions(it, 2)
-  // A connection learns the broker's APIs when it opens.
+  // A connection discovers the broker's API versions when it opens.
   it.broker.hangUp()
   await it.time.run(1000)
   const producer = new Producer(it.client, { transactionalId: 'copy' })
@@ -25,7 +25,7 @@ async function transactional(options: { groupInstanceId?: string } = {}) {
 }
 
 for (const concurrency of [1, 3, { keys: 3 }]) {
-  test(`concurrency ${JSON.stringify(concurrency)}: the context counts the attempts, and commits its own partition`, async () => {
+  test(`concurrency ${JSON.stringify(concurrency)}: the context counts attempts, and commits only its partition`, async () => {
     const it = await classicFixture()
     const consumer = await it.join({ autoCommit: false })
     const attempts: number[] = []
@@ -64,7 +64,7 @@ for (const autoCommit of [false, { everyMs: 1e6 }] as const) {
   }
 }
 
-test('the context of a call that has failed commits nothing of its record', async () => {
+test('the context of a failed handler call does not commit the failed record', async () => {
   const it = await transactional()
   const failed = deferred<HandlerContext>()
   const reading = it.consumer.forEach(({ offset }, context) => {
@@ -81,7 +81,7 @@ test('the context of a call that has failed commits nothing of its record', asyn
   await settled(it.time, it.consumer.leave(), 1000)
 })
 
-test('a revocation aborts the signal, and an aborted handler uses no attempt and produces no dead letter', async () => {
+test('a revocation aborts the handler\'s signal, without using up an attempt or producing a dead letter', async () => {
   const it = await nextFixture()
   const consumer = await it.join()
   const deadLetters = { topic: 'dead', producer: { send: async () => assert.fail() } }
@@ -115,7 +115,7 @@ for (const from of ['context', 'consumer'] as const) {
     await settled(time, Promise.all([consumer.leave(), reading]), 1000)
   })
 
-  test(`with keys, sendOffsets(${from}) ends forEach at once, without a dead letter`, async () => {
+  test(`with concurrency by key, sendOffsets(${from}) fails forEach immediately, without a dead letter`, async () => {
     const { consumer, producer, time, id } = await transactional()
     const reading = consumer.forEach(
       async (_, context) =>
@@ -132,7 +132,7 @@ for (const from of ['context', 'consumer'] as const) {
   })
 }
 
-test('a commit leaves out an offset that an open transaction contains', async () => {
+test('a commit omits an offset that is part of an open transaction', async () => {
   const { consumer, producer, time, committed } = await transactional()
   const reading = consumer.forEach(async ({ partition, offset }, context) => {
     if (partition !== 0 || offset !== 2) return
@@ -147,7 +147,7 @@ test('a commit leaves out an offset that an open transaction contains', async ()
   await settled(time, Promise.all([consumer.leave(), reading]), 2000)
 })
 
-test('a transaction whose loop was ended by leave commits no output without its offsets', async () => {
+test('a transaction does not commit its output without its offsets after leave has ended the loop', async () => {
   const { consumer, producer, time, id } = await transactional({ groupInstanceId: 'one' })
   const copying = producer.transaction(async (transaction) => {
     for await (const { value } of consumer.records()) void transaction.send('t', { partition: 1, value })
@@ -159,7 +159,7 @@ test('a transaction whose loop was ended by leave commits no output without its 
   assert.deepEqual(id.committed, [])
 })
 
-/** One batch with more records than EXCLUSIVE_CALLS_MIN, so that later calls share an async context. */
+/** The batch has more records than EXCLUSIVE_CALLS_MIN, so that later handler calls share an async context. */
 async function longRun() {
   const it = await classicFixture()
   const builder = new BatchBuilder()
@@ -176,7 +176,7 @@ async function longRun() {
   return { it, consumer }
 }
 
-test('late in a long run, leave from the timer of an earlier handler waits for the running one', async () => {
+test('with a shared async context, leave called from an earlier handler\'s timer waits for the running handler', async () => {
   const { it, consumer } = await longRun()
   const reading = consumer.forEach(async ({ offset }) => {
     if (offset === 10_003) void it.time.sleep(150).then(async () => await consumer.leave())
@@ -186,7 +186,7 @@ test('late in a long run, leave from the timer of an earlier handler waits for t
   assert.equal(it.committed.get(0), 10_005)
 })
 
-test('a first commit late in a long run skips no record in progress, and later ones include that of their handler', async () => {
+test('with a shared async context, the first commit skips no record in progress; later commits include their own', async () => {
   const { it, consumer } = await longRun()
   const reading = consumer.forEach(async ({ offset }) => {
     if (offset === 10_003) void it.time.sleep(10).then(async () => await consumer.commit())
@@ -198,7 +198,7 @@ test('a first commit late in a long run skips no record in progress, and later o
   await settled(it.time, Promise.all([consumer.leave(), reading]), 1000)
 })
 
-test('with keys, leave in a handler waits for the other handlers of its partition, and commits their records', async () => {
+test('with concurrency by key, leave in a handler waits for the partition\'s other handlers and commits them', async () => {
   const it = await classicFixture()
   it.script.assigned = places(0)
   const consumer = await it.join()
@@ -213,7 +213,7 @@ test('with keys, leave in a handler waits for the other handlers of its partitio
   assert.equal(it.committed.get(0), 2)
 })
 
-test('handlers that all call leave do not wait for each other', async () => {
+test('concurrent handlers that all call leave do not deadlock', async () => {
   const it = await classicFixture()
   const consumer = await it.join({ onLost: (lost) => assert.deepEqual(lost, []) })
   const reading = consumer.forEach(
@@ -226,7 +226,7 @@ test('handlers that all call leave do not wait for each other', async () => {
   await settled(it.time, reading, 1000)
 })
 
-test('a consumer that has left disables its async context, which Node 22 would never free', async (t) => {
+test('a consumer disables its async context when it leaves, because Node 22 would never free it', async (t) => {
   const disable = t.mock.method(AsyncValue.prototype, 'disable')
   const it = await classicFixture()
   const consumer = await it.join()
@@ -234,7 +234,7 @@ test('a consumer that has left disables its async context, which Node 22 would n
   assert.equal(disable.mock.callCount(), 1)
 })
 
-test('sendOffsets(consumer) from outside of the running handler is rejected, unless it gives offsets', async () => {
+test('sendOffsets(consumer) is rejected outside the running handler, unless it is given explicit offsets', async () => {
   const { consumer, producer, time, id } = await transactional()
   const reading = consumer.forEach(async ({ partition, offset }) => {
     if (partition === 0 && offset === 2) await time.sleep(3000)

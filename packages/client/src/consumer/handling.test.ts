@@ -1,6 +1,6 @@
 /**
- * Handlers run side by side while they fail, are slow, and the group changes. By seeds: `HANDLING_SEED` replays one, `HANDLING_SEEDS`
- * asks for more.
+ * A randomized test of concurrent handlers that fail or are slow while the group rebalances. `HANDLING_SEED` replays one seed, and
+ * `HANDLING_SEEDS` sets the number of seeds.
  */
 import { test } from 'node:test'
 import { HandlingModel } from '../testing/handling-model.ts'

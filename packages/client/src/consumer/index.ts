@@ -1,4 +1,4 @@
-/** Consumers with assigned partitions, of consumer groups, and of share groups. */
+/** Exports the consumers for manually assigned partitions, consumer groups and share groups. */
 export { AssignedConsumer, type AssignedConsumerOptions, type Assignment } from './assigned-consumer.ts'
 export { EventLoopShare } from './event-loop-share.ts'
 export type { FetchOptions } from './fetch-options.ts'

@@ -1,4 +1,4 @@
-/** What is true when `join`, `ready` and `seek` have resolved. */
+/** Tests the guarantees that hold once `join`, `ready` and `seek` have resolved. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
@@ -25,7 +25,7 @@ async function unassigned({ endOffset, topics = ['t'] }: { endOffset: number; to
   return { ...it, consumer, log, assign }
 }
 
-test('a record that is sent between join and the assignment is delivered', async () => {
+test('delivers a record that is produced after join but before the assignment', async () => {
   const it = await unassigned({ endOffset: 4 })
   it.log.endOffset = END
   it.assign(0)
@@ -47,7 +47,7 @@ test('a reassigned partition without a committed offset redelivers its uncommitt
   await settled(it.time, Promise.all([it.consumer.leave(), reading]), 1000)
 })
 
-test('a seek before the assignment waits for it', async () => {
+test('a seek that is called before the assignment waits for the assignment', async () => {
   const it = await unassigned({ endOffset: END })
   const seeking = it.consumer.seek('beginning')
   await it.time.run(5000)
@@ -57,7 +57,7 @@ test('a seek before the assignment waits for it', async () => {
   await settled(it.time, it.consumer.leave(), 1000)
 })
 
-test('of two seeks the later one takes effect, although the earlier one needs a lookup', async () => {
+test('the later of two seeks takes effect, even if the earlier seek needs an offset lookup', async () => {
   const it = await unassigned({ endOffset: END })
   it.assign(0)
   await settled(it.time, it.consumer.ready(), 2000)
@@ -67,7 +67,7 @@ test('of two seeks the later one takes effect, although the earlier one needs a 
   await settled(it.time, it.consumer.leave(), 1000)
 })
 
-test('a member that gets no partitions becomes ready, and one that has left does not', async () => {
+test('ready resolves for a member with an empty assignment, but not for a member that has left', async () => {
   const it = await unassigned({ endOffset: END })
   await settled(it.time, it.consumer.ready(), 17_000)
   const refused = assert.rejects(it.consumer.ready(), { name: 'DisposedError' })
@@ -112,7 +112,7 @@ test('a subscribe that is retried after a failure starts at the end of the new t
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test('a record that is sent after the first of two overlapping subscribes is delivered', async () => {
+test('delivers a record that is produced after the first of two overlapping subscribe calls', async () => {
   const it = await unassigned({ endOffset: 2, topics: [] })
   it.log.delayMs = 100
   const first = it.consumer.subscribe(['t']).then(() => {

@@ -15,7 +15,7 @@ function batch(offset: number): Buffer {
   return bytes
 }
 
-/** Opens a consumer of a topic, whose broker has a record in each partition for each fetch, and reads two fetches. */
+/** Opens a consumer and reads two fetches. The broker returns one record per partition in each fetch. */
 async function readAll(partitions: number): Promise<void> {
   const { broker, time, open } = await fakeCluster()
   broker.on(Metadata, () => metadataAnswer({ names: ['t'], partitions }))
@@ -45,7 +45,7 @@ async function readAll(partitions: number): Promise<void> {
   for (let i = 0; i < 2 * partitions; i++) await settled(time, batches.next())
 }
 
-/** Resolves with the number of array elements that `work` copies: a spread goes through them by the array's iterator. */
+/** Resolves with the number of array elements that `work` copies. They can be counted because a spread uses the array's iterator. */
 async function countCopied(work: () => Promise<void>): Promise<number> {
   const prototype: { [Symbol.iterator]: () => Iterator<unknown> } = Array.prototype
   const { [Symbol.iterator]: iterator } = prototype
@@ -64,7 +64,7 @@ async function countCopied(work: () => Promise<void>): Promise<number> {
   return copied
 }
 
-test('reading 10 times the partitions copies about 10 times as much, not 100 times', async () => {
+test('the number of copied array elements grows linearly with the number of partitions', async () => {
   const few = await countCopied(() => readAll(40))
   const many = await countCopied(() => readAll(400))
   assert(many < 20 * few, `${many} elements instead of ${few}`)

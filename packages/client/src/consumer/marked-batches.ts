@@ -1,8 +1,8 @@
 /**
  * Reads raw ranges of partitions, and reports for each batch whether its transaction was aborted or is still open.
  *
- * Up to the last stable offset, the broker lists the aborted transactions. After it, only the transaction markers show the outcome, and a
- * marker follows its records. So that part is read twice, first for the markers.
+ * Up to the last stable offset, the broker lists the aborted transactions. Beyond it, only the transaction markers show the outcome, and a
+ * marker comes after its records. That part of the log is therefore read twice, the first time to collect the markers.
  */
 import { getOrInsert } from '@ottla/base'
 import {
@@ -55,7 +55,7 @@ export async function* markedBatches(
   for (;;) {
     const stable = await endsOf(left, 'read_committed')
     const decided = left.map((range, i) => ({ ...range, until: Math.min(range.until, stable[i]!) })).filter(hasAny)
-    // While these are read, further transactions end.
+    // More transactions may end while these ranges are read, so the loop repeats until no decided range is left.
     if (decided.length === 0) break
     yield* decidedBatches(client, decided, options)
     left = left.map((range, i) => ({ ...range, from: Math.max(range.from, stable[i]!) })).filter(hasAny)
@@ -67,7 +67,7 @@ export async function* markedBatches(
   if (coming.length > 0) yield* decidedBatches(client, coming, options)
 }
 
-/** Waits for the end of transactions. */
+/** Yields the batches of completed transactions, waiting for open transactions to end. */
 async function* decidedBatches(
   client: Client,
   ranges: readonly OffsetRange[],
@@ -109,7 +109,10 @@ interface End {
   readonly isCommit: boolean
 }
 
-/** The end markers of a part of the log. Its size grows with the changes between commit and abort, not with the transactions. */
+/**
+ * The transaction markers in a range of the log. Memory use grows with the number of switches between commit and abort, not with the number
+ * of transactions.
+ */
 class TransactionEnds {
   /** The markers of each partition and producer, in offset order. Of consecutive markers with the same outcome, only the last is kept. */
   readonly #ends = new Map<string, End[]>()

@@ -1,4 +1,4 @@
-/** The log ends before the committed offset: an unclean election, or a restored cluster, has lost records. */
+/** Tests a log that ends before the committed offset, because an unclean election or a cluster restore has lost records. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { errorCode, type RequestOf } from '@ottla/protocol'
@@ -66,9 +66,9 @@ test('a failed batch is redelivered even if the log ends before the committed of
   assert.equal(it.committed.get(0), END)
 })
 
-test('records are not skipped if the log is truncated twice before any was read', async () => {
+test('records are not skipped if the log is truncated twice before any record is read', async () => {
   const { time, broker, open } = await fakeCluster()
-  // Epoch 0 ends here. Each new leader has less of it, followed by its own records.
+  // The end offset of epoch 0. Each new leader has fewer records of that epoch, followed by its own records.
   let [epoch, end] = [1, 6]
   const answer = metadataAnswer({ names: ['t'], partitions: 1 })
   broker.on(Metadata, () => ({

@@ -118,14 +118,14 @@ for (const error of [
     const reader = w.read('b')
     const next = reader.next(300)
     await w.time.settle()
-    assert.deepEqual(w.asked, ['1@0', '2@0'], 'not in a circle without a pause')
+    assert.deepEqual(w.asked, ['1@0', '2@0'], 'the consumer does not alternate between the brokers without a backoff')
     w.state.sends = false
     assert.equal(await next, 0)
     assert.deepEqual(w.asked.slice(0, 3), ['1@0', '2@0', '1@0'])
   })
 }
 
-test('a replica that has lost records does not move the reader back', async () => {
+test('a replica that has lost records does not rewind the consumer\'s position', async () => {
   const w = await fixture()
   w.state.end = 2
   const reader = w.read('b')
@@ -165,7 +165,7 @@ test('does not fetch from a broker that lost leadership while the reader was con
   assert.deepEqual(w.asked.slice(0, 1), ['2@0'])
 })
 
-test('does not fetch from a leader whose epoch is older than the records read or committed', async () => {
+test('does not fetch from a leader whose epoch is older than that of the records already read or committed', async () => {
   const w = await fixture()
   w.state.end = 1
   const next = w.read(undefined, { lastEpoch: 1 }).next(3000)

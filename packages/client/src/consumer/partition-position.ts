@@ -1,7 +1,6 @@
 /**
- * Owns the position of a consumer in one partition, and which batches of a fetch response it accepts: whole batches
- * from the requested offset on, without control batches and, for read_committed, without the records of aborted
- * transactions. Pure: no network, no timers.
+ * Tracks a consumer's fetch position in one partition, and selects the batches of a fetch response to deliver: complete batches from the
+ * requested offset on, excluding control batches and, for read_committed, aborted records. This module uses no network or timers.
  */
 import { assert } from '@ottla/base'
 import { ZERO_UUID } from '@ottla/protocol'
@@ -41,7 +40,7 @@ export interface FetchedPart {
   readonly abortedTransactions: readonly AbortedTransaction[] | null
 }
 
-/** The broker has sent something that is not a batch, or whose checksum is wrong. */
+/** The broker returned data that is not a record batch, or a batch with an invalid checksum. */
 export class CorruptBatchError extends Error {
   /** Always `environment`. */
   readonly blame?: Blame = 'environment'
@@ -52,15 +51,18 @@ export class CorruptBatchError extends Error {
   }
 }
 
-/** This many batches take less than a millisecond. */
+/** The number of batches parsed per step. One step takes less than a millisecond. */
 const BATCHES_A_STEP = 256
 
 export class PartitionPosition {
   readonly topic: string
   readonly partition: number
-  /** The first offset that is not read; Infinity if reading does not end. */
+  /** The exclusive end offset, or Infinity for an unbounded read. */
   readonly untilOffset: number
-  /** The topic of `offset`. The zero uuid before the first successful fetch, and if brokers have no topic ids. */
+  /**
+   * The id of the topic to which `offset` refers. It is the zero uuid before the first successful fetch, and if the brokers have no topic
+   * ids.
+   */
   topicId: string = ZERO_UUID
   /** The next offset to fetch. */
   offset: number
@@ -79,7 +81,7 @@ export class PartitionPosition {
   failures = 0
   failingSinceMs = 0
   isFetching = false
-  /** Nothing of the partition is fetched or given to the reader. */
+  /** Whether fetching and delivery are suspended for this partition. */
   isPaused = false
   /** The number of seeks. A response to a request from before a seek is dropped. */
   moves = 0
@@ -89,7 +91,7 @@ export class PartitionPosition {
   isRemoved = false
 
   constructor(place: { topic: string; partition: number; offset: number; untilOffset: number }) {
-    assert(place.offset >= 0, 'A position has an offset before it is used')
+    assert(place.offset >= 0, 'A position must start at a non-negative offset')
     this.topic = place.topic
     this.partition = place.partition
     this.offset = place.offset
@@ -100,12 +102,12 @@ export class PartitionPosition {
     return this.offset >= this.untilOffset
   }
 
-  /** Whether this is the id of another topic, which was created under the name of a deleted one. */
+  /** Whether this topic id belongs to a different topic, because the topic was deleted and recreated. */
   isOfAnother(topicId: string): boolean {
     return this.topicId !== ZERO_UUID && topicId !== ZERO_UUID && topicId !== this.topicId
   }
 
-  /** Continues in the new topic. Nothing of the old topic's position is valid there. */
+  /** Resets the position for a recreated topic, in which the state of the old position is invalid. */
   beginAnew(topicId: string, offset: number): void {
     this.topicId = topicId
     this.offset = offset
@@ -115,7 +117,7 @@ export class PartitionPosition {
 
   /** Continues at an offset that the application has chosen. */
   moveTo(offset: number): void {
-    assert(offset >= 0, 'A position has an offset')
+    assert(offset >= 0, 'A position must move to a non-negative offset')
     this.moves++
     this.offset = offset
     this.lastEpoch = -1
@@ -135,7 +137,7 @@ export class PartitionPosition {
     this.failures = 0
   }
 
-  /** The replica to read from, or null for the leader. */
+  /** Returns the preferred read replica, or null to read from the leader. */
   nearest(nowMs: number): number | null {
     return this.#nearest !== null && nowMs < this.#nearest.untilMs ? this.#nearest.brokerId : null
   }
@@ -152,12 +154,11 @@ export class PartitionPosition {
   }
 
   /**
-   * Accepts the response to a fetch at the current offset, and moves the position after it, or to the first damaged
-   * batch. Throws CorruptBatchError if the batch at the current offset is damaged. Earlier batches are delivered first.
-   * With `marksAborted`, the records of aborted transactions are delivered, too, and with `showsControl` control batches.
+   * Processes the response to a fetch at the current offset, and advances the position past the response, or up to the first corrupt batch.
+   * Throws CorruptBatchError only if the batch at the current offset is corrupt, so earlier batches are delivered first. With
+   * `marksAborted`, aborted records are also delivered, and with `showsControl`, so are control batches.
    *
-   * Yields after some batches, so that a response with tens of thousands of small ones can be taken in several turns of
-   * the event loop.
+   * Yields at intervals, so that a response with tens of thousands of small batches can be processed over several event loop turns.
    */
   *take(part: FetchedPart, shown: ShownBatches = {}): Generator<FetchedBatch[], void, void> {
     this.highWatermark = part.highWatermark
@@ -216,11 +217,11 @@ export class PartitionPosition {
 
 type Fate = 'visible' | 'aborted' | 'control'
 
-/** Follows the batches in order, and knows which producers are in a transaction that was aborted. */
+/** Tracks which producers are inside an aborted transaction while the batches are scanned in offset order. */
 class AbortedProducers {
   /** May hold thousands of entries, if an application aborts many small transactions. */
   readonly #transactions: readonly AbortedTransaction[]
-  /** How many of them have begun. */
+  /** The number of aborted transactions whose first offset has been reached. */
   #begunCount = 0
   readonly #current = new Set<number>()
 

@@ -10,7 +10,7 @@ import type { GroupConsumerOptions } from './group-consumer-options.ts'
 
 const ALL = [0, 1, 2, 3, 4, 5]
 
-/** A member of a classic group that notes the records of each partition. */
+/** Creates a member of a classic group that collects the records that it receives from each partition. */
 async function member(options: Partial<GroupConsumerOptions> = {}) {
   const it = await classicFixture()
   const consumer = await it.join({ autoCommit: { everyMs: 1000 }, ...options })
@@ -66,7 +66,7 @@ test('a paused partition that is revoked and reassigned is no longer paused', as
   await it.end(reading)
 })
 
-test('the processing timeout is suspended only while everything is paused', async () => {
+test('the processing timeout is suspended only while all partitions are paused', async () => {
   for (const paused of [undefined, places(0)]) {
     const it = await member({ processingTimeoutMs: 8000 })
     const database = deferred<void>()
@@ -88,7 +88,7 @@ test('the processing timeout is suspended only while everything is paused', asyn
   }
 })
 
-test('batches of paused partitions leave a full buffer, and are fetched again', async () => {
+test('batches of paused partitions are evicted from a full buffer, and are fetched again later', async () => {
   const it = await member({ bufferBytesMax: 1 })
   const records = it.consumer.records()
   assert.equal(await take(it, records), '0:0')
@@ -133,7 +133,7 @@ for (const [to, next] of [
   })
 }
 
-test('seek back replays what was committed, also in forEachBatch and outside of a handler', async () => {
+test('seeking back replays committed records, including from forEachBatch and from outside a handler', async () => {
   const it = await member()
   const seen: string[] = []
   const reading = it.consumer.forEachBatch(async (batch) => {
@@ -150,7 +150,7 @@ test('seek back replays what was committed, also in forEachBatch and outside of 
   await it.end(reading)
 })
 
-test('onAssigned can choose where to begin', async () => {
+test('onAssigned can choose the start position', async () => {
   const joined = deferred<GroupConsumer>()
   const it = await member({ onAssigned: async () => await (await joined.promise).seek(5) })
   joined.resolve(it.consumer)
@@ -161,7 +161,7 @@ test('onAssigned can choose where to begin', async () => {
   await it.end(reading)
 })
 
-test('rejects an unassigned partition and an invalid offset', async () => {
+test('seek rejects an unassigned partition and an invalid offset', async () => {
   const it = await member()
   assert.throws(() => it.consumer.pause(places(7)), /Cannot pause "t-7": the partition is not assigned to this member/)
   await assert.rejects(it.consumer.seek(0, places(7)), /Cannot seek in "t-7"/)
@@ -171,7 +171,7 @@ test('rejects an unassigned partition and an invalid offset', async () => {
 })
 
 for (const event of ['leave', 'rebalance'] as const) {
-  test(`a handler that seeks back to its record during a ${event} has not processed it`, async () => {
+  test(`a record is not treated as processed if its handler seeks back to it during a ${event}`, async () => {
     const it = await member({ assignors: ['range'], autoCommit: { everyMs: 1e6 } })
     const database = deferred<void>()
     const reading = it.consumer.forEach(async (record) => {
@@ -191,7 +191,7 @@ for (const event of ['leave', 'rebalance'] as const) {
   })
 }
 
-test('seek in a loop does not wait for the rebalance that waits for the loop', async () => {
+test('seek inside a record loop does not deadlock with a rebalance that waits for the loop', async () => {
   const it = await member({ assignors: ['range'], autoCommit: { everyMs: 1e6 } })
   const records = it.consumer.records()
   assert.deepEqual([await take(it, records), await take(it, records)], ['0:0', '0:1'])
@@ -203,7 +203,7 @@ test('seek in a loop does not wait for the rebalance that waits for the loop', a
   await settled(it.time, it.consumer.leave(), 1000)
 })
 
-test('seek rejects when an error has ended the member, whose successor would ignore it', async () => {
+test('seek rejects after a fatal member error, because the rejoined member would ignore the seek', async () => {
   const it = await member({ processingTimeoutMs: 8000 })
   await it.time.run(20_000)
   await assert.rejects(it.consumer.seek(0), { name: 'ProcessingTimeoutError' })

@@ -67,7 +67,7 @@ test('read_committed delivers every committed record once, wherever responses be
       const first = log.batches.findIndex((batch) => batchLastOffset(batch, 0) >= offset)
       const some = log.batches.slice(first, first + 1 + random.below(6))
       const upperOffset = batchLastOffset(some.at(-1)!, 0) + 1
-      // A broker lists at least the transactions that reach into the response, and may list later ones.
+      // A broker lists at least the aborted transactions that overlap the response, and may also list later ones.
       const listed = log.aborted.filter(({ firstOffset, markerOffset }) => {
         return markerOffset >= offset && (firstOffset < upperOffset || random.float() < 0.3)
       })
@@ -84,7 +84,7 @@ test('read_committed delivers every committed record once, wherever responses be
   })
 })
 
-test('a response with thousands of aborted transactions is taken in small steps', () => {
+test('a response with thousands of aborted transactions is processed in small steps', () => {
   const count = 20_000
   const builder = new BatchBuilder()
   builder.append({ timestampMs: 1, key: null, value: 'v' })

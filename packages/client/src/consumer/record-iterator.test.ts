@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { ConsumerRecord } from './fetched-batch.ts'
 import { RecordIterator, type RecordSource } from './record-iterator.ts'
 
-/** Batches with these offsets; -1 is a damaged record. Notes which batches have ended. */
+/** Creates batches with these offsets, where -1 stands for a corrupt record, and tracks which batches have been finished. */
 function recordsOf(batches: readonly (readonly number[])[], waitsAt: readonly number[] = []) {
   const ended: number[] = []
   async function* sources(): AsyncGenerator<RecordSource, void, void> {
@@ -26,7 +26,7 @@ function recordsOf(batches: readonly (readonly number[])[], waitsAt: readonly nu
   return { records: new RecordIterator(sources(), turn), ended }
 }
 
-test('a loop gets the records of all batches in order, whether it has to wait for its turn or not', async () => {
+test('a loop receives the records of all batches in order, whether or not it has to yield to the event loop', async () => {
   for (const waitsAt of [[], [0], [1, 2, 3]]) {
     const { records, ended } = recordsOf([[1, 2], [], [3, 4, 5]], waitsAt)
     const offsets: number[] = []
@@ -46,7 +46,7 @@ test('concurrent calls receive records in call order', async () => {
   )
 })
 
-test('a loop that ends early ends its batch, and one that has not begun never begins', async () => {
+test('a loop that exits early finishes its batch, and an iterator closed before its first read never starts', async () => {
   const begun = recordsOf([[1, 2], [3]])
   for await (const { offset } of begun.records) if (offset === 1) break
   assert.deepEqual(begun.ended, [0])
@@ -56,7 +56,7 @@ test('a loop that ends early ends its batch, and one that has not begun never be
   assert.deepEqual(unused.ended, [])
 })
 
-test('an error comes once, after the records before it, and ends the batch and the loop', async () => {
+test('an error is thrown once, after the preceding records, and ends the batch and the loop', async () => {
   for (const batches of [[[1, -1, 2]], [[1], [-1, 2]]]) {
     const { records, ended } = recordsOf(batches)
     assert.equal((await records.next()).value?.offset, 1)

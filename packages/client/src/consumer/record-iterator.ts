@@ -22,7 +22,7 @@ export class RecordIterator implements AsyncGenerator<ConsumerRecord, void, void
   /** Call this between records. Returns null if the application may continue immediately. */
   readonly #turn: () => Promise<void> | null
   #source: RecordSource | null = null
-  /** The last call that has to wait. Later calls wait for it. */
+  /** The most recent call that could not complete synchronously. Later calls wait for it. */
   #waiting: Promise<Step> | null = null
 
   constructor(sources: AsyncGenerator<RecordSource, void, void>, turn: () => Promise<void> | null) {

@@ -88,7 +88,7 @@ test('a reader resets its position when most brokers report another topic id', a
   assert.deepEqual([await next(), await next()], [0, 1])
   Object.assign(told, [OTHER_ID, TOPIC_ID, OTHER_ID])
   await refresh()
-  // What was fetched before is read first.
+  // The records that were already fetched are delivered first.
   while ((await next()) !== 0) {}
   assert.equal(await next(), 1)
 })
@@ -102,16 +102,16 @@ test('a reader resets its position if the only remaining broker reports another 
   assert.equal(await next(), 1)
 })
 
-test('a new reader begins at its offset, even if its client still knows a deleted topic of the same name', async () => {
+test('a new reader starts at its offset, even if the client has cached a deleted topic of the same name', async () => {
   const { told, next } = await fixture([1, 2, 3], 5)
   told.fill(OTHER_ID)
   assert.deepEqual([await next(), await next()], [5, 6])
 })
 
-test('an offset of a deleted topic is not stored for the topic that was recreated', async () => {
+test('an offset of a deleted topic is not committed for the recreated topic', async () => {
   const it = await classicFixture()
   it.script.assigned = places(0)
-  // The coordinator knows the new topic before the consumer does.
+  // The coordinator learns of the new topic before the consumer does.
   const stored: number[] = []
   it.broker.on(OffsetCommit, ({ topics }) => {
     const { name, topicId, partitions } = topics[0]!

@@ -39,18 +39,18 @@ test('a response buffer is reused once all its batches are read, unless a batch 
     const taken = memory.begin(response)
     memory.add([first])
     memory.free(first)
-    assert.ok(!isFree(), 'the rest of it is being taken')
+    assert.ok(!isFree(), 'the remaining batches are still being read')
     memory.add([second])
     taken()
     assert.ok(!isFree())
     if (isShown) memory.keep(second)
     memory.free(second)
     assert.equal(isFree(), !isShown)
-    assert.ok(!isFree(), 'it has one user')
+    assert.ok(!isFree(), 'the buffer is still referenced once')
   }
 })
 
-test('memory that is not needed is freed when responses have another size', () => {
+test('unused buffers are freed when the response size changes', () => {
   for (const nextBytes of [100, 1_000_000, 10_000_000]) {
     const memory = new ResponseMemory()
     const response = memory.take(4_000_000)
@@ -61,7 +61,7 @@ test('memory that is not needed is freed when responses have another size', () =
   }
 })
 
-test('responses of nearly the same size get the same memory, also if each one is a little larger', () => {
+test('responses of similar size reuse the same buffer, even if each is slightly larger than the last', () => {
   for (const bytes of [300_000, 5_000_000, 9_421_000, 16_000_000]) {
     const memory = new ResponseMemory()
     const first = memory.take(bytes)

@@ -1,16 +1,18 @@
 /**
- * Pools the buffers of fetch responses. When the application has read all batches of a response record by record, which yields copies, the
- * buffer is reused for the next response. Fresh memory costs more time than the records, because the OS zeroes each page. If left to V8,
- * this memory also triggers a full garbage collection every 60 MB (packages/base/src/free-buffer.ts).
+ * Pools the buffers of fetch responses. Reading record by record yields copies, so once the application has read all batches of a response
+ * that way, the buffer is reused for the next response. Allocating fresh memory takes longer than decoding the records, because the OS
+ * zeroes each page. It also makes V8 run a full garbage collection every 60 MB (see packages/base/src/free-buffer.ts).
  *
- * A response is left to the garbage collector if the application may hold a view of it, or if some of its batches were dropped.
+ * A response buffer is left to the garbage collector if the application may hold a view of it, or if some of its batches were dropped.
  */
 import { allocateForReads, freeBuffer, readMemoryIn } from '@ottla/base'
 import type { FetchedBatch } from './fetched-batch.ts'
 
-/** Smaller responses may share their memory with other Buffers (`Buffer.poolSize`), and cost little. */
+/**
+ * The minimum size of a pooled response. Smaller responses are cheap, and may share their memory with other Buffers (`Buffer.poolSize`).
+ */
 const OWN_BYTES_MIN = 256 * 1024
-/** One for the response that comes next, and one for the response after it. */
+/** The pool keeps enough spare buffers for the next two responses. */
 const SPARES_MAX = 2
 /** A busy reader's responses vary slightly in size, so buffers come in a few size classes: two per power of two. */
 const SIZES_FOR_EACH_DOUBLING = 2
@@ -18,7 +20,7 @@ const SIZES_FOR_EACH_DOUBLING = 2
 export class ResponseMemory {
   /** The number of unread batches of each response, plus one while the response is being parsed. */
   readonly #uses = new WeakMap<ArrayBufferLike, number>()
-  /** Memory that nothing uses. */
+  /** The buffers that are available for reuse. */
   #spares: Buffer[] = []
 
   /** Returns memory for the next response, of at least this many bytes and at most twice as many. */
@@ -27,7 +29,8 @@ export class ResponseMemory {
       const index = this.#spares.findIndex(({ length }) => length >= bytes && length <= 2 * bytes)
       if (index >= 0) return this.#spares.splice(index, 1)[0]!
     }
-    // The response size has changed. A small response means that the reader has caught up.
+    // No spare buffer fits, so the response size has changed and the spares are freed. A small response means that the reader has caught
+    // up.
     this.freeSpares()
     return bytes >= OWN_BYTES_MIN ? allocateForReads(sizeFor(bytes)) : Buffer.allocUnsafe(bytes)
   }
@@ -53,7 +56,7 @@ export class ResponseMemory {
     }
   }
 
-  /** The application gets the batch itself, and may keep views of it. */
+  /** Excludes the batch's buffer from reuse, because the application receives the batch itself and may keep views of it. */
   keep({ parts }: FetchedBatch): void {
     for (const { buffer } of parts) this.#uses.delete(buffer)
   }
@@ -76,7 +79,7 @@ export class ResponseMemory {
   }
 }
 
-/** The OS allocates physical memory only for the pages that are written. */
+/** Rounds up to a size class. This wastes little, because the OS allocates physical memory only for pages that are written. */
 function sizeFor(bytes: number): number {
   const step = 2 ** Math.floor(Math.log2(bytes)) / SIZES_FOR_EACH_DOUBLING
   return Math.ceil(bytes / step) * step

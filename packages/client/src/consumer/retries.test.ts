@@ -169,7 +169,7 @@ const RECORD: ConsumerRecord = {
   headers: [{ key: 'trace', value: Buffer.from('x') }],
 }
 
-test('a dead letter has the headers of Spring, in its encodings', () => {
+test('a dead-letter record has the same headers and header encodings as in Spring Kafka', () => {
   const error = new TypeError('no number', { cause: new RangeError('why') })
   const letter = deadLetterOf(RECORD, { error, group: 'billing', isLogAppendTime: false })
   assert.deepEqual([letter.key, letter.value, letter.timestampMs], [RECORD.key, null, undefined])
@@ -189,7 +189,7 @@ test('a dead letter has the headers of Spring, in its encodings', () => {
   ])
 })
 
-test('a dead letter that fails again has only the last error, but all its origins', () => {
+test('a dead-letter record that fails again keeps only the last error, but the headers of all its origins', () => {
   const first = deadLetterOf(RECORD, { error: new Error('one'), group: 'a', isLogAppendTime: true })
   const headers = first.headers!.map(({ key, value }) => ({ key, value: Buffer.from(value!) }))
   const second = deadLetterOf(
@@ -209,7 +209,7 @@ test('a dead letter has the message of a thrown object that is not an Error', ()
   assert.equal(messageOf({ code: 7 }), '{ code: 7 }')
 })
 
-test('a rebalance uses up no attempt, and a fenced producer ends the call without a dead letter', async () => {
+test('a rebalance does not use up an attempt, and a fenced producer fails the call without a dead letter', async () => {
   const it = await member(classicFixture)
   const attempts: number[] = []
   const reading = it.consumer.forEach(

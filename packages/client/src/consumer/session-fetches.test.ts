@@ -16,7 +16,7 @@ function batchAt(baseOffset: number): Buffer {
 /** A broker with three partitions. It keeps a session, and its incremental responses contain only changes. */
 async function fixture() {
   const it = await classicFixture()
-  /** The end of each partition, and where the reader is. */
+  /** The end offset of each partition, and the reader's position in it. */
   const ends = [0, 0, 0]
   const read = [0, 0, 0]
   const requests: string[] = []
@@ -80,7 +80,7 @@ test('a reader that closes during a long poll ends its session at once, on anoth
   assert.equal(it.requests.at(-1), '7/-1  -')
 })
 
-test('a reader whose session is rejected begins another one at once, and misses nothing', async () => {
+test('a reader whose fetch session is rejected creates a new session immediately, and misses no records', async () => {
   for (const [error, begins] of [
     ['FETCH_SESSION_ID_NOT_FOUND', '0/0 0,1,2 -'],
     ['INVALID_FETCH_SESSION_EPOCH', '7/0 0,1,2 -'],

@@ -19,7 +19,7 @@ const NAMES = ['gap', 'accept', 'release', 'reject', 'renew']
 /** The error is top-level, or that of the response's only partition. */
 type Refusal = { readonly whole: ErrorName } | { readonly partition: ErrorName } | 'hang-up' | null
 
-/** A broker that gives three records to the first session, and one more to each later one. */
+/** Starts a broker that delivers three records to the first session, and one more record to each later session. */
 async function fixture() {
   const { broker, time, open } = await fakeCluster({ partitions: 2 })
   const coordinator = { nodeId: 1, host: 'broker', port: 9092, errorCode: 0 }
@@ -78,7 +78,7 @@ async function fixture() {
   return { time, broker, client, consumer, said, next, answer, [Symbol.asyncDispose]: leave }
 }
 
-test('a commit rejects for what was rejected since the last one, also if that was in flight', async () => {
+test('commit rejects if an acknowledgement was rejected since the last commit, even one that was in flight', async () => {
   await using it = await fixture()
   for (const isUnderWay of [true, false]) {
     const record = await it.next()
@@ -94,7 +94,7 @@ test('a commit rejects for what was rejected since the last one, also if that wa
   await settled(it.time, it.consumer.commit(), 100)
 })
 
-test('each of two commits reports the acknowledgements that preceded it', async () => {
+test('each of two commits reports the results of the acknowledgements that preceded it', async () => {
   await using it = await fixture()
   const [first, second] = [await it.next(), await it.next()]
   first.accept()
@@ -132,10 +132,10 @@ test('unstarted records are left to other members when the connection is lost', 
   commit.catch(() => undefined)
   await it.answer('hang-up')
   await assert.rejects(settled(it.time, commit, 100), /closed/)
-  assert.equal((await it.next()).offset, 3, 'The first one of the new session')
+  assert.equal((await it.next()).offset, 3, 'the first record of the new session is delivered next')
 })
 
-test('a record whose lock could not be renewed is not started after the lock expires', async () => {
+test('a record is not passed to a handler after its lock could not be renewed and has expired', async () => {
   await using it = await fixture()
   const stop = new AbortController()
   const begun: number[] = []
@@ -159,7 +159,7 @@ test('a record whose lock could not be renewed is not started after the lock exp
   await assert.rejects(settled(it.time, handled, 1_000), /enough/)
 })
 
-test('a member asks for one record for each free handler, from all partitions of its topics', async () => {
+test('a member requests one record per idle handler, from all partitions of its topics', async () => {
   await using it = await fixture()
   const asked: unknown[] = []
   it.broker.on(ShareFetch, async ({ topics, maxRecords, shareAcquireMode, maxWaitMs }) => {
@@ -172,7 +172,7 @@ test('a member asks for one record for each free handler, from all partitions of
   assert.deepEqual([asked[0], it.consumer.assignment.length], [[3, 1, [0, 1]], 1])
 })
 
-test('a lost lock aborts its handler, and nothing more is sent about its record', async () => {
+test('a lost lock aborts the record\'s handler, and the record is no longer acknowledged or renewed', async () => {
   await using it = await fixture()
   const [lost, settledOne] = [await it.next(), await it.next()]
   settledOne.accept()
@@ -185,7 +185,7 @@ test('a lost lock aborts its handler, and nothing more is sent about its record'
   assert.deepEqual(it.said, ['1-1 accept', '3-3 renew'])
 })
 
-test('acknowledgements that were rejected together with a lost lock are retried without it', async () => {
+test('acknowledgements rejected because of one lost lock are retried without the affected record', async () => {
   await using it = await fixture()
   const [renewed, expired] = [await it.next(), await it.next()]
   renewed.renew()
@@ -198,7 +198,7 @@ test('acknowledgements that were rejected together with a lost lock are retried 
   assert.deepEqual(it.said, ['0-0 renew', '0-1 accept', '1-1 accept', '0-0 accept'])
 })
 
-test('a commit after leaving settles', async () => {
+test('a commit after leaving the group does not hang', async () => {
   await using it = await fixture()
   await it.next()
   await settled(it.time, it.consumer.leave(), 6_000)
@@ -215,7 +215,7 @@ test('disposing the client ends a consumer that is reading', async () => {
   assert.equal(it.client.parts.size, 0)
 })
 
-test("a topic that the member may not read is reported once, and ends only a queue's worker", async () => {
+test("a topic authorization failure is reported once, and is fatal only for a queue worker", async () => {
   await using it = await fixture()
   const denied = { errorCode: errorCode('TOPIC_AUTHORIZATION_FAILED'), acknowledgeErrorCode: 0 }
   const row = { ...denied, partitionIndex: 0, currentLeader: NO_LEADER, records: Buffer.alloc(0), acquiredRecords: [] }

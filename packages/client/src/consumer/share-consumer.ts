@@ -47,7 +47,7 @@ const LEAVE_MS_MAX = 5_000
  */
 const START_MS_MAX = 15_000
 const START_CHECK_MS_MAX = 200
-/** A lock is no shorter than a second. */
+/** The interval between lock checks, in ms. It is well below the minimum lock duration of one second. */
 const LOCK_CHECK_MS = 200
 const BACKOFF_MS = 500
 const BACKOFF_MS_MAX = 30_000
@@ -63,18 +63,18 @@ export class ShareConsumer {
   readonly #stopping = new AbortController()
   readonly #cutting = new AbortController()
   readonly #ready: ReadyRecords
-  /** Records whose handler has thrown, until they are released. */
+  /** The records whose handler has thrown and that wait for their backoff to end before they are released. */
   readonly #backingOff = new Map<Delivery, { readonly timer: Timer; readonly isRepeated: boolean }>()
   /** How often a delivery was retried because its error was not caused by the record. */
   readonly #repeats = new WeakMap<Delivery, number>()
-  /** The topics that `topic-denied` has reported since the last records. */
+  /** The topics for which `topic-denied` has been emitted since records were last received. */
   readonly #denied = new Set<string>()
   #assigned: readonly SharedPartition[] = []
   /** The partitions that the member reads, by their leader. */
   #partitions = new Map<number, SharedPartition[]>()
   #leaving: Promise<void> | null = null
   #isRefreshing = false
-  /** The calls of `forEach` in progress. Without one, no lock is renewed. */
+  /** The number of `forEach` calls in progress. Locks are renewed only while there is at least one. */
   #forEachCount = 0
 
   /** Starts joining the group. If joining fails, `forEach` and `records` reject. */
@@ -89,8 +89,8 @@ export class ShareConsumer {
   }
 
   /**
-   * @internal For the worker of a queue. `forEach` rejects if it may not read a topic, and an error uses up a delivery only if the record is
-   * to blame.
+   * @internal Joins as a queue worker. `forEach` then rejects if the member may not read a topic, and an error uses up a delivery attempt
+   * only if it is caused by the record.
    */
   static joinAsWorker(client: Client, options: ShareConsumerOptions): ShareConsumer {
     return new ShareConsumer(client, options, { isWorker: true })
@@ -117,8 +117,8 @@ export class ShareConsumer {
   }
 
   /**
-   * The partitions that the group has assigned to this member. Once it has some, it reads all partitions of its topics, so that no record
-   * waits for a busy member.
+   * The partitions that the group has assigned to this member. Once the member has any assignment, it reads all partitions of its topics,
+   * so that no record has to wait for a busy member.
    */
   get assignment(): readonly { readonly topic: string; readonly partition: number }[] {
     return this.#assigned.map(({ topic, partition }) => ({ topic, partition }))
@@ -129,7 +129,8 @@ export class ShareConsumer {
   }
 
   /**
-   * @internal Resolves when the group has start offsets, when the member has ended, or after START_MS_MAX. Nothing may read meanwhile.
+   * @internal Resolves when the group has start offsets, when the member has ended, or after START_MS_MAX. The application must not read
+   * records before then.
    */
   async started(): Promise<void> {
     const { timers } = this.#client.ports
@@ -217,7 +218,8 @@ export class ShareConsumer {
   async #tryToStart(signal: AbortSignal): Promise<boolean> {
     if (!this.#membership.hasJoined) return false
     if (this.#assigned.length === 0) return !this.#membership.hasTopics
-    // Cached metadata may lack partitions, which would get their start offsets only with a later fetch.
+    // The metadata is refreshed first, because partitions that are missing from the cache would get their start offsets only with a later
+    // fetch.
     const [refreshed] = await Promise.allSettled([this.#client.metadata.refresh({ signal })])
     if (refreshed.status === 'rejected') return false
     this.#arrange()
@@ -259,13 +261,13 @@ export class ShareConsumer {
     else if (isFirst) this.#client.events.tell({ type: 'consumer-failed', group: this.#options.group, error })
   }
 
-  /** Each leader of a partition has a session. */
+  /** Maintains one share session for each broker that leads one of the partitions. */
   #arrange(): void {
     if (this.#stopping.signal.aborted) return
     const { metadata } = this.#client
     const leaderOf = ({ topic, partition }: SharedPartition): number =>
       metadata.leader(topic, partition)?.leaderId ?? -1
-    // Until the first assignment, the group has no state for its partitions.
+    // Nothing is fetched before the first assignment, because the group has no share-partition state until then.
     const topics = this.#assigned.length === 0 ? [] : [...new Set(this.#options.topics)]
     const places = topics.flatMap((topic) => {
       const { topicId = '', partitions = [] } = metadata.topic(topic) ?? {}
@@ -348,7 +350,7 @@ export class ShareConsumer {
       const isRepeated = this.#isWorker && blameOf(cause) !== 'record' && !record.signal.aborted
       if (isRepeated) this.#repeats.set(delivery, (this.#repeats.get(delivery) ?? 0) + 1)
       const delayMs = this.#pauseMsOf(delivery, { backoffMs, isRepeated })
-      // A retry always waits for a timer, or a handler that keeps failing would block the event loop.
+      // A retry always waits for a timer, because a handler that keeps failing would otherwise block the event loop.
       if (delayMs > 0 || (isRepeated && !this.#stopping.signal.aborted)) {
         const timer = this.#client.ports.timers.after(delayMs, () => this.#endBackoff(delivery))
         this.#backingOff.set(delivery, { timer, isRepeated })
@@ -358,7 +360,10 @@ export class ShareConsumer {
     }
   }
 
-  /** Returns 0 if the record will not be redelivered, or cannot wait here. An error from `backoffMs` rejects the pending reads. */
+  /**
+   * Returns the backoff in ms, or 0 if the record will not be redelivered or cannot be held by this consumer. An error thrown by
+   * `backoffMs` rejects the pending reads.
+   */
   #pauseMsOf(
     delivery: Delivery,
     { backoffMs, isRepeated }: { backoffMs: (deliveryCount: number) => number; isRepeated: boolean },

@@ -37,7 +37,7 @@ async function member<Fixture extends Awaited<ReturnType<typeof classicFixture>>
 
 const ALL = [0, 1, 2, 3, 4, 5]
 
-test('a slow record blocks only its own partition, and nothing after it is committed', async () => {
+test('a slow record blocks only its own partition, and no later offset of that partition is committed', async () => {
   const it = await member(classicFixture)
   const gate = it.keepAt('1:2')
   const reading = it.consumer.forEach(it.handle, { concurrency: 3 })
@@ -68,7 +68,7 @@ for (const [way, concurrency, most] of [
     let runningMax = 0
     let count = 0
     const handle = async ({ partition }: { partition: number }): Promise<void> => {
-      assert.ok(!running.has(partition), 'a partition has one handler')
+      assert.ok(!running.has(partition), 'only one handler runs per partition')
       running.add(partition)
       runningMax = Math.max(runningMax, running.size)
       await it.time.sleep(10)
@@ -93,7 +93,7 @@ test('a concurrency that is not a positive integer is rejected', async () => {
   await settled(it.time, it.consumer.leave(), 1000)
 })
 
-test('with keys, later records are handled concurrently with a slow one, and committed after it', async () => {
+test('with concurrency by key, later records overtake a slow record, but are committed only after it', async () => {
   const it = await member(classicFixture)
   const gate = it.keepAt('1:2')
   const reading = it.consumer.forEach(it.handle, { concurrency: { keys: 4, partitions: 3 } })
@@ -107,7 +107,7 @@ test('with keys, later records are handled concurrently with a slow one, and com
   await reading
 })
 
-test('with keys, only the record that has failed is handled again', async () => {
+test('with concurrency by key, only the failed record is redelivered', async () => {
   const it = await member(classicFixture)
   const fail = async (record: ConsumerRecord): Promise<void> => {
     await it.handle(record)
@@ -123,7 +123,7 @@ test('with keys, only the record that has failed is handled again', async () => 
   await reading
 })
 
-test('batches are not handled by key', async () => {
+test('forEachBatch does not support concurrency by key', async () => {
   const it = await member(classicFixture)
   await assert.rejects(
     it.consumer.forEachBatch(() => {}, { concurrency: { keys: 2 } }),
@@ -132,7 +132,7 @@ test('batches are not handled by key', async () => {
   await settled(it.time, it.consumer.leave(), 1000)
 })
 
-test('a partition that is revoked waits for its own record, and for no other one', async () => {
+test('revoking a partition waits only for the handler of that partition', async () => {
   const it = await member(nextFixture, { autoCommit: { everyMs: 1e6 } })
   const [own, other] = [it.keepAt('0:1'), it.keepAt('1:1')]
   const reading = it.consumer.forEach(it.handle, { concurrency: 3 })
@@ -158,7 +158,7 @@ test('the processing timeout applies per partition: progress in others does not 
   )
   const ended = assert.rejects(reading, { name: 'ProcessingTimeoutError' })
   await it.time.run(7000)
-  assert.ok(!it.happened().includes('leave m'), 'three records of 3 s are no record of 9 s')
+  assert.ok(!it.happened().includes('leave m'), 'three records of 3 s each do not count as one record of 9 s')
   await it.time.run(11_000)
   assert.ok(it.happened().includes('leave m'))
   assert.equal(it.committed.get(0), 1)
@@ -166,7 +166,7 @@ test('the processing timeout applies per partition: progress in others does not 
   await settled(it.time, ended, 60_000)
 })
 
-test('a handler that fails ends the call when the others have ended; only its record is handled again', async () => {
+test('a handler failure rejects forEach after the other handlers finish, and only its record is redelivered', async () => {
   const it = await member(classicFixture)
   const gate = it.keepAt('1:2')
   const reading = it.consumer.forEach(
@@ -181,7 +181,7 @@ test('a handler that fails ends the call when the others have ended; only its re
   await it.time.run(1000)
   const before = it.seen.length
   await it.time.run(1000)
-  assert.equal(it.seen.length, before, 'nothing is handled any more')
+  assert.equal(it.seen.length, before, 'no further record is handled')
   gate.resolve()
   await settled(it.time, failed, 100)
   const again = it.consumer.forEach(it.handle, { concurrency: 3 })
@@ -215,7 +215,7 @@ test('a commit in a handler includes its own record, but not those of other hand
   ])
 })
 
-test('leave waits for all handlers, and one of them that leaves does not wait for itself', async () => {
+test('leave waits for all handlers, except for the handler that called it', async () => {
   for (const isInside of [false, true]) {
     const it = await member(classicFixture, { autoCommit: { everyMs: 1e6 } })
     const gates = [0, 1, 2].map((partition) => it.keepAt(`${partition}:1`))
@@ -240,7 +240,7 @@ test('leave waits for all handlers, and one of them that leaves does not wait fo
   }
 })
 
-test('batches that wait for a slow handler do not keep the records of other partitions out of a full buffer', async () => {
+test('batches queued for a slow handler do not starve other partitions when the buffer is full', async () => {
   const it = await member(classicFixture, { bufferBytesMax: 1 })
   const gate = it.keepAt('0:0')
   const reading = it.consumer.forEach(it.handle, { concurrency: 2 })
@@ -253,7 +253,7 @@ test('batches that wait for a slow handler do not keep the records of other part
   await reading
 })
 
-test('a rebalance while handlers run revokes each partition after its last record', async () => {
+test('a rebalance revokes each partition only after its running handler has finished', async () => {
   const it = await member(classicFixture, { autoCommit: { everyMs: 1e6 }, assignors: ['range'] })
   const gate = it.keepAt('2:3')
   const reading = it.consumer.forEach(it.handle, { concurrency: 3 })

@@ -4,7 +4,7 @@ import { ZERO_UUID } from '@ottla/protocol'
 import { assignOffset, BATCH_OVERHEAD, BatchBuilder, RecordFormatError } from '@ottla/protocol/records'
 import { type ConsumerRecord, FetchedBatch } from './fetched-batch.ts'
 
-/** Node adds some bytes to the memory that small Buffers share. */
+/** Node adds a few bytes of overhead to the pool that small Buffers share. */
 const KEPT_BYTES_MAX = 64 * 1024 + 64
 
 /** A batch within the memory of a larger response. */
@@ -33,7 +33,7 @@ function singly(batch: FetchedBatch): ConsumerRecord[] {
 const SIZES = [10, 100, 70_000, 0, 30_000, 40_000, 5, 65_530, 200_000, 1, 2, 3]
 
 for (const codec of ['none', 'lz4'] as const) {
-  test(`single records are those of the batch, and keep little memory: ${codec}`, () => {
+  test(`individually decoded records equal those of the batch, and retain little memory (${codec})`, () => {
     const batch = FetchedBatch.joined([batchOf(SIZES, codec), batchOf(SIZES.toReversed(), codec, SIZES.length)])
     const records = singly(batch)
     assert.deepEqual(records, batch.records())
@@ -46,7 +46,7 @@ for (const codec of ['none', 'lz4'] as const) {
   })
 }
 
-test('records before a malformed one are delivered', () => {
+test('the records that precede a malformed record are delivered', () => {
   const batch = batchOf([10, 10, 10, 10], 'none')
   // The length of the third record.
   const third = batch.bytes.indexOf('key 2') - 5

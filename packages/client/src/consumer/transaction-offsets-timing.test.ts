@@ -1,4 +1,6 @@
-/** `sendOffsets(consumer)` while the member moves on: in a rebalance, between two attempts, and after the member has left. */
+/**
+ * Tests `sendOffsets(consumer)` while the member's state changes: during a rebalance, between two attempts, and after the member has left.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { nextTurn } from '@ottla/base/time'
@@ -13,7 +15,7 @@ import type { HandlerContext } from './group/handler-call.ts'
 async function collecting(onRevoked = (flush: () => Promise<void>) => flush(), onLost = () => {}) {
   const it = await classicFixture()
   const served = serveTransactions(it, 2)
-  // A connection learns the broker's APIs when it opens.
+  // A connection discovers the broker's API versions when it opens.
   it.broker.hangUp()
   await it.time.run(1000)
   it.script.assigned = places(0, 1)
@@ -55,7 +57,7 @@ for (const isBusy of [false, true]) {
   })
 }
 
-test('records of a revoked partition are not committed from outside of onRevoked, nor after its transaction has aborted', async () => {
+test('offsets of a revoked partition are committed neither outside onRevoked nor after its transaction aborted', async () => {
   const { time, script, served, consumer, collected, flush, id } = await collecting(async (own) => {
     await time.sleep(5000)
     await own().catch(() => {})
@@ -91,7 +93,7 @@ test('a retried commit includes no record that was processed after the call', as
   await settled(time, Promise.all([consumer.leave(), reading]), 1000)
 })
 
-test('after the member has left, the error is the lost partition, although a handler is still running', async () => {
+test('after the member has left, sendOffsets reports the lost partition, even if a handler is still running', async () => {
   const { time, consumer, flush } = await collecting()
   const reading = assert.rejects(
     consumer.forEach(async () => await time.sleep(60_000)),
@@ -103,7 +105,7 @@ test('after the member has left, the error is the lost partition, although a han
 })
 
 for (const cause of ['a rebalance', 'leave'] as const) {
-  test(`records that onRevoked has discarded during ${cause} are not committed by a timer, however often it tries`, async () => {
+  test(`records that onRevoked discarded during ${cause} are never committed by a periodic transaction`, async () => {
     const { time, script, consumer, collected, flush, id } = await collecting(async () => {
       collected.length = 0
       await time.sleep(5000)
@@ -139,7 +141,7 @@ test('during leave, onRevoked commits no records that onLost has discarded', asy
   assert.deepEqual([id.committed, Object.fromEntries(id.offsets)], [[], {}])
 })
 
-test("onRevoked does not commit the record that a loop's body works on", async () => {
+test("onRevoked does not commit the record that the loop body is still processing", async () => {
   const { time, script, consumer, collected, id } = await collecting()
   consumer.pause(places(1))
   const reading = (async () => {
@@ -174,7 +176,7 @@ test('after a seek between two attempts, output is not committed without its off
   await settled(time, Promise.all([consumer.leave(), reading]), 1000)
 })
 
-test('a seek past uncommitted records does not hide that their partition was revoked', async () => {
+test('the revocation of a partition is still detected after a seek past its uncommitted records', async () => {
   const { time, script, consumer, collected, flush, id } = await collecting(async () => {})
   const reading = consumer.forEach(({ partition, offset }) => void collected.push(`${partition}:${offset}`))
   await time.run(1000)
@@ -187,7 +189,7 @@ test('a seek past uncommitted records does not hide that their partition was rev
   await settled(time, Promise.all([consumer.leave(), reading]), 1000)
 })
 
-test('the context of a handler that has returned commits no records that came after a seek', async () => {
+test('the context of a finished handler does not commit records that were delivered after a seek', async () => {
   const { time, consumer, producer, id } = await collecting(async () => {})
   consumer.pause(places(1))
   const contexts: HandlerContext[] = []
@@ -202,7 +204,7 @@ test('the context of a handler that has returned commits no records that came af
 })
 
 for (const loop of ['records', 'batches'] as const) {
-  test(`onRevoked commits what a loop over ${loop} has finished before it yields to the event loop`, async (t) => {
+  test(`onRevoked commits the records that a loop over ${loop} finished before yielding to the event loop`, async (t) => {
     const { time, consumer, collected, id } = await collecting()
     consumer.pause(places(1))
     t.mock.method(EventLoopShare.prototype, 'next', () => (collected.length > 0 ? time.sleep(3000) : null))
@@ -243,7 +245,7 @@ test('onRevoked commits the record of an async handler that has just returned', 
   }
 })
 
-test('the context of a late handler commits no records that onLost has discarded', async () => {
+test('the context of a handler that finishes late does not commit records that onLost has discarded', async () => {
   const lost = Promise.withResolvers<void>()
   const { time, consumer, producer, id } = await collecting(undefined, async () => {
     lost.resolve()
@@ -353,7 +355,7 @@ for (const way of ['a transaction', 'consumer.commit()'] as const) {
   }
 }
 
-test('the context of a handler that has returned sends no offset of records that onRevoked has discarded', async () => {
+test('the context of a finished handler does not send the offsets of records that onRevoked has discarded', async () => {
   const { time, consumer, producer, id } = await collecting(async () => await time.sleep(3000))
   const contexts: HandlerContext[] = []
   const reading = consumer.forEach((_, context) => void contexts.push(context))

@@ -14,7 +14,7 @@ import { serveTransactions } from '../testing/transaction-fixture.ts'
 async function fixture(protocol: 'classic' | 'consumer') {
   const it = protocol === 'classic' ? await classicFixture() : await nextFixture()
   const served = serveTransactions(it, 2)
-  // A connection learns the broker's APIs when it opens.
+  // A connection discovers the broker's API versions when it opens.
   it.broker.hangUp()
   await it.time.run(1000)
   it.script.assigned = places(0)
@@ -59,7 +59,7 @@ for (const protocol of ['classic', 'consumer'] as const) {
   })
 }
 
-test('a transaction of one handler commits no record that another handler still works on', async () => {
+test('a handler\'s transaction does not commit a record that another handler is still processing', async () => {
   const { time, join, producer, id, served, script } = await fixture('classic')
   script.assigned = places(0, 1, 2)
   const consumer = await join({ autoCommit: false })
@@ -102,7 +102,7 @@ for (const [fate, hangUpAt] of [
   ['was stored', 'after'],
   ['has never arrived', 'before'],
 ] as const) {
-  test(`a batch is copied once although its commit, which ${fate}, has no response until the delivery timeout`, async () => {
+  test(`a batch is copied exactly once if its commit ${fate} and gets no response before the delivery timeout`, async () => {
     const { time, join, client, id, served, broker } = await fixture('consumer')
     broker.on(OffsetFetch, ({ groups }) => ({
       groups: groups.map(({ groupId, topics }) => {
@@ -139,7 +139,7 @@ for (const [fate, hangUpAt] of [
   })
 }
 
-test('consumer protocol: a transaction commits although the group has a new epoch that the member learns a moment later', async () => {
+test('consumer protocol: a transaction commits even if the member learns of a new epoch slightly late', async () => {
   const { time, join, producer, id, served, script, broker } = await fixture('consumer')
   const consumer = await join({ autoCommit: false })
   let refusals = 0
@@ -170,8 +170,8 @@ test('consumer protocol: a transaction commits although the group has a new epoc
 })
 
 /**
- * Partition 0 has a record. Partition 1 has the marker of a transaction and no records. So there is an offset to commit, but nothing that
- * was processed.
+ * Partition 0 has a record. Partition 1 has only a transaction marker, so it has an offset to commit although no record of it was
+ * processed.
  */
 function serveMarker({ broker, time }: Pick<Awaited<ReturnType<typeof fixture>>, 'broker' | 'time'>): void {
   const marker = { commit: true, producerId: 9, producerEpoch: 0, coordinatorEpoch: 0, timestampMs: 0, baseOffset: 0 }
@@ -225,7 +225,7 @@ test('a retried commit omits a partition that another member now owns', async ()
   await settled(time, consumer.leave(), 10_000)
 })
 
-test('a deleted topic does not block the transactions with records of other topics', async () => {
+test('a deleted topic does not block transactions that consume other topics', async () => {
   const { time, join, producer, id, served, broker, script } = await fixture('consumer')
   script.assigned = places(0, 1)
   serveMarker({ broker, time })
@@ -250,7 +250,7 @@ test('a deleted topic does not block the transactions with records of other topi
   await settled(time, consumer.leave(), 10_000)
 })
 
-test('a consumer with autoCommit is rejected, and the transaction is aborted', async () => {
+test('sendOffsets rejects a consumer with autoCommit, and the transaction is aborted', async () => {
   const { time, join, producer, id } = await fixture('classic')
   const consumer = await join({})
   const sending = producer.transaction(async (tx) => {

@@ -39,7 +39,7 @@ test('a reader keeps the process alive while no broker is reachable, until it is
   assert.ok(!isHeld())
 })
 
-test('a record whose partition had no leader when the last broker failed keeps the process alive', async () => {
+test('a pending record keeps the process alive if its partition was leaderless when the last broker failed', async () => {
   const { time, network, broker, open } = await fakeCluster()
   const answer = metadataAnswer({ names: ['t'], partitions: 1 })
   const [topic] = answer.topics
@@ -62,7 +62,7 @@ test('a record whose partition had no leader when the last broker failed keeps t
   assert.ok(!isHeld())
 })
 
-test('a producer without an id backs off before reconnecting to a broker', async () => {
+test('a producer without a producer id backs off before reconnecting to a broker', async () => {
   const { time, network, ports, open } = await fakeCluster()
   const client = await open()
   await settled(time, client.metadata.find('t', { timeoutMs: 0, autoCreate: false }))

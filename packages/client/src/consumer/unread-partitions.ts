@@ -12,7 +12,7 @@ export interface UnreadPartitionsOptions {
   readonly settings: FetcherSettings
   /** Fails the partition with this error. */
   readonly end: (position: PartitionPosition, error: Error) => void
-  /** The partition may be fetched again at this time. */
+  /** Schedules the next fetch attempt for this time. */
   readonly wakeAt: (atMs: number) => void
   readonly signal: AbortSignal
 }
@@ -47,12 +47,14 @@ export class UnreadPartitions {
   }
 
   /**
-   * Handles log truncation: the new leader lacks records that this consumer has read (KIP-320). It returns the last epoch that both have.
-   * Without that epoch, the next leader could not detect that it lacks even more.
+   * Handles log truncation, in which the new leader lacks records that this consumer has read (KIP-320). The leader returns the last epoch
+   * that it has in common with the consumer. The position keeps that epoch, because the next leader could otherwise not detect a further
+   * truncation.
    */
   async truncated(position: PartitionPosition, { epoch, endOffset }: { epoch: number; endOffset: number }) {
     if (endOffset >= position.offset) {
-      // All records that were read still exist. With its own epoch in the request, the leader returns records.
+      // All records that were read still exist. The next request carries the epoch that the leader returned, so the leader will serve
+      // records.
       position.lastEpoch = epoch
       this.retryLater(position, new ProtocolError('UNKNOWN_LEADER_EPOCH'))
       return
@@ -64,14 +66,14 @@ export class UnreadPartitions {
   }
 
   /**
-   * The leader compares epochs first (KIP-320), so an out-of-range offset means that the log starts after it. The replica that then returns
-   * the log start offset may not have deleted as much yet, so the position never moves back. The next request has no epoch, because an
-   * older broker may have meant that its log ends before the offset.
+   * Handles OFFSET_OUT_OF_RANGE. The leader compares epochs first (KIP-320), so this error means that the log starts after the offset. The
+   * replica that then returns the log start offset may have deleted fewer records, so the position is never moved back. The next request
+   * carries no epoch, because on an older broker the error may instead mean that the log ends before the offset.
    */
   async #onOutOfRange(position: PartitionPosition, reason: string): Promise<void> {
     const { moves } = position
     const offset = await this.offsetByPolicy(position, reason)
-    // The position of a removed partition is committed. The next member finds out by itself where the log begins.
+    // A removed partition is not reset, because its position is being committed. The next owner discovers the log start offset itself.
     if (offset === null || position.isRemoved || position.moves !== moves) return
     position.offset = position.lastEpoch < 0 ? offset : Math.max(offset, position.offset)
     position.lastEpoch = -1
@@ -91,7 +93,7 @@ export class UnreadPartitions {
     }
     const query = { topic, partition, at: onOutOfRange }
     const [found] = await listOffsets(this.#client, [query], { isolation, signal })
-    assert(found !== undefined, 'There is one result for each query')
+    assert(found !== undefined, 'Each query must have one result')
     this.#client.events.tell({ type: 'offset-reset', topic, partition, offset, newOffset: found.offset })
     return found.offset
   }
@@ -99,7 +101,7 @@ export class UnreadPartitions {
   /** Retries later with fresh metadata, unless the error is considered permanent. */
   retryLater(position: PartitionPosition, error: Error): void {
     if (position.isRemoved) return
-    // The error may come from the replica. The leader is asked next.
+    // The error may have come from the preferred read replica, so the next fetch goes to the leader.
     position.readFromLeader()
     const { clock, random } = this.#client.ports
     const nowMs = clock.monotonicMs()

@@ -30,8 +30,8 @@ const byLegacyHash: ChoosePartition = ({ key = null }, { partitionCount }) =>
   key === null ? null : (legacyHash(key) & 0x7fffffff) % partitionCount
 
 /**
- * The murmur2 hash as kafkajs 1 computed it. It multiplied floating-point numbers, which lose the lowest bits of large
- * products, and read the bytes after the last whole word twice.
+ * Computes the murmur2 hash with the bugs of kafkajs 1, which multiplied floating-point numbers, losing the lowest bits of large products,
+ * and read the bytes after the last whole word twice.
  */
 function legacyHash(key: RecordBytes): number {
   const bytes = typeof key === 'string' ? Buffer.from(key) : key
@@ -45,7 +45,7 @@ function legacyHash(key: RecordBytes): number {
   return mixed ^ (mixed >>> 15)
 }
 
-/** Four bytes in little-endian order. Bytes after the end count as 0. */
+/** Reads four bytes in little-endian order. Bytes beyond the end are treated as 0. */
 function wordAt(bytes: Uint8Array, at: number): number {
   const byte = (index: number): number => bytes[at + index] ?? 0
   return byte(0) | (byte(1) << 8) | (byte(2) << 16) | (byte(3) << 24)

@@ -79,7 +79,7 @@ test('the parts of an oversized batch are compressed and stored in order', async
   assert.deepEqual(logs[1]!.values, valuesOf(1, sent))
 })
 
-test('closing a producer delivers what is still being compressed', async () => {
+test('closing a producer delivers the batches that are still being compressed', async () => {
   const { time, logs, producer } = await fixture({ compression: 'zstd' })
   const sent = records(20)
   const sending = producer.sendBatch('t', sent)
@@ -88,7 +88,7 @@ test('closing a producer delivers what is still being compressed', async () => {
   assert.deepEqual(logs[2]!.values, valuesOf(2, sent))
 })
 
-test('discarding a producer fails what is still being compressed, and nothing of it is sent later', async () => {
+test('discarding a producer fails the batches that are being compressed, and never sends them', async () => {
   const { time, logs, producer } = await fixture({ compression: 'zstd' })
   const refused = assert.rejects(producer.sendBatch('t', records(20)), DisposedError)
   await settled(time, producer.discard())
@@ -97,7 +97,7 @@ test('discarding a producer fails what is still being compressed, and nothing of
   assert.deepEqual(logs[0]!.values, [])
 })
 
-test('a batch that cannot be compressed fails alone', async () => {
+test('a batch that cannot be compressed fails without affecting other batches', async () => {
   let calls = 0
   const newCompress: NewCompress = (codec, level) => async (some) => {
     if (++calls === 2) throw new Error('no memory')

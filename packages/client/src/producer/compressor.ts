@@ -11,7 +11,10 @@ export type Compress = (records: Buffer) => readonly Buffer[] | Promise<readonly
 /** Creates the compression function of one producer. */
 export type NewCompress = (codec: Compression, level: number | undefined) => Compress
 
-/** Below this size, the round trip to another thread takes as long as the fastest codec. */
+/**
+ * The minimum size for compression in the thread pool. Below it, the round trip to another thread takes as long as compressing with the
+ * fastest codec.
+ */
 const POOL_BYTES_MIN = 32 * 1024
 /**
  * The maximum number of batches compressed concurrently. File I/O and DNS lookups need the pool's other threads: Node has four by default.

@@ -1,4 +1,4 @@
-/** Owns the result of a send: one promise for each call, however many records and batches belong to it. */
+/** Reports the result of a send, with one promise per call, however many records and batches the call spans. */
 import { assert, type Deferred, deferred } from '@ottla/base'
 import type { Delivery, Stored } from './producer-batch.ts'
 
@@ -87,7 +87,7 @@ export class BatchReport implements Report<BatchResult> {
 
   #settle(count: number): void {
     this.#left -= count
-    assert(this.#left >= 0, 'Each record has one outcome')
+    assert(this.#left >= 0, 'A record must not be completed twice')
     if (this.#left === 0) this.#finish()
   }
 

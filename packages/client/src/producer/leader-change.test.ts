@@ -8,7 +8,7 @@ import { FakeBroker, FakeLog, fakeCluster, metadataAnswer, settled, TOPIC_ID } f
 import { Producer } from './producer.ts'
 
 const REQUEST_MS = 30_000
-/** The time until the client turns from an unresponsive broker to another. */
+/** The time after which the client fails over from an unresponsive broker. */
 const NOTICED_MS = 5_000
 
 /**
@@ -36,7 +36,7 @@ async function fixture() {
     return answer({ errorCode: errorCode(error), baseOffset })
   })
   const client = await cluster.open()
-  /** One batch is in flight to the first broker when the next one is known to lead, and two more are due. */
+  /** One batch is in flight to the first broker when the client learns of the new leader, and two more batches are ready to be sent. */
   const overtake = async () => {
     const producer = new Producer(client, { lingerMs: 1 })
     await settled(time, producer.send('t', { value: 'before' }), 1)
@@ -64,7 +64,7 @@ function ledBy(leaderId: number) {
 }
 
 for (const fate of ['refuses', 'hangs up'] as const) {
-  test(`no batch overtakes one that the previous leader still holds, and then ${fate}`, async () => {
+  test(`no batch overtakes a batch that the previous leader still holds and then ${fate}`, async () => {
     const { time, first, next, log, old, overtake } = await fixture()
     const { sending } = await overtake()
     assert.equal(first.count(Produce), 2)
@@ -82,7 +82,7 @@ test('an old leader that never responds delays its partition by at most the requ
   assert.deepEqual(log.values, ['a', 'b', 'c'])
 })
 
-test('a topic that was recreated gets its records in order, even if it rejects the first batch', async () => {
+test('records reach a recreated topic in order, even if the broker rejects the first batch', async () => {
   const { time, broker, open } = await fakeCluster()
   const log = new FakeLog()
   const opened = Promise.withResolvers<void>()

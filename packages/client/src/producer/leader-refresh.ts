@@ -33,7 +33,7 @@ export class LeaderRefresh {
     return this.#rests > 0
   }
 
-  /** There is one refresh at a time. */
+  /** Starts a metadata refresh, unless one is already in progress. */
   refresh(): void {
     const { client, signal } = this.#options
     if (this.#isRefreshing || signal.aborted) return
@@ -47,7 +47,10 @@ export class LeaderRefresh {
     client.metadata.refresh({ signal }).then(answered, failed)
   }
 
-  /** The timer keeps the process alive: if no broker is reachable, nothing else does while records are unsent. */
+  /**
+   * Starts the backoff. The timer keeps the process alive while records are unsent, because there is no other active handle if no broker is
+   * reachable.
+   */
   #rest(delayMs: number): void {
     const { client, signal, onRested } = this.#options
     this.#rests++

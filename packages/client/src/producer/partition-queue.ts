@@ -27,7 +27,10 @@ const EPOCH_MAX = 0x7fff
 export interface PartitionQueueOptions {
   readonly topic: string
   readonly partition: number
-  /** How many batches may be in flight: 5 with idempotence. 1 without, because only waiting keeps the order then. */
+  /**
+   * The maximum number of batches in flight. It is 5 with idempotence, and 1 without, because order can then be preserved only by waiting
+   * for each response.
+   */
   readonly pendingMax: number
   readonly idempotent: boolean
   /** With 0, an open batch is due as soon as no batch is pending. */
@@ -50,11 +53,11 @@ export class PartitionQueue {
   readonly #pending: ProducerBatch[] = []
   #identity: ProducerIdentity | null = null
   #sequence = 0
-  /** The pending batches have to start again at sequence 0, once none of them is in flight. */
+  /** Whether the pending batches must restart at sequence 0 once none of them is in flight. */
   #mustRenumber = false
-  /** With `#mustRenumber`: they get the next epoch, unless there will be a new producer id anyway. */
+  /** Whether renumbering also bumps the epoch. This is unnecessary if the producer gets a new producer id anyway. */
   #mustBumpEpoch = false
-  /** The leader has stored a batch of this producer id and epoch, so it rejects out-of-order batches. */
+  /** Whether the leader has stored a batch with this producer id and epoch, and will therefore reject out-of-order batches. */
   #isKnown = false
   #notBeforeMs = 0
   /** Half the size of the smallest batch that was rejected as too large. An open batch is closed at this size. */
@@ -63,11 +66,14 @@ export class PartitionQueue {
   #nodeId = -1
   /** The id of the topic that received the newest batch. A recreated topic does not know the producer. */
   #topicId = ''
-  /** Failed attempts of the oldest batch since a batch was last stored. Later batches fail with it and do not count. */
+  /**
+   * The number of failed attempts of the oldest batch since a batch was last stored. Failures of later batches are a consequence, and are
+   * not counted.
+   */
   failures = 0
 
   constructor(options: PartitionQueueOptions) {
-    assert(options.pendingMax >= 1 && options.pendingMax <= PENDING_MAX, 'Brokers recognize the last five batches')
+    assert(options.pendingMax >= 1 && options.pendingMax <= PENDING_MAX, 'pendingMax must be from 1 to 5, because brokers deduplicate only five batches')
     this.topic = options.topic
     this.partition = options.partition
     this.#options = options
@@ -101,8 +107,8 @@ export class PartitionQueue {
 
   /** Starts a new open batch, which already has its first record. An empty batch could not be sent. */
   begin(batch: ProducerBatch): void {
-    assert(batch.recordCount > 0, 'A new batch contains a record')
-    assert(this.#open === null, 'The open batch is closed before the next')
+    assert(batch.recordCount > 0, 'A new batch must contain a record')
+    assert(this.#open === null, 'The open batch must be closed before a new batch begins')
     this.#open = batch
   }
 
@@ -112,12 +118,12 @@ export class PartitionQueue {
   }
 
   /**
-   * Sets a new producer id or epoch. Sequences start at 0, also those of the pending batches. A transaction may bring a
-   * new epoch when it begins.
+   * Sets a new producer id or epoch. Sequence numbers restart at 0, including those of the pending batches. The epoch may also change when
+   * a transaction begins.
    */
   adopt(identity: ProducerIdentity): void {
     const isFree = this.#identity === null || this.#pending.length === 0
-    assert(this.#options.idempotent && isFree, 'A producer id is not replaced while batches are pending')
+    assert(this.#options.idempotent && isFree, 'The producer id must not be replaced while batches are pending')
     this.#identity = identity
     this.#sequence = 0
     this.#isKnown = false
@@ -137,13 +143,12 @@ export class PartitionQueue {
       this.#isKnown = false
     }
     if (this.#mustRenumber && !this.#renumber()) return null
-    // The first batch is sent alone until it is acknowledged. A broker that does not know the producer would accept the
-    // second one without it. After a failure batches are also sent one by one, because a full pipeline would probably
-    // fail again.
+    // The first batch is sent alone until it is acknowledged, because a broker that does not know the producer would accept the second
+    // batch without the first. After a failure, batches are also sent one at a time, because a full pipeline would probably fail again.
     if ((this.failures > 0 || !this.#isKnown) && this.#isUnderWay) return null
     const again = this.#pending.find((batch, index) => index < this.#window && !batch.isInFlight)
     const batch = again ?? this.#take(nowMs, options)
-    // The parts of a batch that was too large have a sequence before they are compressed.
+    // The parts of a split batch already have a sequence, but may still be being compressed.
     if (batch === null || !batch.close()) return null
     this.#nodeId = nodeId
     this.#topicId = topicId
@@ -160,7 +165,7 @@ export class PartitionQueue {
     return Math.max(this.#notBeforeMs, this.#open.createdMs + this.#options.lingerMs)
   }
 
-  /** The broker has stored the batch or, with acks 0, the batch was written to the socket. */
+  /** Called when the broker has stored the batch or, with acks 0, when the batch was written to the socket. */
   succeeded(batch: ProducerBatch, stored: Stored): void {
     for (let index = 0; this.#pending[index] !== batch; index++) this.#pending[index]!.storedBehind++
     this.#remove(batch)
@@ -171,7 +176,7 @@ export class PartitionQueue {
 
   /** Schedules a retry of the batch, after `notBeforeMs`. */
   retry(batch: ProducerBatch, error: Error, notBeforeMs: number): void {
-    assert(this.#pending.includes(batch), 'A retried batch was in flight')
+    assert(this.#pending.includes(batch), 'A retried batch must be pending')
     batch.isInFlight = false
     batch.lastError = error
     if (this.isHead(batch)) this.failures++
@@ -189,7 +194,7 @@ export class PartitionQueue {
   /** Replaces a batch that was rejected as too large with its parts, which take over its sequence numbers. */
   replace(batch: ProducerBatch, parts: readonly ProducerBatch[]): void {
     const index = this.#pending.indexOf(batch)
-    assert(index >= 0, 'A rejected batch was in flight')
+    assert(index >= 0, 'A rejected batch must be pending')
     this.#pending.splice(index, 1, ...parts)
     this.#bytesMax = Math.min(this.#bytesMax, batch.sizeBytes / 2)
     let sequence = Math.max(0, batch.baseSequence)
@@ -199,14 +204,16 @@ export class PartitionQueue {
     }
   }
 
-  /** Whether this is the oldest pending batch. If a later one is out of order, the cause is an older batch. */
+  /**
+   * Whether this is the oldest pending batch. An out-of-order error for a later batch is only a consequence of an older batch's failure.
+   */
   isHead(batch: ProducerBatch): boolean {
     return this.#pending[0] === batch
   }
 
   /**
-   * The broker's sequence and ours do not match. All pending batches get a new epoch or, with `renew`, a new producer
-   * id.
+   * Handles a mismatch between the broker's sequence and the producer's. All pending batches get a new epoch or, with `renew`, a new
+   * producer id.
    */
   loseSequence(options: { renew: boolean }): void {
     this.#mustRenumber = true
@@ -228,7 +235,7 @@ export class PartitionQueue {
     return expired
   }
 
-  /** All batches without an outcome, oldest first. */
+  /** Returns all batches that are neither acknowledged nor failed, oldest first. */
   unsettled(): ProducerBatch[] {
     return [...this.#pending, ...this.#closed, ...(this.#open === null ? [] : [this.#open])]
   }
@@ -237,7 +244,7 @@ export class PartitionQueue {
     return this.#pending.some((batch) => batch.isInFlight)
   }
 
-  /** How many pending batches may be sent so that the broker still remembers the oldest. */
+  /** The number of pending batches that may be sent while the broker can still deduplicate the oldest. */
   get #window(): number {
     return this.#options.pendingMax - (this.#pending[0]?.storedBehind ?? 0)
   }
@@ -263,18 +270,20 @@ export class PartitionQueue {
     return lingerMs === 0 ? this.#pending.length === 0 : nowMs >= open.createdMs + lingerMs
   }
 
-  /** Large batches are compressed from now on, while earlier ones are sent. */
+  /** Closes the open batch. This starts the compression of a large batch, which runs while earlier batches are sent. */
   #close(open: ProducerBatch): void {
     open.close()
     this.#closed.push(open)
     this.#open = null
   }
 
-  /** Returns false while a batch is in flight, because its response belongs to the old sequence. */
+  /**
+   * Restarts the pending batches at sequence 0. Returns false while a batch is in flight, because its response refers to the old sequence.
+   */
   #renumber(): boolean {
     if (this.#isUnderWay) return false
     const known = this.#identity
-    assert(known !== null, 'A batch that is renumbered has a producer id')
+    assert(known !== null, 'Renumbering batches requires a producer id')
     if (this.#mustBumpEpoch) this.#identity = { producerId: known.producerId, epoch: known.epoch + 1 }
     this.#mustBumpEpoch = false
     this.#isKnown = false
@@ -290,7 +299,7 @@ export class PartitionQueue {
   #remove(batch: ProducerBatch): void {
     const list = this.#pending.includes(batch) ? this.#pending : this.#closed
     const index = list.indexOf(batch)
-    assert(index >= 0, 'A completed batch belongs to this queue')
+    assert(index >= 0, 'A completed batch must belong to this queue')
     list.splice(index, 1)
   }
 }

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
 import { Partitioner, type PartitionView } from './partitioner.ts'
 
-test('records without a key leave a partition that the recreated topic does not have', () => {
+test('keyless records switch partitions if the recreated topic lacks the sticky partition', () => {
   const before = {
     partitionCount: 6,
     metadata: {},
@@ -31,7 +31,7 @@ test('records without a key go only to partitions with a leader, even if there i
   }
 })
 
-test('records without a key leave a partition that loses its leader, also while its batch is open', () => {
+test('keyless records switch partitions if the sticky partition loses its leader, even with an open batch', () => {
   const led = new Set([0, 1, 2, 3])
   const partitioner = new Partitioner(seededRandom(1))
   const lost = partitioner.partitionOf(null, viewOf({ partitionCount: 4, led, isOpen: true }))
@@ -41,14 +41,14 @@ test('records without a key leave a partition that loses its leader, also while 
   assert.notEqual(partitioner.partitionOf(null, after), lost)
 })
 
-test('records without a key stay together while no partition has a leader', () => {
+test('keyless records stick to one partition while no partition has a leader', () => {
   const view = viewOf({ partitionCount: 4, led: new Set(), isOpen: true })
   const partitioner = new Partitioner(seededRandom(1))
   const chosen = partitioner.partitionOf(null, view)
   for (let record = 0; record < 10; record++) assert.equal(partitioner.partitionOf(null, view), chosen)
 })
 
-/** What a producer sees of a topic; `isOpen`: each partition has a batch that is being filled. */
+/** Builds the producer's view of a topic. If `isOpen` is set, each partition has a batch that is being filled. */
 function viewOf(options: { partitionCount: number; led: ReadonlySet<number>; isOpen: boolean }): PartitionView {
   const { partitionCount, led, isOpen } = options
   return {

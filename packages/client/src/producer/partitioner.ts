@@ -7,7 +7,7 @@ import { partitionForKey, type RecordBytes } from '@ottla/protocol/records'
 
 export interface PartitionView {
   readonly partitionCount: number
-  /** A different object after each change of the topic's metadata, including its leaders. */
+  /** The topic's metadata. The object is replaced on every change, including leader changes, so it can be compared by identity. */
   readonly metadata: object | undefined
   /** Whether a batch is being filled for the partition. */
   hasOpenBatch(partition: number): boolean
@@ -20,9 +20,9 @@ export class Partitioner {
   readonly #random: Random
   /** The sticky partition for records without a key, or −1 if none is chosen yet. */
   #sticky = -1
-  /** A batch was begun in this partition since it was chosen. */
+  /** Whether a batch has been started in the sticky partition since it was chosen. */
   #isUsed = false
-  /** The metadata with which the choice was last checked. */
+  /** The metadata against which the sticky partition was last checked. */
   #lookedAt: object | undefined
 
   constructor(random: Random) {
@@ -39,8 +39,8 @@ export class Partitioner {
   }
 
   /**
-   * This is called for each record, so it checks each version of the metadata only once. That is enough, because the
-   * metadata is refreshed after each failure.
+   * Whether the sticky partition should be abandoned. This runs for each record, so it checks each version of the metadata only once. That
+   * is sufficient because the metadata is refreshed after each failure.
    */
   #isInTrouble(view: PartitionView): boolean {
     if (view.metadata === this.#lookedAt) return false
@@ -52,7 +52,7 @@ export class Partitioner {
     if (partition === this.#sticky) this.#isUsed = true
   }
 
-  /** The next record without a key goes to another partition. */
+  /** Called when the partition's batch is full, so that the next keyless record goes to another partition. */
   batchFull(partition: number): void {
     if (partition === this.#sticky) this.#sticky = -1
   }

@@ -30,7 +30,7 @@ export type PartitionAnswer = ResponseOf<typeof Produce>['responses'][number]['p
 export interface ProduceAnswers {
   /** Brokers that the response names as leaders (KIP-951). */
   readonly endpoints: ResponseOf<typeof Produce>['nodeEndpoints']
-  /** Undefined if the broker left the partition out. */
+  /** Returns the response for the batch's partition, or undefined if the broker omitted it. */
   answerTo(sent: SentBatch): PartitionAnswer | undefined
 }
 
@@ -80,7 +80,7 @@ function topicData(group: readonly SentBatch[]): RequestInputOf<typeof Produce>[
   return [...topics.values()]
 }
 
-/** The keys have the topic's name or, from version 13 on, its id. */
+/** Indexes the response by partition. The keys contain the topic name or, from version 13 on, the topic id. */
 function byPartition(response: ResponseOf<typeof Produce>): Map<string, PartitionAnswer> {
   const answers = new Map<string, PartitionAnswer>()
   for (const topic of response.responses) {

@@ -9,7 +9,7 @@ import type { Compress } from './compressor.ts'
 export interface ProducerIdentity {
   readonly producerId: number
   readonly epoch: number
-  /** The producer's batches belong to transactions. */
+  /** Set if the producer's batches are transactional. */
   readonly isTransactional?: true
 }
 
@@ -50,9 +50,9 @@ export interface ProducerBatchOptions {
 }
 
 export class ProducerBatch {
-  /** When its first record was appended. `lingerMs` counts from then. */
+  /** When the first record was appended. `lingerMs` is measured from this time. */
   readonly createdMs: number
-  /** When the call with its first record was made. `deliveryTimeoutMs` counts from then. */
+  /** When the first record's `send` was called. `deliveryTimeoutMs` is measured from this time. */
   readonly sinceMs: number
   readonly builder: BatchBuilder
   /** Resolves when every record has its outcome. Never rejects. */
@@ -92,7 +92,7 @@ export class ProducerBatch {
 
   /** Returns false, without a change, if the batch is full. */
   append(record: NewRecord, delivery: Delivery): boolean {
-    assert(this.#state === 'open', 'A batch that was closed takes no more records')
+    assert(this.#state === 'open', 'Records must not be appended to a closed batch')
     const index = this.builder.recordCount
     if (!this.builder.append(record)) return false
     const last = this.#spans.at(-1)
@@ -107,25 +107,25 @@ export class ProducerBatch {
     return this.#state === 'ready'
   }
 
-  /** Sets the sequence, once, or again after the epoch was bumped. */
+  /** Assigns the sequence. Called once, and again after each epoch bump. */
   place(identity: ProducerIdentity | null, baseSequence: number): void {
-    assert(!this.isInFlight, 'A batch in flight keeps its sequence')
+    assert(!this.isInFlight, 'The sequence of an in-flight batch must not change')
     this.baseSequence = identity === null ? -1 : baseSequence
     this.storedBehind = 0
     this.#identity = identity ?? NO_IDENTITY
     this.#bytes = null
   }
 
-  /** The same bytes in each attempt, so that the broker recognizes the batch. */
+  /** Returns the encoded batch. The bytes are identical in each attempt, so that the broker can detect duplicates. */
   bytes(): Buffer {
-    assert(this.#state === 'ready', 'A batch is closed before it is sent')
+    assert(this.#state === 'ready', 'A batch must be closed before it is sent')
     const { producerId, epoch: producerEpoch, isTransactional: transactional = false } = this.#identity
     const { baseSequence } = this
     this.#bytes ??= this.builder.build({ producerId, producerEpoch, baseSequence, transactional })
     return this.#bytes
   }
 
-  /** Moves the records to two or more new batches. This batch is treated as settled when they are. */
+  /** Moves the records to two or more new batches. This batch completes when all new batches have completed. */
   split(begin: () => ProducerBatch): ProducerBatch[] {
     const half = Math.ceil(this.recordCount / 2)
     const deliveries = this.#spans.flatMap(({ delivery, count }) => Array<Delivery>(count).fill(delivery))
@@ -181,7 +181,7 @@ export class ProducerBatch {
   }
 
   #settle(): void {
-    assert(!this.isSettled, 'A batch has one outcome')
+    assert(!this.isSettled, 'A batch must not be completed twice')
     this.isSettled = true
     this.isInFlight = false
     this.settled.resolve()

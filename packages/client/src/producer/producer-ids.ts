@@ -1,6 +1,6 @@
 /**
- * Owns the producer id of an idempotent producer without transactions (KIP-98). It is requested when it is first
- * needed, and shared by all partitions.
+ * Manages the producer id of an idempotent, non-transactional producer (KIP-98). The id is requested on first use, and is shared by all
+ * partitions.
  */
 
 import { errorName, ProtocolError } from '@ottla/protocol'
@@ -8,7 +8,7 @@ import { InitProducerId } from '@ottla/protocol/apis/22-init-producer-id.ts'
 import type { Connections } from '../connections.ts'
 import type { ProducerIdentity } from './producer-batch.ts'
 
-/** Without a transactional id the broker only checks that this is positive. */
+/** The value is arbitrary: without a transactional id, the broker only checks that the timeout is positive. */
 const TRANSACTION_TIMEOUT_MS = 60_000
 
 export class ProducerIds {
@@ -34,10 +34,7 @@ export class ProducerIds {
     return await this.#asking
   }
 
-  /**
-   * The producer id cannot be used any more. The next one is requested when it is needed. Does nothing if the id was
-   * already replaced.
-   */
+  /** Discards a producer id that can no longer be used. A new id is requested on demand. Does nothing if the id was already replaced. */
   discard(identity: ProducerIdentity): void {
     if (this.#current?.producerId === identity.producerId) this.#current = null
   }

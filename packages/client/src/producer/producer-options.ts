@@ -1,4 +1,4 @@
-/** Owns the options of a producer and their defaults. */
+/** Defines the options of a producer and their defaults. */
 import { CODECS, type Codec, compress, MissingModuleError } from '@ottla/protocol/records'
 import type { PartitionerOption } from './chosen-partitions.ts'
 

@@ -34,12 +34,15 @@ export function copyOf(record: ProducerRecord): ProducerRecord {
   return copy
 }
 
-/** A copy of bytes. Everything else is returned as it is. */
+/** Returns a copy of a byte array. Any other value is returned unchanged. */
 export function ownBytes<Part>(part: Part): Part | Buffer {
   return part instanceof Uint8Array ? Buffer.from(part) : part
 }
 
-/** TypeScript checks this, but a JavaScript application could otherwise store "[object Object]" or an empty value. */
+/**
+ * Checks the types of the key, value and headers at run time. Without this check, a JavaScript application could store "[object Object]" or
+ * an empty value.
+ */
 export function checkTypes(topic: string, { key = null, value, headers }: ProducerRecord): void {
   if (headers !== undefined) checkHeaders(topic, headers)
   if (isTextOrBytes(key) && isTextOrBytes(value)) return

@@ -15,7 +15,10 @@ import type { ProducerRecord } from './producer-record.ts'
 type ProduceRequest = RequestOf<typeof Produce>
 type Verdict = { error: ErrorName; baseOffset: number } | 'hang-up' | null
 
-/** A producer on a broker whose partitions are logs. `intercept` may respond instead of, or after, the log. */
+/**
+ * Creates a producer and a fake broker that stores each partition in a log. `intercept` may respond instead of the log, or after the
+ * append.
+ */
 async function fixture(options: ProducerOptions & { partitions?: number } = {}) {
   const { partitions = 1, ...producerOptions } = options
   const cluster = await fakeCluster({ partitions })
@@ -51,7 +54,7 @@ function refused(error: ErrorName): Verdict {
 const values = (count: number, from = 0) => Array.from({ length: count }, (_, index) => ({ value: `v${from + index}` }))
 const texts = (count: number) => values(count).map(({ value }) => value)
 
-test('records of one turn share a batch and each learns its own offset', async () => {
+test('records sent in the same event loop turn share a batch, and each resolves with its own offset', async () => {
   const { time, producer, broker } = await fixture()
   const sends = Promise.all(values(10).map((record) => producer.send('t', record)))
   const stored = await settled(time, sends)
@@ -62,7 +65,7 @@ test('records of one turn share a batch and each learns its own offset', async (
   assert.equal(broker.count(Produce), 1)
 })
 
-test('records that are sent while a batch is in flight gather in the next one', async () => {
+test('records that are sent while a batch is in flight accumulate in the next batch', async () => {
   const { time, producer, broker, logs } = await fixture()
   await settled(time, producer.send('t', { value: 'first' }))
   const before = broker.count(Produce)
@@ -102,7 +105,7 @@ test('order is preserved without duplicates when connections fail repeatedly', a
   assert.deepEqual(logs[0]!.values, texts(400))
 })
 
-test('a broker that lost records of the producer gets the rest under a new epoch, in order', async () => {
+test('after the broker loses records, the producer bumps its epoch and sends the remaining records in order', async () => {
   const { time, producer, logs } = await fixture()
   await settled(time, producer.sendBatch('t', values(3)))
   await settled(time, producer.sendBatch('t', values(2, 3)))
@@ -111,7 +114,7 @@ test('a broker that lost records of the producer gets the rest under a new epoch
   assert.deepEqual(logs[0]!.values, ['v0', 'v1', 'v2', 'v5', 'v6'])
 })
 
-test('a stored batch that is rejected repeatedly is not duplicated, however many follow it', async () => {
+test('a stored batch whose retries are rejected is not duplicated, however many batches follow it', async () => {
   const { time, producer, script, logs } = await fixture({ batchBytesMax: 200 })
   await settled(time, producer.send('t', { value: 'first' }))
   let refusals = 3
@@ -131,7 +134,7 @@ test('a fenced producer id is replaced by a new one', async () => {
   assert.deepEqual(logs[0]!.values, texts(2))
 })
 
-test('a non-retriable error fails the records with the cause and advice', async () => {
+test('a non-retriable error fails the records with a message that gives the cause and a remedy', async () => {
   const { time, producer, script } = await fixture()
   script.intercept = () => refused('MESSAGE_TOO_LARGE')
   const send = producer.send('t', { value: 'x' })
@@ -151,7 +154,7 @@ test('after a batch has failed, the next one is still stored', async () => {
   assert.deepEqual(logs[0]!.values, ['a', 'c'])
 })
 
-test('a record that is not acknowledged within deliveryTimeoutMs fails with the reason', async () => {
+test('a record that is not acknowledged within deliveryTimeoutMs fails with the cause of the delay', async () => {
   const { time, producer, script } = await fixture({ deliveryTimeoutMs: 3000 })
   script.intercept = () => refused('NOT_ENOUGH_REPLICAS')
   const send = producer.send('t', { value: 'x' })
@@ -161,7 +164,7 @@ test('a record that is not acknowledged within deliveryTimeoutMs fails with the 
   )
 })
 
-test("a record whose leader's host name does not resolve fails with that name", async () => {
+test("a record fails with an error that names the leader's host if that host name does not resolve", async () => {
   const { time, broker, producer } = await fixture({ deliveryTimeoutMs: 5000 })
   broker.on(Metadata, () => {
     const brokers = [{ nodeId: 1, host: 'inside.the.container', port: 9092 }]
@@ -171,7 +174,7 @@ test("a record whose leader's host name does not resolve fails with that name", 
   await settled(time, assert.rejects(producer.send('t', { value: 'x' }), reason), 7000)
 })
 
-test('deliveryTimeoutMs also ends the wait for a leader that takes a record and does not respond', async () => {
+test('deliveryTimeoutMs also applies if the leader receives a record but never responds', async () => {
   const { time, producer, broker } = await fixture({ deliveryTimeoutMs: 3000 })
   await settled(time, producer.send('t', { value: 'a' }))
   broker.on(Produce, () => null)
@@ -179,7 +182,7 @@ test('deliveryTimeoutMs also ends the wait for a leader that takes a record and 
   assert.equal(producer.bufferedBytes, 0)
 })
 
-test('acks 1 has one batch of a partition in flight, so that order needs no sequence', async () => {
+test('with acks 1, only one batch per partition is in flight, so order is kept without sequence numbers', async () => {
   const { time, producer, broker, script, logs } = await fixture({ acks: 1, batchBytesMax: 200 })
   script.intercept = (append, attempt) => (attempt % 3 === 1 ? refused('NOT_LEADER_OR_FOLLOWER') : append())
   await settled(time, producer.sendBatch('t', values(60)), 60_000)
@@ -187,7 +190,7 @@ test('acks 1 has one batch of a partition in flight, so that order needs no sequ
   assert.equal(broker.count(InitProducerId), 0)
 })
 
-test('acks 0 completes once the bytes are written', async () => {
+test('with acks 0, a send completes once the bytes are written', async () => {
   const { time, producer, logs } = await fixture({ acks: 0 })
   assert.equal((await settled(time, producer.send('t', { value: 'x' }))).offset, -1)
   await time.settle()
@@ -205,7 +208,7 @@ test('lingerMs delays a record so that others can join its batch, and flush ends
   assert.equal(broker.count(Produce), 2)
 })
 
-test('flush waits for records that are not taken yet, and they do not linger', async () => {
+test('flush waits for records that are not yet in a batch, and sends them without lingering', async () => {
   const { time, producer, logs } = await fixture({ lingerMs: 60_000, bufferBytesMax: 500 })
   const asked = producer.send('t', { value: 'while the topic is asked for' })
   await settled(time, producer.flush())
@@ -226,7 +229,7 @@ test('records do not linger while others wait for buffer space', async () => {
   assert.equal(logs[0]!.values.length, 2)
 })
 
-test('flush waits for a topic that does not exist until its records have failed', async () => {
+test('flush waits until the records for a nonexistent topic have failed', async () => {
   const { time, producer } = await fixture({ topicTimeoutMs: 1000 })
   const failure = assert.rejects(producer.send('nope', { value: 'x' }), /does not exist/)
   const flushing = producer.flush()
@@ -243,13 +246,13 @@ test('records without a key stay together in a batch and change partition betwee
   for (const log of logs) assert.ok(log.values.length > 0)
 })
 
-test('records with a key go where every Kafka client puts them', async () => {
+test('keyed records are assigned to the same partitions as in other Kafka clients', async () => {
   const { time, producer } = await fixture({ partitions: 4 })
   const { partition } = await settled(time, producer.send('t', { key: 'foobar', value: null }))
   assert.equal(partition, (-790332482 & 0x7fffffff) % 4)
 })
 
-test('a full buffer makes callers wait, and one caller too many is rejected', async () => {
+test('a full buffer blocks callers, and a send is rejected if too many callers are waiting', async () => {
   const { time, producer, script, logs } = await fixture({ bufferBytesMax: 500, waitingSendsMax: 2 })
   await settled(time, producer.send('t', { value: 'first' }))
   script.intercept = () => null
@@ -272,13 +275,13 @@ test('records that await topic metadata occupy the buffer until they fail', asyn
   await settled(time, Promise.all([failure, writable]), 200)
 })
 
-test('a record larger than any request is rejected immediately, with its size', async () => {
+test('a record that can never fit into a request is rejected immediately, with its size in the error', async () => {
   const { time, producer } = await fixture({ requestBytesMax: 1000 })
   await settled(time, producer.send('t', { value: Buffer.alloc(800) }))
   await assert.rejects(settled(time, producer.send('t', { value: Buffer.alloc(1000) })), RecordTooLargeError)
 })
 
-test('a record that is larger than a request is sent alone', async () => {
+test('a record that exceeds the regular request size is sent in a request of its own', async () => {
   const { time, producer, logs } = await fixture({ requestBytesMax: 1000, recordBytesMax: 5000 })
   const sizes = [10, 4000, 20]
   await settled(
@@ -316,7 +319,7 @@ test('a record that cannot be encoded leaves no empty batch', async () => {
   assert.equal(producer.bufferedBytes, 0)
 })
 
-test('a topic that does not exist fails its records by name once topicTimeoutMs has passed', async () => {
+test('records for a nonexistent topic fail after topicTimeoutMs with an error that names the topic', async () => {
   const { time, producer, broker } = await fixture({ topicTimeoutMs: 1000 })
   await assert.rejects(settled(time, producer.send('nope', { value: 'x' }), 2000), /Topic "nope" does not exist/)
   assert.ok(broker.count(Metadata) > 5)
@@ -341,7 +344,7 @@ test('waits for a partition to get a leader', async () => {
   assert.deepEqual(logs[0]!.values, ['x'])
 })
 
-test('batches carry what was sent together, whatever the compression', async () => {
+test('records that are sent together share a batch, with every compression codec', async () => {
   for (const compression of ['gzip', 'snappy', 'lz4', 'zstd'] as const) {
     const { time, producer, broker, logs } = await fixture({ compression })
     await settled(time, producer.sendBatch('t', values(50)))
@@ -364,7 +367,7 @@ test('discarding fails pending records and leaves no timer', async () => {
   assert.equal(time.pendingTimers, 0)
 })
 
-test('closing delivers what was sent, without lingering, and takes nothing more', async () => {
+test('closing delivers pending records without lingering, and rejects further sends', async () => {
   const { time, producer, logs, client } = await fixture({ lingerMs: 5000 })
   const sends = values(10).map((record) => producer.send('t', record))
   const closing = producer[Symbol.asyncDispose]()
@@ -391,7 +394,7 @@ test('closing times out after 10 seconds, or after the given timeout', async () 
   }
 })
 
-test('a producer whose client is closed does not wait', async () => {
+test('a producer does not wait for pending records once its client is closed', async () => {
   const { time, producer, client, script } = await fixture()
   script.intercept = () => null
   const failure = assert.rejects(producer.send('t', { value: 'x' }), DisposedError)
@@ -419,16 +422,16 @@ test('a custom partitioner chooses partitions, or defers to the default', async 
   assert.equal(logs.flatMap((log) => log.values).length, 3)
 })
 
-test('records go where kafkajs 1 has sent their keys', async () => {
+test('the legacy partitioner assigns keys to the same partitions as kafkajs 1', async () => {
   const { time, producer } = await fixture({ partitions: 97, partitioner: 'kafkajs-legacy' })
-  // As kafkajs 2.2.4 computes them with Partitioners.LegacyPartitioner.
+  // The expected partitions were computed by kafkajs 2.2.4 with Partitioners.LegacyPartitioner.
   const placed = { '': 38, a: 19, ab: 60, abc: 67, abcd: 26, 'customer 7': 77, Grüße: 32, '0123456789abcdef0': 15 }
   for (const [key, partition] of Object.entries(placed)) {
     assert.equal((await settled(time, producer.send('t', { key, value: 'x' }))).partition, partition, key)
   }
 })
 
-test('flush and close wait for records that are still being encoded, whose number is bounded', async () => {
+test('flush and close wait for records that are being encoded, and the number of such records is bounded', async () => {
   const { time, producer, logs } = await fixture({ waitingSendsMax: 2 })
   const coming = [deferred<ProducerRecord>(), deferred<ProducerRecord>(), deferred<ProducerRecord>()]
   const sends = coming.map(({ promise }) => producer.sendSoon('t', promise))

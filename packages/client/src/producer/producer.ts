@@ -31,13 +31,13 @@ export class Producer {
   readonly #client: Client
   readonly #options: ProducerSettings
   readonly #lane: Lane
-  /** The abort of the open transaction, once the producer is closed. */
+  /** The promise for aborting the open transaction. Set when the producer is closed. */
   #leaving: Promise<void> | null = null
   readonly #accumulator: RecordAccumulator
   readonly #sender: Sender
   readonly #transactions: Transactions | null
   readonly #transactionProtocol: TransactionProtocol | null
-  /** By topic. */
+  /** The waiting sends, by topic. */
   readonly #waiting = new Map<string, WaitingSends>()
   #waitingBytes = 0
   /** The outcomes of records that are still being encoded. */
@@ -77,7 +77,7 @@ export class Producer {
       split: (batch) => accumulator.split(batch),
     })
     this.#transactions = this.#transactionProtocol && this.#newTransactions(this.#transactionProtocol)
-    // Records can no longer be delivered. Fail their calls now, not after deliveryTimeoutMs.
+    // Once the client is disposed, records can no longer be delivered, so their calls fail immediately rather than after deliveryTimeoutMs.
     const { disposed } = client.connections
     client.parts.add(this)
     if (disposed.aborted) this.#endWithClient()
@@ -181,7 +181,7 @@ export class Producer {
     this.#end(new DisposedError('producer'))
     if (this.#transactionProtocol === null) return
     this.#client.connections.closeLane(this.#lane)
-    // The abort needs a new connection, so `Kafka.close` and a second call must wait for it.
+    // The promise is stored because the abort needs a new connection, so `Kafka.close` and a second call must wait for it.
     this.#leaving ??= this.#transactionProtocol.leave()
     this.#client.parts.add(this)
     await this.#leaving.finally(() => this.#client.parts.delete(this))
@@ -228,7 +228,7 @@ export class Producer {
     return new Transactions({ protocol, records, waitingMax: this.#options.waitingSendsMax })
   }
 
-  /** Not an async function, which would allocate another promise per record. */
+  /** This function is deliberately not async, which would allocate another promise per record. */
   #deliver<T>(
     topic: string,
     records: readonly ProducerRecord[],

@@ -14,7 +14,7 @@ import { type Delivery, ProducerBatch } from './producer-batch.ts'
 import type { ProducerSettings } from './producer-options.ts'
 import { type ProducerRecord, sizeOf } from './producer-record.ts'
 
-/** The timestamp that Kafka reads as "none". */
+/** The value that means "no timestamp" in Kafka. */
 const NO_TIMESTAMP_MS = -1
 /** The maximum number of batch builders pooled for reuse. */
 const SPARE_BUILDERS_MAX = 64
@@ -31,7 +31,9 @@ export interface SendCall {
   hasAsked: boolean
 }
 
-/** Why a call's next record cannot be taken: the buffer is full, or the topic may have changed. */
+/**
+ * The reason why a call's next record cannot be accepted: the buffer is full (`room`), or the topic's metadata may be stale (`metadata`).
+ */
 export type Lack = 'room' | 'metadata'
 
 interface TopicRecords {
@@ -44,7 +46,7 @@ interface TopicRecords {
 export interface RecordAccumulatorOptions {
   readonly client: Client
   readonly settings: ProducerSettings
-  /** A batch was begun in this partition. */
+  /** Called when a new batch was started in this partition. */
   readonly onBegun: (queue: PartitionQueue) => void
   /** Called when a batch has been compressed and can be sent. */
   readonly onReady: () => void
@@ -78,12 +80,12 @@ export class RecordAccumulator {
     this.#choose = partitionChooser(settings.partitioner)
   }
 
-  /** Bytes of records, before compression, that have no outcome yet. */
+  /** The uncompressed size of the records that are neither acknowledged nor failed. */
   get bufferedBytes(): number {
     return this.#bufferedBytes
   }
 
-  /** Whether callers are waiting for buffer space. No batch lingers then, because it would block all of them. */
+  /** Whether callers are waiting for buffer space. Batches do not linger in that case, because lingering would block all these callers. */
   get isFull(): boolean {
     return this.#room.hasWaiters
   }
@@ -100,7 +102,7 @@ export class RecordAccumulator {
     this.#room.notifyAll()
   }
 
-  /** Each promise resolves when one of the current batches has its outcome. */
+  /** Returns one promise per current batch, which resolves when that batch is acknowledged or has failed. */
   outcomes(): Promise<void>[] {
     return Array.from(this.#unsettled, (batch) => batch.settled.promise)
   }
@@ -113,10 +115,10 @@ export class RecordAccumulator {
     return parts
   }
 
-  /** The batch has its outcome. */
+  /** Called when the batch is acknowledged or has failed. */
   settled(batch: ProducerBatch): void {
     this.#release(batch)
-    // A socket may still reference the bytes of a failed batch, but not those of an acknowledged one.
+    // Only the builder of an acknowledged batch is reused, because a socket may still reference the bytes of a failed batch.
     if (batch.wasStored && this.#spares.length < SPARE_BUILDERS_MAX) {
       batch.builder.reset()
       this.#spares.push(batch.builder)
@@ -124,7 +126,7 @@ export class RecordAccumulator {
     if (this.#bufferedBytes < this.#options.bufferBytesMax) this.#room.notifyAll()
   }
 
-  /** Takes the call's records in order. Returns null when all are taken. */
+  /** Appends the call's records in order. Returns null when all records are appended. */
   append(name: string, call: SendCall): Lack | null {
     const topic = this.#topic(name)
     const { bufferBytesMax } = this.#options
@@ -165,7 +167,7 @@ export class RecordAccumulator {
     if (openBatch !== null) topic.partitioner.batchFull(partition)
     const createdMs = this.#client.ports.clock.monotonicMs()
     const batch = this.#newBatch({ createdMs, sinceMs: call.sinceMs ?? createdMs })
-    // The queue gets the batch only with its first record: if that cannot be encoded, no empty batch is left behind.
+    // The first record is appended before the batch is queued, so that an encoding error does not leave an empty batch in the queue.
     batch.append(wire, delivery)
     queue.begin(batch)
     this.#keep(batch)
@@ -174,10 +176,10 @@ export class RecordAccumulator {
     return true
   }
 
-  /** Returns the error of the application's own function, if that throws. */
+  /** Returns the record's partition, or the error if the application's partitioner throws. */
   #partitionOf(topic: TopicRecords, record: ProducerRecord, key: RecordBytes | null): number | Error {
     if (record.partition !== undefined) return record.partition
-    // A topic that was deleted meanwhile has no partitions. Partition 0 makes the caller look for the topic again.
+    // A topic that was deleted meanwhile has no partitions. Returning partition 0 makes the caller look up the topic again.
     const { partitionCount } = topic.view
     if (partitionCount === 0) return 0
     if (this.#choose !== null) {
@@ -225,7 +227,7 @@ export class RecordAccumulator {
     return new ProducerBatch({ ...times, builder, compress: this.#compress, onReady: this.#onReady })
   }
 
-  /** Counts the batch's bytes until it has its outcome. */
+  /** Counts the batch's bytes as buffered until the batch is acknowledged or has failed. */
   #keep(batch: ProducerBatch): void {
     this.#unsettled.add(batch)
     this.#bufferedBytes += batch.sizeBytes

@@ -1,6 +1,7 @@
 /**
- * An application runs twice with one transactional id. The first instance begins its next transaction as soon as one has ended or
- * failed. On Apache Kafka, and in this test, it may do so also after the second one has aborted its transaction (KIP-890).
+ * Two instances of an application use the same transactional id. The first instance begins its next transaction as soon as the previous one
+ * has ended or failed. On Apache Kafka, and in this test, it may do so even after the second instance has aborted its transaction
+ * (KIP-890).
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -13,7 +14,7 @@ import type { Producer } from './producer.ts'
 const SEEDS = 5
 const FENCED_MS_MAX = 3000
 const STEP_MS = 100
-/** Until all partitions of a transaction have its marker. */
+/** The time until the marker has been written to all partitions of a transaction. */
 const MARKERS_MS = 1
 const PAUSE_MS_MAX = 3
 const WORK_MS_MAX = 12
@@ -41,7 +42,7 @@ function work({ time, client }: Fixture, producer: Producer, random: Random): { 
   return state
 }
 
-test('the second of two instances fences the first one, however busy that is', async () => {
+test('a second instance fences the first instance, even if the first runs transactions back to back', async () => {
   await eachSeed({ file: import.meta.url, count: SEEDS }, async (seed) => {
     const random = seededRandom(seed)
     const it = await transactionFixture(2)

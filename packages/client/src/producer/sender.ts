@@ -47,14 +47,14 @@ export interface SenderOptions {
   readonly deliveryTimeoutMs: number
   /** Whether callers are waiting for buffer space. */
   readonly isFull: () => boolean
-  /** Called for each batch that has its outcome. */
+  /** Called for each batch that is acknowledged or has failed. */
   readonly onSettled: (batch: ProducerBatch) => void
   /** Splits a batch that is too large for its topic. */
   readonly split: (batch: ProducerBatch) => ProducerBatch[]
 }
 
 export interface SenderTransactions extends ProduceTransactions {
-  /** Whether the partition's batches may be sent now. If not, it calls `schedule` when they may. */
+  /** Whether the partition's batches may be sent now. If not, the implementation calls `schedule` once they may be sent. */
   admits(queue: PartitionQueue): boolean
 }
 
@@ -63,7 +63,7 @@ const REQUESTS_MAX = 5
 /** The interval between checks for expired batches, in ms. */
 const SWEEP_INTERVAL_MS = 1000
 
-/** The first wait if the producer's last transaction has not reached the partition yet, in ms. */
+/** The initial backoff if the marker of the producer's previous transaction has not reached the partition yet, in ms. */
 const BUSY_RETRY_MS = 20
 
 interface Target {
@@ -108,7 +108,7 @@ export class Sender {
     })
   }
 
-  /** The queue has batches: a pass runs at the end of this turn. */
+  /** Marks the queue as having batches, and schedules a pass for the end of this event loop turn. */
   wake(queue: PartitionQueue): void {
     this.#active.add(queue)
     this.schedule()
@@ -123,10 +123,7 @@ export class Sender {
     })
   }
 
-  /**
-   * Fails all batches without an outcome. Resolves when no request is in flight, so that none of the batches arrives
-   * later.
-   */
+  /** Fails all pending batches. Resolves when no request is in flight, so that none of these batches can reach a broker later. */
   async abandon(error: Error): Promise<void> {
     this.#failAll(error)
     const { signal } = this.#disposing
@@ -213,7 +210,7 @@ export class Sender {
     }
   }
 
-  /** Retries until it succeeds. Batches may expire meanwhile. */
+  /** Requests a producer id, retrying until it succeeds. Batches may expire meanwhile. */
   async #obtainIdentity(): Promise<void> {
     const { signal } = this.#disposing
     try {
@@ -221,7 +218,7 @@ export class Sender {
     } catch (error) {
       if (signal.aborted) return
       if (!isRetriable(error)) return this.#failAll(error instanceof Error ? error : new Error(String(error)))
-      // Each failed connection starts a pass. It must not send the next request at once.
+      // Each failed connection triggers a pass, so this pause prevents an immediate retry.
       await pause(this.#client.backoff.firstMs, { timers: this.#client.ports.timers, signal })
     } finally {
       this.#isObtaining = false
@@ -240,7 +237,7 @@ export class Sender {
       this.#unreachable.delete(nodeId)
       ended()
     }
-    // A broker that cannot be reached may have moved, or may have lost its leaderships.
+    // A failed connection triggers a metadata refresh, because the broker may have a new address or may no longer be the leader.
     const failed = (error: Error): void => {
       this.#unreachable.set(nodeId, error)
       this.#leaders.refresh()
@@ -252,7 +249,7 @@ export class Sender {
 
   async #send(nodeId: number, group: readonly SentBatch[]): Promise<void> {
     const connection = this.#client.connections.ready(nodeId, this.#options.lane)
-    assert(connection !== null, 'A group is gathered for an open connection')
+    assert(connection !== null, 'Batches must be grouped only for an open connection')
     this.#requests.set(nodeId, (this.#requests.get(nodeId) ?? 0) + 1)
     try {
       await this.#exchange({ nodeId, connection }, group)
@@ -280,7 +277,7 @@ export class Sender {
   #onAnswer(sent: SentBatch, told: { answer: PartitionAnswer | undefined; from: Answerer }): void {
     const { answer } = told
     const error = answer === undefined ? 'UNKNOWN_SERVER_ERROR' : errorName(answer.errorCode)
-    // A duplicate is already stored, but the broker has forgotten its offset.
+    // DUPLICATE_SEQUENCE_NUMBER is a success: the batch is already stored, but the broker no longer knows its offset.
     if (answer !== undefined && (error === 'NONE' || error === 'DUPLICATE_SEQUENCE_NUMBER')) this.#stored(sent, answer)
     else this.#onErrorCode(sent, error, told)
   }
@@ -330,13 +327,13 @@ export class Sender {
     queue.retry(batch, error, nowMs + waitMs)
   }
 
-  /** A lost sequence ends the transaction: only the end of the transaction gives the producer a new epoch. */
+  /** A sequence error fails the transaction, because a transactional producer gets a new epoch only by ending the transaction. */
   #failsTransaction({ queue, batch }: Pick<SentBatch, 'queue' | 'batch'>, error: Error): boolean {
     if (this.#options.transactions === null || !isSequenceLost(error)) return false
     return isFenced(error) || queue.isHead(batch)
   }
 
-  /** If an older batch has failed, "out of order" is only a consequence of that. */
+  /** Handles a sequence error. If an older batch has failed, an out-of-order error is only a consequence of that failure. */
   #loseSequence(queue: PartitionQueue, batch: ProducerBatch, error: Error): void {
     const renew = isFenced(error)
     if (!renew && !queue.isHead(batch)) return
@@ -409,7 +406,7 @@ export class Sender {
   }
 }
 
-/** An error that names the partition, the size of the batch, the broker's reason, and what to do. */
+/** Builds an error that includes the partition, the batch size, the broker's reason, and a remedy. */
 function produceError(
   what: { queue: { topic: string; partition: number }; batch: { recordCount: number; bytes(): Buffer } },
   error: ErrorName,
@@ -425,22 +422,22 @@ function produceError(
   )
 }
 
-/** The broker's sequence and ours do not match. */
+/** Whether the error means that the broker's sequence does not match the producer's. */
 function isSequenceLost(error: Error): boolean {
   return isFenced(error) || isOneOf(error, ['OUT_OF_ORDER_SEQUENCE_NUMBER', 'UNKNOWN_PRODUCER_ID'])
 }
 
-/** The broker knows a newer epoch of this producer id. Only a new producer id can continue. */
+/** Whether the broker has seen a newer epoch of this producer id, in which case the producer needs a new producer id. */
 function isFenced(error: Error): boolean {
   return isOneOf(error, ['INVALID_PRODUCER_EPOCH'])
 }
 
-/** The producer's last transaction has not reached the partition yet. That takes a few milliseconds. */
+/** Whether the marker of the producer's previous transaction has not reached the partition yet, which takes a few milliseconds. */
 function isBusy(error: Error): boolean {
   return isOneOf(error, ['CONCURRENT_TRANSACTIONS'])
 }
 
-/** The topic does not accept a batch of this size. Smaller batches may be accepted. */
+/** Whether the batch exceeds the topic's size limit, so that smaller batches may be accepted. */
 function isTooLarge(error: Error): boolean {
   return isOneOf(error, ['MESSAGE_TOO_LARGE', 'RECORD_LIST_TOO_LARGE'])
 }

@@ -9,7 +9,7 @@ import type { ProducerOptions } from './producer-options.ts'
 
 const BYTES_MAX = 1000
 
-/** A topic whose batches may have BYTES_MAX at most. */
+/** Creates a topic whose batches are limited to BYTES_MAX bytes. */
 async function fixture(options: ProducerOptions = {}) {
   const cluster = await fakeCluster()
   const log = new FakeLog()
@@ -69,7 +69,7 @@ test('after MESSAGE_TOO_LARGE, new batches are no larger than the topic accepts'
   assert.equal(script.refusals, before)
 })
 
-test('a record that is too large by itself fails alone', async () => {
+test('a single oversized record fails without affecting the other records of its batch', async () => {
   const { time, producer, log } = await fixture()
   const sends = ['a', 'b'.repeat(2000), 'c', 'd'].map((value) => producer.send('t', { value }))
   const outcomes = await settled(time, Promise.allSettled(sends), 5000)

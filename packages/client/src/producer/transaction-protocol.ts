@@ -1,15 +1,13 @@
 /**
- * Owns the requests of a transactional producer to the coordinators: its producer id and epoch, which partitions and
- * groups belong to the open transaction, and how the transaction ends. When it begins and ends is up to
- * transactions.ts.
+ * Sends a transactional producer's requests to the coordinators, and tracks its producer id, its epoch, and the partitions and groups of
+ * the open transaction. transactions.ts decides when a transaction begins and ends.
  *
- * There are two protocols. If the cluster has finalized `transaction.version` 2 (KIP-890), the first write adds a
- * partition or a group to the transaction, and the response to EndTxn has the epoch of the next transaction. Otherwise
- * the producer adds each partition and group before the first write, and the epoch stays the same as long as
- * transactions commit.
+ * There are two protocols. If the cluster has finalized `transaction.version` 2 (KIP-890), the first write implicitly adds a partition or
+ * group to the transaction, and the EndTxn response contains the epoch for the next transaction. Otherwise, the producer adds each
+ * partition and group before the first write, and the epoch stays the same as long as transactions commit.
  *
- * A late batch of an aborted transaction must not get into the next one. With version 2 the new epoch keeps it out.
- * With version 1 the producer asks for a new epoch after each abort.
+ * A delayed batch of an aborted transaction must not become part of the next transaction. With version 2, the new epoch fences it. With
+ * version 1, the producer requests a new epoch after each abort.
  */
 import { assert } from '@ottla/base'
 import { pause } from '@ottla/base/time'
@@ -37,11 +35,11 @@ export interface TransactionProtocolOptions {
   readonly transactionTimeoutMs: number
   /** The timeout for all attempts of one request together, in ms. */
   readonly timeoutMs: number
-  /** Ends all waits. */
+  /** Aborts all pending waits. */
   readonly signal: AbortSignal
-  /** Partitions were added to the transaction. Their batches may be sent now. */
+  /** Called when partitions were added to the transaction, so that their batches may be sent. */
   readonly onAdded: () => void
-  /** Partitions could not be added. The transaction has to be aborted. */
+  /** Called when partitions could not be added, so that the transaction must be aborted. */
   readonly onFailed: (error: Error) => void
 }
 
@@ -51,22 +49,22 @@ export interface TransactionProtocolOptions {
  * this producer must get in before that.
  */
 const BUSY_RETRY_MS = 20
-/** The last versions for a producer that adds partitions and groups itself. */
+/** The last API versions for transaction version 1, in which the producer adds partitions and groups explicitly. */
 const PRODUCE_VERSION_1_MAX = 11
 const ADD_PARTITIONS_VERSION_MAX = 3
 const END_VERSION_1_MAX = 4
 const COMMIT_OFFSETS_VERSION_1_MAX = 4
-/** The first versions in which a write adds its partition or group. */
+/** The first API versions for transaction version 2, in which a write adds its partition or group implicitly. */
 const PRODUCE_VERSION_2_MIN = 12
 const END_VERSION_2_MIN = 5
 const COMMIT_OFFSETS_VERSION_2_MIN = 5
-/** Newer versions identify topics by id. */
+/** The last version that identifies topics by name. Newer versions use topic ids. */
 const COMMIT_OFFSETS_BY_NAME_VERSION_MAX = 5
-/** The first version that can name the member. */
+/** The first version of TxnOffsetCommit that includes the member id. */
 const MEMBER_VERSION_MIN = 3
 /**
- * The first version in which a producer names its current id and epoch, so that it learns if another producer has taken
- * over (KIP-360).
+ * The first version of InitProducerId that includes the current producer id and epoch, so that the producer learns if it was fenced
+ * (KIP-360).
  */
 const KEEP_IDENTITY_VERSION_MIN = 3
 
@@ -75,11 +73,11 @@ const LEAVE_TIMEOUT_MS = 5_000
 
 const FENCED: readonly ErrorName[] = ['PRODUCER_FENCED', 'INVALID_PRODUCER_EPOCH']
 /**
- * This producer has no open transaction. The coordinator got no write, or the transaction was committed after all, or
- * the coordinator has forgotten the transactional id after transactional.id.expiration.ms.
+ * These errors mean that this producer has no open transaction: the coordinator received no write, the transaction was committed after all,
+ * or the transactional id has expired (transactional.id.expiration.ms).
  */
 const NOTHING_OPEN: readonly ErrorName[] = ['INVALID_TXN_STATE', 'INVALID_PRODUCER_ID_MAPPING']
-/** With OPERATION_NOT_ATTEMPTED, another partition in the response has the reason. */
+/** These codes do not explain a failure. With OPERATION_NOT_ATTEMPTED, the actual error is on another partition of the response. */
 const WITHOUT_REASON: readonly ErrorName[] = ['NONE', 'OPERATION_NOT_ATTEMPTED']
 
 const ADVICE: Partial<Record<ErrorName, string>> = {
@@ -94,19 +92,19 @@ export class TransactionProtocol {
   #groupCoordinator: Coordinator | null = null
   #identity: ProducerIdentity | null = null
   #isVersion2 = false
-  /** The coordinator may have an open transaction of this producer. */
+  /** Whether the coordinator may have an open transaction for this producer. */
   #isStarted = false
-  /** With version 1: partitions that belong to the transaction, and partitions that are to be added. */
+  /** With version 1: the partitions that are already in the transaction, and the partitions that still have to be added. */
   readonly #added = new Set<PartitionQueue>()
   readonly #toAdd = new Set<PartitionQueue>()
   /**
-   * The transaction is aborted, but the next epoch has not been received. The coordinator may have bumped it already, and would treat
-   * another abort request as coming from a fenced producer.
+   * Whether the transaction is aborted but the next epoch has not been received. The coordinator may already have bumped the epoch, and
+   * would then treat another abort request as coming from a fenced producer.
    */
   #isAborted = false
   #isAdding = false
   /**
-   * Ends requests that add to the transaction. If one came after the end of the transaction, it would open a new one.
+   * Aborts the requests that add to the transaction. Such a request would open a new transaction if it arrived after the end of this one.
    */
   #adding = new AbortController()
   #fenced: ProducerFencedError | null = null
@@ -128,23 +126,23 @@ export class TransactionProtocol {
     return this.#isVersion2 ? { versionMin: PRODUCE_VERSION_2_MIN } : { versionMax: PRODUCE_VERSION_1_MAX }
   }
 
-  /** Gets a producer id and epoch if there are none, or none that can be used. Rejects with ProducerFencedError. */
+  /** Obtains a producer id and epoch, unless the producer already has usable ones. Rejects with ProducerFencedError. */
   async begin(): Promise<void> {
     if (this.#fenced !== null) throw new ProducerFencedError(this.#fenced.message, { cause: this.#fenced.cause })
-    // The last transaction is still open, or its end is not known.
+    // The previous transaction is still open, or its outcome is unknown, so it is aborted first.
     if (this.#isStarted) await this.abort()
     const { lane, signal } = this.#options
     const connection = await this.#retry(async () => await this.#coordinator.connection(lane, { signal }))
     const isVersion2 = connection.featureLevel('transaction.version') >= 2
-    // With version 2 the first transaction needs a new epoch.
+    // After a switch to version 2, the first transaction needs a new epoch.
     if (this.#identity === null || (isVersion2 && !this.#isVersion2)) await this.#initProducerId()
     this.#isVersion2 = isVersion2
     if (this.#adding.signal.aborted) this.#adding = new AbortController()
   }
 
   /**
-   * Like `begin`, retried while it is needed and brokers are unavailable. Never rejects. After transactionTimeoutMs the coordinator ends
-   * the transaction itself.
+   * Like `begin`, but retries while `isNeeded` returns true and the brokers are unavailable. Never rejects, because the coordinator aborts
+   * the transaction itself after transactionTimeoutMs.
    */
   async prepare({ isNeeded }: { isNeeded: () => boolean }): Promise<void> {
     const { client, signal, transactionTimeoutMs } = this.#options
@@ -161,7 +159,7 @@ export class TransactionProtocol {
     }
   }
 
-  /** Whether the partition's batches may be sent now. If not, `onAdded` or `onFailed` follows. */
+  /** Whether the partition's batches may be sent now. If not, `onAdded` or `onFailed` is called later. */
   admits(queue: PartitionQueue): boolean {
     if (this.#identity === null) return false
     if (queue.identity !== this.#identity) queue.adopt(this.#identity)
@@ -176,8 +174,8 @@ export class TransactionProtocol {
   }
 
   /**
-   * Resolves when the group has stored the offsets. They take effect when the transaction commits. With `topicsMayGo` the caller decides
-   * what to do if there is no such topic. Otherwise this waits for the topic, as for a coordinator that does not know it yet.
+   * Resolves when the group coordinator has stored the offsets, which take effect when the transaction commits. With `topicsMayGo`, an
+   * unknown topic is reported to the caller. Otherwise the request is retried, because the coordinator may not know the topic yet.
    */
   async commitOffsets(group: GroupOffsets, { topicsMayGo = false }: { topicsMayGo?: boolean } = {}): Promise<void> {
     const isVersion2 = this.#isVersion2
@@ -213,7 +211,10 @@ export class TransactionProtocol {
     })
   }
 
-  /** Rejects with DeliveryTimeoutError if the transaction may be committed, and with other errors if it is not. */
+  /**
+   * Commits the transaction. Rejects with DeliveryTimeoutError if the outcome is unknown, and with another error if the transaction was not
+   * committed.
+   */
   async commit(): Promise<void> {
     if (!this.#isStarted) return
     try {
@@ -255,11 +256,10 @@ export class TransactionProtocol {
   }
 
   /**
-   * For a producer that is closed: makes one attempt to abort the open transaction, so that readers need not wait for
-   * transactionTimeoutMs.
+   * Makes one attempt to abort the open transaction when the producer is closed, so that consumers need not wait for transactionTimeoutMs.
    *
-   * EndTxn gets a new connection, because a Produce may be waiting on the producer's own. If that Produce arrives after the
-   * abort, it cannot join a later transaction: the next producer with this transactional id has a newer epoch.
+   * EndTxn uses a new connection, because a Produce request may be blocking the producer's own connection. If that Produce arrives after
+   * the abort, it cannot join a later transaction, because the next producer with this transactional id has a newer epoch.
    */
   async leave(): Promise<void> {
     if (!this.#isStarted || this.#fenced !== null) return
@@ -272,7 +272,7 @@ export class TransactionProtocol {
     try {
       await this.#coordinator.once({ ...this.#endCall({ committed: false }), lane, signal: late.signal })
     } catch {
-      // The coordinator aborts the transaction after transactionTimeoutMs.
+      // The error can be ignored, because the coordinator aborts the transaction after transactionTimeoutMs.
     } finally {
       timer.cancel()
       client.connections.closeLane(lane)
@@ -280,12 +280,12 @@ export class TransactionProtocol {
   }
 
   get #self() {
-    assert(this.#identity !== null, 'A transaction begins with a producer id')
+    assert(this.#identity !== null, 'A transaction requires a producer id')
     const { producerId, epoch: producerEpoch } = this.#identity
     return { transactionalId: this.#options.transactionalId, producerId, producerEpoch }
   }
 
-  /** If the producer has an id, the coordinator checks that no other producer has taken over. */
+  /** Sends InitProducerId. If the producer already has an id, the coordinator checks that the producer has not been fenced. */
   async #initProducerId(): Promise<void> {
     const { transactionalId, transactionTimeoutMs } = this.#options
     const known = this.#identity

@@ -9,20 +9,20 @@ import { BatchReport, type BatchResult, type RecordMetadata, RecordReport, type 
 import type { Delivery } from './producer-batch.ts'
 import type { ProducerRecord } from './producer-record.ts'
 
-/** The producer, as a transaction uses it. */
+/** The operations of the producer that a transaction needs. */
 export interface TransactionHost {
-  /** Takes records as `send` does without transactions. Throws if they cannot be taken. */
+  /** Buffers the records like a non-transactional `send`. Throws if they cannot be accepted. */
   take(topic: string, records: readonly ProducerRecord[], delivery: Delivery): void
   commitOffsets(offsets: GroupOffsets, options: { readonly topicsMayGo: boolean }): Promise<void>
 }
 
-/** The argument of the function in `producer.transaction`. It cannot be used after the function has returned. */
+/** The argument passed to the callback of `producer.transaction`. It cannot be used after the callback has returned. */
 export class Transaction {
   readonly #host: TransactionHost
   readonly #ended = new Notifier()
   /** The offsets of consumers in this transaction. */
   readonly #committing: PendingCommit[] = []
-  /** Calls without an outcome. */
+  /** The number of calls that have neither succeeded nor failed yet. */
   #openCount = 0
   /** The number of records that are still being encoded. */
   #comingCount = 0
@@ -77,7 +77,7 @@ export class Transaction {
     if (this.#isOver) return refusedAfterEnd()
     if (this.#failure !== null) return refusal(this.#failure)
     this.#openCount++
-    // Without records the report is settled at once.
+    // An empty batch completes its report immediately.
     return this.#take(topic, records, new BatchReport(records.length, this.#settle))
   }
 
@@ -86,10 +86,15 @@ export class Transaction {
    * record or batch. For a consumer, these are the offsets that its `commit` would commit; with `concurrency`, a handler sends only the
    * offset of its own partition.
    *
-   * The consumer needs `autoCommit: false`, because it would otherwise commit the offsets of aborted transactions; without it the call
-   * rejects with RangeError. It also does so for a negative offset, for `concurrency: { keys }`, and for a consumer without `concurrency`
-   * whose handler is running, unless that handler or a rebalance callback is the caller, or `offsets` are given. If the consumer has lost
-   * the partition, the call rejects with ProtocolError. In all these cases the transaction fails.
+   * The call rejects with RangeError in these cases:
+   *
+   * - The consumer lacks `autoCommit: false`, and would therefore commit the offsets of aborted transactions.
+   * - An offset is negative.
+   * - The consumer uses `concurrency: { keys }`.
+   * - A handler of a consumer without `concurrency` is running, unless the caller is that handler or a rebalance callback, or `offsets` are
+   *   given.
+   *
+   * The call rejects with ProtocolError if the consumer has lost the partition. In all these cases, the transaction fails.
    */
   sendOffsets(from: HandlerContext | GroupConsumer | GroupOffsets, offsets?: readonly NewOffset[]): Promise<void> {
     if (this.#isOver) return refusedAfterEnd()
@@ -102,7 +107,7 @@ export class Transaction {
     return outcome
   }
 
-  /** The first error of a call. @internal */
+  /** The first error of any call in this transaction. @internal */
   get failure(): Error | null {
     return this.#failure
   }
@@ -112,14 +117,14 @@ export class Transaction {
     this.#isOver = true
   }
 
-  /** Nothing of this transaction may be sent any more: it would belong to the next one. @internal */
+  /** Prevents further sends for this transaction, because they would become part of the next transaction. @internal */
   abandon(): void {
     this.#isOver = true
     this.#isAbandoned = true
     for (const pending of this.#committing) pending.aborted()
   }
 
-  /** Resolves when the producer has all records. @internal */
+  /** Resolves when all records have been encoded and passed to the producer. @internal */
   async complete(): Promise<void> {
     while (this.#comingCount > 0) await this.#ended.wait()
   }
@@ -161,9 +166,9 @@ export class Transaction {
     const isMember = 'commitInTransaction' in from
     const send = async (group: GroupOffsets): Promise<void> => {
       checkOffsets(group.offsets, group.group)
-      // The offsets would belong to the next transaction.
+      // After an abort, the offsets would become part of the next transaction.
       if (this.#isAbandoned) throw new RangeError('The transaction was aborted before its offsets were sent')
-      // With no offsets, the coordinator would receive nothing, and would have no transaction to commit.
+      // An empty list is not sent, because the coordinator would then have no transaction to commit.
       if (group.offsets.length > 0) await this.#host.commitOffsets(group, { topicsMayGo: isMember })
     }
     if (isMember) {
@@ -179,7 +184,7 @@ export class Transaction {
     if (this.#comingCount === 0) this.#ended.notifyAll()
   }
 
-  /** A call has its outcome. */
+  /** Called when a call has succeeded or failed. */
   readonly #settle = (error: Error | null): void => {
     this.#failure ??= error
     this.#openCount--
@@ -187,12 +192,12 @@ export class Transaction {
   }
 }
 
-/** The caller may change its list while the request is retried. */
+/** Copies the offsets, because the caller may modify its list while the request is retried. */
 function copied(offsets: readonly NewOffset[]): NewOffset[] {
   return offsets.map((offset) => ({ ...offset }))
 }
 
-/** The application need not handle this promise: the transaction itself reports the failure. */
+/** Returns a rejected promise that the application need not handle, because the transaction itself reports the failure. */
 function refusal(error: unknown): Promise<never> {
   const refused = Promise.reject(error)
   refused.catch(() => {})

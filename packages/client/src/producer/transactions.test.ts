@@ -17,7 +17,7 @@ const sendThree = async (tx: Transaction): Promise<void> => {
   ])
 }
 
-test('version 2: the first write adds a partition, and each end brings the next epoch', async () => {
+test('version 2: the first write adds the partition implicitly, and each EndTxn bumps the epoch', async () => {
   const { time, producer, id, asked } = await transactionFixture(2)
   await settled(time, producer.transaction(sendThree), 100)
   assert.deepEqual(id.committed, ['a', 'b', 'c'])
@@ -27,7 +27,7 @@ test('version 2: the first write adds a partition, and each end brings the next 
   assert.equal(id.epoch, 2)
 })
 
-test('version 1: partitions are added before the first write, and the epoch stays', async () => {
+test('version 1: partitions are added before the first write, and the epoch does not change', async () => {
   const { time, producer, id, asked } = await transactionFixture(1)
   await settled(time, producer.transaction(sendThree), 100)
   assert.deepEqual(id.committed, ['a', 'b', 'c'])
@@ -38,7 +38,7 @@ test('version 1: partitions are added before the first write, and the epoch stay
   assert.equal(id.epoch, 0)
 })
 
-test('a cluster that goes to version 2 sees a new epoch first', async () => {
+test('the producer bumps its epoch before it switches to transaction version 2', async () => {
   const { time, producer, id, asked, broker } = await transactionFixture(1)
   await settled(time, producer.transaction(sendThree), 100)
   broker.features.set('transaction.version', 2)
@@ -65,7 +65,7 @@ test("a new producer aborts its predecessor's open transaction, even if it has n
 })
 
 for (const version of [1, 2] as const) {
-  test(`version ${version}: what the function sends and does not await is committed with it, and its result returned`, async () => {
+  test(`version ${version}: a transaction commits sends that were not awaited, and returns the callback's result`, async () => {
     const { time, producer, id } = await transactionFixture(version, { lingerMs: 1000 })
     const result = await settled(
       time,
@@ -79,7 +79,7 @@ for (const version of [1, 2] as const) {
     assert.deepEqual(id.committed, ['a', 'b'])
   })
 
-  test(`version ${version}: a function that throws aborts, gets its own error, and the next transaction commits`, async () => {
+  test(`version ${version}: a callback that throws aborts with its own error, and the next transaction commits`, async () => {
     const { time, producer, id } = await transactionFixture(version)
     const own = new Error('no')
     const failing = producer.transaction(async (tx) => {
@@ -106,7 +106,7 @@ for (const version of [1, 2] as const) {
     assert.deepEqual(id.committed, ['a', 'b', 'c'])
   })
 
-  test(`version ${version}: a lost sequence aborts the transaction and does not affect the next one`, async () => {
+  test(`version ${version}: a sequence error aborts the transaction and does not affect the next transaction`, async () => {
     const { time, producer, id, script } = await transactionFixture(version)
     let count = 0
     script.before = (api) => (api === 'Produce' && ++count === 2 ? 'OUT_OF_ORDER_SEQUENCE_NUMBER' : null)
@@ -145,7 +145,7 @@ for (const version of [1, 2] as const) {
     }
   })
 
-  test(`version ${version}: the older of two producers is fenced at its next call, and stays so`, async () => {
+  test(`version ${version}: the older of two producers is fenced at its next call, and remains fenced`, async () => {
     const { time, producer, newProducer, id } = await transactionFixture(version)
     await settled(time, producer.transaction(sendThree), 1000)
     const newer = newProducer()
@@ -166,7 +166,7 @@ for (const version of [1, 2] as const) {
     assert.deepEqual(id.committed, ['a', 'b', 'c'])
   })
 
-  test(`version ${version}: a busy coordinator is retried within 100 ms`, async () => {
+  test(`version ${version}: a request to a busy coordinator is retried within 100 ms`, async () => {
     const { time, producer, script, id } = await transactionFixture(version)
     await settled(time, producer.transaction(sendThree), 1000)
     let count = 0
@@ -293,7 +293,7 @@ test('transactions of one producer are serialized, and a nested one is rejected'
   await assert.rejects(settled(time, inner, 1000), /inside of another/)
 })
 
-test('misuse of transactions is rejected with advice', async () => {
+test('misuse of the transaction API is rejected with an actionable message', async () => {
   const { time, producer, client } = await transactionFixture(2)
   await assert.rejects(producer.send('t', { value: 'x' }), /outside of a transaction/)
   await assert.rejects(producer.sendBatch('t', [{ value: 'x' }]), RangeError)

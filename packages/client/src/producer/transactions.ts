@@ -1,7 +1,6 @@
 /**
- * Owns the order of a producer's transactions and their outcomes. There is one at a time. It is committed if its
- * function has returned and all of its calls have succeeded, and aborted otherwise. The requests to the coordinators
- * are in transaction-protocol.ts.
+ * Runs a producer's transactions one at a time, and decides their outcomes. A transaction is committed if its callback has returned and all
+ * of its calls have succeeded, and is aborted otherwise. The requests to the coordinators are in transaction-protocol.ts.
  */
 import { CallScope } from '@ottla/base/call-scope'
 import { DeliveryTimeoutError, OverloadError, ProducerFencedError, UsageError } from '../errors.ts'
@@ -11,16 +10,16 @@ import type { TransactionProtocol } from './transaction-protocol.ts'
 /** The producer's records, all of which belong to the open transaction. */
 export interface TransactionRecords {
   readonly take: TransactionHost['take']
-  /** Sends all records without lingering. Resolves when each has an outcome. */
+  /** Sends all records without lingering. Resolves when each record is acknowledged or has failed. */
   flush(): Promise<void>
-  /** Fails all records without an outcome. Resolves when no Produce request is in flight. */
+  /** Fails all pending records. Resolves when no Produce request is in flight. */
   abandon(error: Error): Promise<void>
 }
 
 export interface TransactionsOptions {
   readonly protocol: TransactionProtocol
   readonly records: TransactionRecords
-  /** Transactions that wait for their turn. Further ones fail with OverloadError. */
+  /** The maximum number of queued transactions. Further calls fail with OverloadError. */
   readonly waitingMax: number
 }
 
@@ -78,7 +77,7 @@ export class Transactions {
       await protocol.commit()
     } catch (error) {
       transaction.doubted()
-      // After DeliveryTimeoutError the transaction may be committed. `#prepare` ends it.
+      // After DeliveryTimeoutError, the transaction may have been committed. `#prepare` resolves it.
       const isOpen = !(error instanceof ProducerFencedError || error instanceof DeliveryTimeoutError)
       throw isOpen ? await this.#abort(transaction, error) : error
     }
@@ -109,8 +108,7 @@ export class Transactions {
       await records.abandon(error instanceof Error ? error : new Error(String(error)))
       await protocol.abort()
     } catch (abortError) {
-      // Any other error is not reported: the transaction is aborted when the next one begins, or after
-      // transactionTimeoutMs.
+      // Any other abort error is ignored, because the transaction is aborted when the next one begins, or after transactionTimeoutMs.
       const isFenced = failure !== null && abortError instanceof ProducerFencedError
       if (isFenced) return new ProducerFencedError(abortError.message, { cause: failure })
     }

@@ -9,7 +9,7 @@ import { FakeBroker, FakeLog, fakeCluster, metadataAnswer, settled, TOPIC_ID } f
 import { Producer } from './producer.ts'
 import type { ProducerOptions } from './producer-options.ts'
 
-/** A topic `t` with as many partitions as the test says; each has a log, whether it is known of or not. */
+/** Creates a topic `t` whose partition count the test controls. Each partition has a log, even if the metadata does not list it yet. */
 async function fixture(options: ProducerOptions = {}) {
   const cluster = await fakeCluster()
   const logs = [new FakeLog(), new FakeLog()]
@@ -55,7 +55,7 @@ test('a nonexistent partition fails only its own record, after a metadata refres
   assert.deepEqual(logs[0]!.values, ['a', 'b', 'c', 'd'])
 })
 
-test('records that wait for buffer space also survive a briefly missing topic', async () => {
+test('records that wait for buffer space do not fail if their topic is briefly missing from the metadata', async () => {
   const { time, client, producer, state, logs } = await fixture({ bufferBytesMax: 500 })
   await settled(time, producer.send('t', { value: 'first' }))
   // The next request is sent immediately, and its response arrives right after the first record.
@@ -78,7 +78,7 @@ test('records that wait for buffer space also survive a briefly missing topic', 
   )
 })
 
-test('the first record of a topic waits for a broker that is being restarted, as those of known topics do', async () => {
+test('the first record for a topic waits for a restarting broker, like records for cached topics', async () => {
   const { time, network, producer, restart, logs } = await fixture()
   network.crash('broker')
   const sending = producer.send('t', { value: 'a' })
@@ -94,7 +94,7 @@ test('the first record of a topic fails if no broker recovers within deliveryTim
   await assert.rejects(settled(time, producer.send('t', { value: 'a' }), 4000), /Cannot reach any broker/)
 })
 
-test('a record whose topic is not known within deliveryTimeoutMs fails with what is known of the topic', async () => {
+test('a record fails with the topic\'s last known state if no metadata arrives within deliveryTimeoutMs', async () => {
   const { time, producer, state, broker } = await fixture({ deliveryTimeoutMs: 3000 })
   state.partitions = 0
   const failure = { name: 'DeliveryTimeoutError', message: /"t" in 3000 ms: Topic "t" does not exist: create it/ }
@@ -125,7 +125,7 @@ test('a record that waits for buffer space fails deliveryTimeoutMs after its cal
   assert.equal(producer.bufferedBytes, 0)
 })
 
-test('records without a key go elsewhere while the leader of a partition rejects them, and come back soon after', async () => {
+test('keyless records avoid a partition while its leader rejects them, and return to it soon afterwards', async () => {
   const { time, producer, broker, logs, state } = await fixture({ deliveryTimeoutMs: 5000 })
   state.partitions = 2
   let isRefusing = true
@@ -159,7 +159,7 @@ test('metadata refreshes back off during an hour without a leader, and a new lea
   const sending = producer.send('t', { value: 'b' })
   const asked = broker.count(Metadata)
   await time.run(300)
-  assert.ok(broker.count(Metadata) >= asked + 2, 'an election of some 100 ms is seen at once')
+  assert.ok(broker.count(Metadata) >= asked + 2, 'an election that takes a few hundred ms is detected promptly')
   await time.run(3_600_000)
   assert.ok(broker.count(Metadata) - asked < 5000, `asked ${broker.count(Metadata) - asked} times`)
   state.leader = { leaderId: 1, leaderEpoch: 2 }
@@ -169,9 +169,9 @@ test('metadata refreshes back off during an hour without a leader, and a new lea
 
 for (const [state, bufferBytesMax] of [
   ['an unknown topic', 1e6],
-  ['room in the buffer', 1],
+  ['buffer space', 1],
 ] as const) {
-  test(`a call that waits for ${state} has read its list and its bytes when it returns`, async () => {
+  test(`a send that waits for ${state} has copied the caller's array and bytes before it returns`, async () => {
     const { time, producer, logs } = await fixture({ bufferBytesMax })
     if (bufferBytesMax === 1) await settled(time, producer.send('t', { value: 'first' }))
     const scratch = Buffer.alloc(1)

@@ -28,7 +28,7 @@ export interface WaitingSendsOptions {
   readonly client: Client
   readonly settings: ProducerSettings
   readonly accumulator: RecordAccumulator
-  /** The size of the waiting records has changed by this many bytes. */
+  /** Called when the total size of the waiting records changes, with the difference in bytes. */
   readonly onBytes: (change: number) => void
   /** Aborts the topic lookup. */
   readonly signal: AbortSignal
@@ -52,12 +52,12 @@ export class WaitingSends {
     return this.#calls.length === 0
   }
 
-  /** Each promise settles when one of the calls has its outcome. */
+  /** Returns one promise per waiting call, which settles when that call succeeds or fails. */
   outcomes(): Promise<unknown>[] {
     return Array.from(this.#calls, ({ delivery }) => delivery.outcome)
   }
 
-  /** Keeps copies of the records. Throws OverloadError if too many calls wait. */
+  /** Queues the call with copies of its records. Throws OverloadError if too many calls are waiting. */
   add(call: SendCall): void {
     const { topic, client, onBytes } = this.#options
     const records = call.records.slice(call.taken).map(copyOf)
@@ -150,7 +150,7 @@ export class WaitingSends {
     call.delivery.failed(error, count)
   }
 
-  /** Removes the oldest call, which was taken or fails. */
+  /** Removes the oldest call, after its records were accepted or it has failed. */
   #shift(): WaitingCall | undefined {
     const call = this.#calls.shift()
     if (call !== undefined) this.#options.onBytes(-call.bytes)

@@ -18,12 +18,12 @@ export function letterOf(record: ShareRecord, { group, error }: { group: string;
   return { ...job, headers: [...job.headers, ...added] }
 }
 
-/** The record without the headers of a dead letter. */
+/** Returns the original job: the record without its dead-letter headers. */
 export function jobIn({ key, value, headers }: ConsumerRecord): Pick<ConsumerRecord, 'key' | 'value' | 'headers'> {
   return { key, value, headers: headers.filter((header) => !header.key.startsWith(PREFIX)) }
 }
 
-/** Returns null if the dead letter lacks the header. */
+/** Returns the value of a dead-letter header, or null if the header is missing. */
 export function factOf(letter: ConsumerRecord, name: 'topic' | 'group' | 'delivery.count' | 'message'): string | null {
   return letter.headers.findLast(({ key }) => key === `${PREFIX}${name}`)?.value?.toString() ?? null
 }

@@ -1,4 +1,4 @@
-/** Owns counting the jobs of a queue, or the records of any share group, and finding its dead letters. */
+/** Counts the jobs of a queue, or the records of any share group, and locates its dead letters. */
 import type { AdminOptions } from '../admin/call.ts'
 import { listGroupOffsets } from '../admin/group-offsets.ts'
 import { listShareOffsets } from '../admin/share-group-offsets.ts'
@@ -27,7 +27,7 @@ export interface JobCounts {
 
 export interface OffsetRange extends GroupPartition {
   readonly from: number
-  /** Exclusive. */
+  /** The exclusive end offset. */
   readonly until: number
 }
 
@@ -55,7 +55,7 @@ export async function countJobs(client: Client, queue: string, options: AdminOpt
   }
 }
 
-/** Before its first worker, a group has no offsets. */
+/** Returns the topics of the group's offsets, or the queue's own topic if the group has no offsets because no worker has run yet. */
 export function topicsOf(queue: string, offsets: readonly GroupPartition[] | null): string[] {
   const topics = [...new Set(offsets?.map(({ topic }) => topic))]
   return topics.length === 0 ? [queue] : topics

@@ -15,7 +15,7 @@ import { retryRequest } from '../retry.ts'
 export interface GroupSettings {
   /** Null if the group has no dead-letter topic. */
   readonly deadTopic: string | null
-  /** Whether the broker's dead letters have the contents of their records. */
+  /** Whether the dead letters that the broker writes include the content of the original records. */
   readonly copiesRecords: boolean
   readonly deliveriesMax: number
 }
@@ -38,7 +38,10 @@ const DELIVERY = { 'share.auto.offset.reset': 'earliest', 'share.isolation.level
 const LEADER_MS_MAX = 2_000
 /** How long to wait for a topic that another client has just created. */
 const NEW_TOPIC_MS_MAX = 2_000
-/** Retention also removes unfinished jobs, and Kafka's default of a week is an ordinary delay. */
+/**
+ * The retention is longer than Kafka's default of a week, because retention also removes unfinished jobs, and a job may well be delayed by
+ * a week.
+ */
 const RETENTION_MS = 30 * 24 * 3_600_000
 
 /** Idempotent. Rejects with ProtocolError, for example if an ACL is missing. */
@@ -59,7 +62,10 @@ export async function setUpQueue(client: Client, topic: Pick<NewTopic, 'name' | 
   return { deadTopic, deliveriesMax: settings.deliveriesMax, retentionMs: retentionMs < 0 ? Infinity : retentionMs }
 }
 
-/** For a client that was denied a step of `setUpQueue`. Rejects with that error and the ACLs if the queue's topic does not exist. */
+/**
+ * Checks that the queue's topic exists after a step of `setUpQueue` was denied. If it does not exist, rejects with the denial and the list
+ * of required ACLs.
+ */
 export async function requireTopic(client: Client, name: string, denial: ProtocolError): Promise<void> {
   try {
     await client.metadata.find(name, { timeoutMs: NEW_TOPIC_MS_MAX, autoCreate: false })
@@ -76,19 +82,19 @@ export async function requireTopic(client: Client, name: string, denial: Protoco
 }
 
 /**
- * Resolves when a worker may join. If the topic is older than the group's settings, a leader may not have applied them yet. It would start the
- * group at the end of its partition, and skip the jobs before that.
+ * Resolves when a worker may join. If the topic is older than the group's settings, a partition leader may not have applied the settings
+ * yet. That leader would start the group at the end of the partition, and skip the existing jobs.
  */
 export async function awaitLeaders(client: Client, name: string): Promise<void> {
   const offsets = await listShareOffsets(new Coordinator(client, name), {})
-  // An earlier worker has waited, so a broker that is down need not delay this one.
+  // If the group has offsets, an earlier worker has already waited, so an unavailable broker need not delay this worker.
   if (offsets !== null && offsets.length > 0) return
   const { metadata } = client
   const group = { type: 'group', name } as const
   const check = async (): Promise<void> => {
     await metadata.refresh()
     const { partitions } = await metadata.find(name, { timeoutMs: 0, autoCreate: false })
-    // A later leader applies the settings before its election.
+    // Only the current leaders are checked, because a future leader applies the settings before it is elected.
     for (const nodeId of new Set(partitions.map(({ leaderId }) => leaderId).filter((id) => id >= 0))) {
       const entries = await entriesOf(client, group, { nodeId, timeoutMs: LEADER_MS_MAX })
       if (Object.keys(DELIVERY).every((setting) => isSet(entries, { resource: group, name: setting }))) continue

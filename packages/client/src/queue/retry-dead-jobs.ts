@@ -71,26 +71,29 @@ class Mover {
   readonly #queue: string
   readonly #topics: readonly string[]
   readonly #transactional: Producer
-  /** A transaction would leave a marker in the dead-letter topic, which would be counted as a dead letter. */
+  /**
+   * A non-transactional producer, because a transaction would leave a marker in the dead-letter topic that would be counted as a dead
+   * letter.
+   */
   readonly #plain: Producer
 
   constructor(client: Client, { queue, topics }: { queue: string; topics: readonly string[] }) {
     this.#client = client
     this.#queue = queue
     this.#topics = topics
-    // Leave the size limit to the topics.
+    // The producer's size limit is raised so that only the topics' limits apply.
     const options = { autoCreateTopics: false, recordBytesMax: BYTES_MAX }
     this.#transactional = new Producer(client, { ...options, transactionalId: retryGroupOf(queue) })
     this.#plain = new Producer(client, options)
   }
 
-  /** Calls `read` when no earlier call can commit any more. */
+  /** Fences earlier calls so that they can no longer commit, and then calls `read`. */
   async fenceOthers<T>(read: () => Promise<T>): Promise<T> {
     return await this.#transactional.transaction(read)
   }
 
   async move(range: OffsetRange, abort: { signal?: AbortSignal }): Promise<void> {
-    // An earlier call may have ended between a commit and its deletion.
+    // An earlier call may have stopped after committing, but before deleting its dead letters.
     await this.#deleteBefore({ ...range, offset: range.from })
     if (range.from === range.until) return
     await using reader = await AssignedConsumer.open(this.#client, { assignments: [range] }, abort)
@@ -119,7 +122,7 @@ class Mover {
     const isJob = (letter: ConsumerRecord): boolean =>
       letter.value !== null && this.#topics.includes(factOf(letter, 'topic') ?? '')
     const { jobs = [], others = [] } = Object.groupBy(letters, (letter) => (isJob(letter) ? 'jobs' : 'others'))
-    // They are appended again, because their first copies are about to be deleted.
+    // Dead letters that are not requeued are appended again, because their originals are about to be deleted.
     await this.#plain.sendBatch(
       topic,
       others.map(({ key, value, headers }) => ({ partition, key, value, headers })),

@@ -1,9 +1,9 @@
 /**
- * Owns one call of `Queue.work`: the attempts of a job, its timeout, and its dead letter. Locks, backoff and concurrency are those of a
- * ShareConsumer.
+ * Implements one call of `Queue.work`: the attempts, the timeout and the dead letter of each job. A ShareConsumer handles locks, backoff
+ * and concurrency.
  *
- * A job is accepted only after its handler has returned or its dead letter is stored. If the worker cannot store the letter, it rejects the
- * job, and the broker writes one without the error.
+ * A job is accepted only after its handler has returned or its dead letter is stored. If the worker cannot store the dead letter, it
+ * rejects the job, and the broker writes a dead letter that lacks the error details.
  */
 import type { RecordHeader } from '@ottla/protocol/records'
 import { unlessAborted } from '../abort.ts'
@@ -23,7 +23,7 @@ import { letterOf } from './dead-job.ts'
 export interface Job<Value> {
   readonly value: Value
   readonly headers: readonly RecordHeader[]
-  /** With `offset`, it identifies the job in its queue, as in the result of `add`. */
+  /** The job's partition. Together with `offset`, it identifies the job in its queue, as in the result of `add`. */
   readonly partition: number
   readonly offset: number
   /** When the job was added, in ms since the Unix epoch. */
@@ -69,10 +69,10 @@ const BACKOFF: Backoff = { firstMs: 1_000, maxMs: 60_000 }
 const RECORDS_MAX = 500
 /** How long `kafka.close` waits for running handlers. Kubernetes kills a pod after 30 s by default. */
 const CLOSE_MS_MAX = 20_000
-/** Node's timers fire immediately for longer delays. */
+/** The maximum timer delay in Node. A timer with a longer delay fires immediately. */
 const TIMER_MS_MAX = 2 ** 31 - 1
 
-/** Throws TypeError or RangeError. */
+/** Validates the options. Throws TypeError or RangeError. */
 export function checkWorkOptions(options: WorkOptions): void {
   checkOptions('Queue.work', options)
   const { concurrency = 1, attempts = 1, backoff = BACKOFF, timeoutMs = 1 } = options
@@ -80,7 +80,7 @@ export function checkWorkOptions(options: WorkOptions): void {
     if (!Number.isSafeInteger(count) || count < 1)
       throw new RangeError(`Cannot work with ${name} ${count}: give a positive integer`)
   }
-  // With jitter, a pause is longer than `maxMs`.
+  // The limit is half the maximum timer delay, because jitter can make a backoff longer than `maxMs`.
   const isPause = (ms: number): boolean => Number.isFinite(ms) && ms >= 0 && ms <= TIMER_MS_MAX / 2
   if (!isPause(backoff?.firstMs) || !isPause(backoff.maxMs))
     throw new RangeError('Cannot work with this backoff: give { firstMs, maxMs }, each from 0 ms to 12 days')
@@ -105,7 +105,7 @@ export class Worker<Value> {
     this.#options = options
     const { client, queue } = parts
     this.#consumer = ShareConsumer.joinAsWorker(client, { group: queue, topics: [queue], recordsMax: RECORDS_MAX })
-    // `kafka.close` must not make the consumer leave while handlers run.
+    // The consumer is removed from the client's parts, because `kafka.close` must not make it leave while handlers are running.
     client.parts.delete(this.#consumer)
     client.parts.add(this)
     this.ended = this.#run()
@@ -115,7 +115,7 @@ export class Worker<Value> {
     const reason = new DisposedError('consumer')
     this.#closing.abort(reason)
     const timer = this.#parts.client.ports.timers.after(CLOSE_MS_MAX, () => this.#abandoning.abort(reason))
-    // The caller of `work` gets the error.
+    // The error is ignored here, because it is reported to the caller of `work`.
     await this.ended.catch(() => {})
     timer.cancel()
   }
@@ -140,7 +140,7 @@ export class Worker<Value> {
     }
   }
 
-  /** If it rejects, the job runs again after its backoff. That uses up an attempt only if the job is to blame. */
+  /** Runs one job. If this rejects, the job runs again after its backoff, which uses up an attempt only if the job caused the error. */
   async #handle(record: ShareRecord): Promise<void> {
     let isLast = record.deliveryCount >= this.#options.attempts
     try {
@@ -151,7 +151,7 @@ export class Worker<Value> {
       if (record.value === null) throw new TypeError('The job has no value')
       await this.#attempt(record, value as Value)
     } catch (error) {
-      // Without the lock, the job is up to the broker and its next worker.
+      // If the lock is lost, the broker redelivers the job to another worker, so this worker does nothing more with it.
       if (record.signal.aborted) throw error
       const blame = blameOf(error)
       if (blame === 'fatal') this.#failing.abort(error)
@@ -185,7 +185,9 @@ export class Worker<Value> {
   }
 }
 
-/** A replica of the registry may not have a new schema yet. */
+/**
+ * Whether decoding failed because the schema is unknown. That may be temporary, because a registry replica may not have a new schema yet.
+ */
 function isSchemaUnknown({ cause }: DecodingError): boolean {
   return cause instanceof Error && cause.cause instanceof SchemaRegistryError && cause.cause.code === 'unknown'
 }

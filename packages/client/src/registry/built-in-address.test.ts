@@ -21,6 +21,6 @@ test('a SCRAM password is sent only over TLS or to the local machine', () => {
   assert.deepEqual([urls, login], [['https://broker:2/registry'], 'ann:secret'])
 })
 
-test('a PLAIN password is sent wherever the Kafka client sends it', () => {
+test('a PLAIN password is sent to any host to which the Kafka client also sends it', () => {
   assert.equal(builtInAddress({ brokers: [REMOTE], sasl: { ...SCRAM, mechanism: 'plain' } }).login, 'ann:secret')
 })

@@ -13,7 +13,10 @@ const LOOPBACK = /^(localhost|127\.\d+\.\d+\.\d+|::1)$/
 const WITHHELD =
   'A SCRAM password is sent to the registry only over TLS or to the local machine: enable TLS, or set the credentials for the registry'
 
-/** Each broker serves the registry at `/registry` of its listeners, with their TLS and users. */
+/**
+ * Returns the address of the built-in registry. Each broker serves it at `/registry` on its listeners, with the same TLS settings and
+ * users.
+ */
 export function builtInAddress({ brokers, tls, sasl }: BrokerAccess): RegistryAddress {
   const addressOf = (some: BrokerAccess['brokers']): RegistryAddress => {
     const scheme = tls === undefined ? 'http' : 'https'

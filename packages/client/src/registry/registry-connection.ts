@@ -28,9 +28,9 @@ export interface Question {
 }
 
 const MEDIA_TYPE = 'application/vnd.schemaregistry.v1+json'
-/** Other status codes of servers that are merely overloaded or starting. */
+/** Status codes below 500 that also indicate an overloaded or starting server. */
 const BUSY: readonly number[] = [408, 425, 429]
-/** Enough for the names of several hundred thousand subjects. */
+/** The maximum response size, which is enough for the names of several hundred thousand subjects. */
 const REPLY_BYTES_MAX = 32 * 1024 * 1024
 
 type JsonObject = Readonly<Record<string, unknown>>
@@ -41,7 +41,7 @@ export class RegistryConnection {
   /** The index of the address that responded last. */
   #current = 0
 
-  /** A function is called for each request, so that the URLs can change. */
+  /** If `address` is a function, it is called for each request, so that the URLs can change. */
   constructor(address: RegistryAddress | (() => RegistryAddress), request: HttpClient = httpRequest) {
     this.#address = typeof address === 'function' ? address : () => address
     this.#request = request
@@ -54,7 +54,7 @@ export class RegistryConnection {
     throw new SchemaRegistryError('The registry responded with 200, but not with a JSON object', 'refused')
   }
 
-  /** For the routes that respond with an array or a number. */
+  /** Like `ask`, but for routes that respond with an array or a number. */
   async askAny(question: Question): Promise<unknown> {
     const address = this.#address()
     const { urls } = address
@@ -92,7 +92,10 @@ export class RegistryConnection {
   }
 }
 
-/** Throws SchemaRegistryError for a name that a URL cannot carry: it would address another resource. */
+/**
+ * Encodes a subject as a URL path segment. Throws SchemaRegistryError for a name that cannot be encoded, because the URL would address
+ * another resource.
+ */
 export function subjectSegment(subject: string): string {
   if (/^\.{0,2}$/.test(subject) || !subject.isWellFormed())
     throw new SchemaRegistryError(`${JSON.stringify(subject)} is not a valid name of a subject`, 'invalid')
@@ -123,8 +126,8 @@ function answerOf({ status, body }: HttpReply, { loginAdvice }: RegistryAddress)
   const reason = typeof message === 'string' ? `: ${message}` : ''
   const advice = status === 401 && loginAdvice !== undefined ? `. ${loginAdvice}` : ''
   const text = `The registry responded with ${status}${reason}${advice}`
-  // A server that is not a registry responds with 404 to everything. A registry includes an error code, even for an impossible id, or for a
-  // GUID if it predates GUIDs.
+  // A server that is not a registry responds with a plain 404. A registry includes an error code, even for an impossible id, or for a GUID
+  // if it does not support GUIDs.
   const isUnknown = status === 404 && Number.isInteger(errorCode)
   if (isUnknown) throw new SchemaRegistryError(`Not found in the registry${reason}`, 'unknown', { status })
   if (status === 409) throw new SchemaRegistryError(text, 'incompatible', { status })

@@ -37,7 +37,7 @@ const ERROR_AGE_MS_MAX = 5_000
 export interface SubjectOf {
   readonly topic: string
   readonly part: 'key' | 'value'
-  /** The name of the record or message; null if the schema is not known before the subject is. */
+  /** The name of the record or message, or null if the schema can only be determined from the subject. */
   readonly recordName: string | null
 }
 
@@ -49,7 +49,7 @@ export interface RegistryFormatOptions {
   readonly subject?: 'topic' | 'record' | 'topic-record' | ((of: SubjectOf) => string)
   /** Registers the given schema when the first record is sent. With `false` it must have been registered. Default: true. */
   readonly register?: boolean
-  /** Schemas whose types the given one uses. */
+  /** References to the schemas whose types the given schema uses. */
   readonly references?: readonly SchemaReference[]
   /** Where an outgoing record carries its schema id. Both places are supported when reading. Default: `value`. */
   readonly idIn?: 'value' | 'headers'
@@ -84,11 +84,11 @@ export class RegistryFormat implements AsyncFormat<unknown> {
   /** For applications that use the deprecated LateFormat. */
   readonly isLate = true
   readonly #parts: RegistryFormatParts
-  /** By topic and part. */
+  /** The writers, by topic and record part (key or value). */
   readonly #writers: KeptAnswers<Writer>
-  /** By the schema id or GUID in the record. */
+  /** The decoders, by the schema id or GUID in the record. */
   readonly #readers: KeptAnswers<Decode>
-  /** The given schema and the code for its kind, which are the same for all topics. */
+  /** The application's schema and the implementation of its schema type, which are the same for all topics. */
   readonly #own: KeptAnswers<OwnSchema>
 
   constructor(parts: RegistryFormatParts) {
@@ -118,7 +118,7 @@ export class RegistryFormat implements AsyncFormat<unknown> {
 
   #written({ id, guid, place, encode }: Writer, value: unknown, { part, headers }: NewRecordPart): Buffer {
     const bytes = encode(value)
-    // A forwarded record still has the header of its old schema.
+    // A forwarded record may still have the header of its old schema, which is removed.
     const name = schemaHeader(part)
     for (let i = headers.length - 1; i >= 0; i--) if (headers[i]!.key === name) headers.splice(i, 1)
     if (this.#parts.options.idIn !== 'headers') return withId(id, place, bytes)
@@ -151,7 +151,7 @@ export class RegistryFormat implements AsyncFormat<unknown> {
 
   async #findReader(path: string): Promise<Decode> {
     const { kind } = await this.#own.find('')
-    // JSON is read without its schema, and so without the registry.
+    // JSON can be decoded without the writer schema, so no registry request is needed.
     if (kind.type === 'JSON') return kind.reader(NO_SCHEMA)
     try {
       return kind.reader(await this.#fetched(`/schemas/${path}`, `schema ${nameOf(path)}`))
@@ -163,7 +163,7 @@ export class RegistryFormat implements AsyncFormat<unknown> {
       }
       const isUnknown = error instanceof SchemaRegistryError && error.code === 'unknown'
       if (isUnknown) {
-        // With the blame of its cause, the record would never become a dead letter.
+        // The error is attributed to the record. If it inherited the class of its cause, the record would never become a dead letter.
         const unknown = new FormatError(`the registry has no schema ${nameOf(path)}`, { cause: error })
         throw Object.assign(unknown, { blame: 'record' })
       }
@@ -196,7 +196,7 @@ export class RegistryFormat implements AsyncFormat<unknown> {
     const { registry, type, schema, options } = this.#parts
     const { references = [], register = true } = options
     const path = `/subjects/${encodeURIComponent(subject)}${register ? '/versions' : ''}`
-    // Old registries know Avro only, and neither of these fields.
+    // Old registries support only Avro and know neither of these fields, so the fields are omitted when they have their defaults.
     const kind = type === 'AVRO' ? {} : { schemaType: type }
     const body = { schema, ...kind, ...(references.length === 0 ? {} : { references }) }
     const what = register ? `Cannot register the schema for "${subject}"` : `Cannot find the schema in "${subject}"`
@@ -233,14 +233,14 @@ function textOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error)
 }
 
-/** Loads the code for a kind of schemas when an application uses it: protobufjs and ajv are large. */
+/** Loads the implementation of a schema type on first use, because protobufjs and ajv are large. */
 async function loadKind(type: SchemaType, options: KindOptions): Promise<SchemaKind> {
   if (type === 'AVRO') return new (await import('@ottla/schemas/avro')).AvroKind(options)
   if (type === 'JSON') return new (await import('@ottla/schemas/json')).JsonKind(options)
   return new (await import('@ottla/schemas/protobuf')).ProtobufKind(options)
 }
 
-/** A value of `JSON.rawJSON` is immutable, and its copy would be an ordinary object. */
+/** Values of `JSON.rawJSON` are not copied, because they are immutable and a copy would be an ordinary object. */
 const { isRawJSON } = JSON as { isRawJSON?: (value: unknown) => boolean }
 
 /** Copies a value that will be encoded later, because the application may change it meanwhile. */
@@ -248,7 +248,7 @@ export function snapshot(value: unknown): unknown {
   return copyOf(value, new Map(), 0)
 }
 
-/** Each object is copied once: with references back to a parent, the number of paths grows exponentially. */
+/** Copies each object only once, because the number of paths grows exponentially with circular references. */
 function copyOf(value: unknown, copies: Map<object, object>, depth: number): unknown {
   if (typeof value !== 'object' || value === null || depth > SNAPSHOT_DEPTH_MAX) return value
   if (value instanceof Uint8Array) return Uint8Array.prototype.slice.call(value)
@@ -271,18 +271,21 @@ function copyOf(value: unknown, copies: Map<object, object>, depth: number): unk
   return copy
 }
 
-/** A Date of a subclass, or with its own `toJSON`, may be encoded differently than a plain one. */
+/** Copies a Date. An instance of a subclass, or a Date with its own `toJSON`, may be encoded differently from a plain Date. */
 function copyOfDate(date: object, timeMs: number): object {
   const copy = dateOf(timeMs)
   return Object.getPrototypeOf(date) === Object.getPrototypeOf(copy) && !Object.hasOwn(date, 'toJSON') ? copy : date
 }
 
-/** A copy has only the items of an array, and only the enumerable properties of another object. */
+/**
+ * Whether the value has a `toJSON` that a copy would lose. A copy has only the items of an array, or the enumerable properties of another
+ * object.
+ */
 function hasHiddenToJson(value: object): boolean {
   return 'toJSON' in value && (Array.isArray(value) || !Object.keys(value).includes('toJSON'))
 }
 
-/** Built-in classes, getters, `toJSON` and `then` may depend on private state, which a copy lacks. */
+/** Whether the instance may depend on private state that a copy would lack, as built-in classes, getters, `toJSON` and `then` can. */
 function mayHideContent(instance: object): boolean {
   if (tagOf(instance) !== 'Object' || 'toJSON' in instance || 'then' in instance) return true
   if (Object.getOwnPropertyNames(instance).length !== Object.keys(instance).length) return true

@@ -52,7 +52,7 @@ async function decoded<T>(topic: TypedTopic<T, Promise<T>>, record: ProducerReco
 
 const orders = <T>(value: AsyncFormat<T>) => new TypedTopic('orders', { value })
 
-test('a format of the registry is also a deprecated LateFormat', () => {
+test('a registry format also satisfies the deprecated LateFormat type', () => {
   const format = open().registry.avro<Order>(ORDER)
   const deprecated: LateFormat<Order> = format
   assert.deepEqual([format.isAsync, deprecated.isLate], [true, true])
@@ -78,7 +78,7 @@ test('a primitive type is a valid schema', async () => {
   assert.equal(((await fake.answer('GET', '/schemas/ids/1')).body as { schema: string }).schema, '"string"')
 })
 
-test('a value that changes while its schema is registered is sent as it was', async () => {
+test('a value that is mutated while its schema is being registered is sent with its original content', async () => {
   const { registry } = open()
   const topic = orders(registry.avro<Order>(ORDER))
   const order = { ...EMMA }
@@ -87,7 +87,7 @@ test('a value that changes while its schema is registered is sent as it was', as
   assert.deepEqual(await decoded(topic, await first), EMMA)
 })
 
-test('an instance that changes meanwhile is sent as it was, and one with private fields keeps them', async () => {
+test('a class instance is sent with its original content if it is mutated, and keeps its private fields', async () => {
   class Plain {}
   class Hiding {
     readonly #count = EMMA.count
@@ -103,7 +103,7 @@ test('an instance that changes meanwhile is sent as it was, and one with private
   for (const one of sent) assert.deepEqual(await decoded(topic, await one), EMMA)
 })
 
-test('a first value with references back to itself is rejected like a later one', async () => {
+test('a value with circular references is rejected in the same way before and after the schema is cached', async () => {
   const topic = orders(open().registry.avro<Order>(ORDER))
   let reads = 0
   const item = () => ({
@@ -143,7 +143,7 @@ test('each schema type round-trips values, and rejects mismatches', async () => 
   assert.equal(fake.asked.filter((question) => question.startsWith('POST')).length, 3)
 })
 
-test("a nested message has the index of the registry's text, where a map entry can precede it", async () => {
+test("a nested message's index follows the registry's schema text, in which a map entry may precede it", async () => {
   const { registry, fake } = open()
   const file = (map: string): string =>
     `syntax = "proto3"; message A { ${map} message Order { string book = 1; int32 count = 2; } }`
@@ -210,7 +210,7 @@ test("records are read with the application's schema, whatever their writer sche
   await assert.rejects(decoded(order, other), /the message is Refund, but the reader schema has Order/)
 })
 
-test('schemas use others by references', async () => {
+test('a schema can reference other schemas', async () => {
   const { registry, fake } = open()
   fake.register('books', { schema: '{"type":"record","name":"shop.Book","fields":[{"name":"title","type":"string"}]}' })
   fake.register('money', { schemaType: 'PROTOBUF', schema: 'syntax = "proto3"; message Money { int64 cents = 1; }' })
@@ -234,7 +234,7 @@ test('schemas use others by references', async () => {
   )
 })
 
-test('the schema id can be in a header, which a forwarded record does not keep', async () => {
+test('the schema id can be stored in a header, and that header is dropped when the record is forwarded', async () => {
   const { registry, fake, newRegistry } = open()
   fake.register('orders-value', { schema: JSON.stringify(ORDER) })
   const inHeaders = orders(registry.avro<Order>('latest', { idIn: 'headers' }))
@@ -284,7 +284,7 @@ test('a decoding failure is returned as a value, and does not cause repeated reg
   assert.equal(fake.asked.filter((question) => question.endsWith('/99')).length, 2)
 })
 
-test('a registry that knows no GUIDs, or not this form of an id, has no such schema', async () => {
+test('reports an unknown schema if the registry does not support GUIDs or this form of schema id', async () => {
   const { registry, fake } = open()
   fake.intercept = () => ({ status: 404, body: { error_code: 404, message: 'HTTP 404 Not Found' } })
   const headers = [{ key: '__value_schema_id', value: Buffer.alloc(17, 1) }]
@@ -292,7 +292,7 @@ test('a registry that knows no GUIDs, or not this form of an id, has no such sch
   assert.match(error!.message, /the registry has no schema with the GUID 01010101-0101-/)
 })
 
-test('an unavailable registry is retried, and then causes a rejection rather than an invalid record', async () => {
+test('retries an unavailable registry, and then rejects instead of reporting the record as invalid', async () => {
   const { registry, fake, time } = open({ timeoutMs: 10_000 })
   const record = await orders(registry.avro<Order>(ORDER)).encode({ value: EMMA })
   const reader = orders(registry.avro<Order>())
@@ -329,7 +329,7 @@ test('fails immediately if the server is not a registry, or requires credentials
   }
 })
 
-test("an application's mistake does not make records appear invalid", async () => {
+test("an application error does not cause records to be reported as invalid", async () => {
   const { registry, ports } = open({ timeoutMs: 0 })
   const record = received({ value: Buffer.from('000000000102', 'hex') })
   const auth = { token: () => Promise.reject(new Error('No identity provider')) }
@@ -399,7 +399,7 @@ test('sends the credentials or a fresh token with each request', async () => {
   assert.deepEqual(seen, [`Basic ${Buffer.from('me:secret').toString('base64')}`, 'Bearer abc', 'Bearer t1'])
 })
 
-test('a registry with TLS is trusted only with its own CA', async () => {
+test('a registry with TLS is trusted only if its CA is configured', async () => {
   const { fake, ports } = open()
   const identity = selfSigned('registry')
   const answer = async ({ method, url, body }: HttpRequest): Promise<HttpAnswer> => {
@@ -418,7 +418,7 @@ test('a registry with TLS is trusted only with its own CA', async () => {
   assert.equal(fake.asked.length, 1)
 })
 
-test('wrong options are rejected with the right name', () => {
+test('a misnamed option is rejected with an error that suggests the correct name', () => {
   const wrong = (options: object) => () => new SchemaRegistry(options as SchemaRegistryOptions)
   assert.throws(wrong({ host: 'http://a' }), /no option "host": did you mean "url"\?/)
   assert.throws(wrong({}), /needs an address/)

@@ -57,7 +57,7 @@ const NAMES: Readonly<Record<keyof SchemaRegistryOptions, true>> = {
   address: true,
   ports: true,
 }
-/** What other libraries call the address. */
+/** The names that other libraries use for the `url` option. */
 const ADDRESSES = ['host', 'baseURLs', 'baseUrl', 'urls', 'schema.registry.url']
 const TIMEOUT_MS = 30_000
 const SYSTEM = { clock: systemClock, timers: systemTimers, random: systemRandom, request: httpRequest }
@@ -86,8 +86,8 @@ export class SchemaRegistry {
   }
 
   /**
-   * Returns an Avro format. `T` is the type that the application sends and receives. It is not checked against the schema until a record
-   * is.
+   * Returns an Avro format. `T` is the type that the application sends and receives. The compiler does not check it against the schema, so
+   * a mismatch is detected only when a record is processed.
    */
   avro<T = unknown>(schema: SchemaSource = 'latest', options: AvroOptions = {}): AsyncFormat<T> & LateFormat<T> {
     // A primitive type such as `string` must be quoted in JSON.

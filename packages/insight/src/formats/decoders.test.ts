@@ -12,7 +12,7 @@ async function avroJson(schema: unknown, bytes: Buffer, references: readonly unk
   return (await avroDecoder(JSON.stringify(schema), others))(bytes)
 }
 
-/** 64-bit integers as bigints. */
+/** Represents 64-bit integers as bigints. */
 const LONG = avsc.types.LongType.__with({
   fromBuffer: (bytes: Buffer) => bytes.readBigInt64LE(),
   toBuffer: (value: bigint) => {
@@ -39,7 +39,7 @@ test('shows an Avro UUID in canonical form, whether stored as a string or as byt
   assert.equal(await avroJson({ ...schema, logicalType: 'other' }, Buffer.alloc(16, 1)), `"0x${'01'.repeat(16)}"`)
 })
 
-test('shows Avro with all digits, timestamps as times, and bytes as text if they are text', async () => {
+test('shows Avro numbers at full precision, timestamps as dates, and textual bytes as text', async () => {
   const schema = {
     type: 'record',
     name: 'shop.Order',
@@ -77,7 +77,7 @@ test('shows Avro with all digits, timestamps as times, and bytes as text if they
   assert.equal(await avroJson(schema, bytes), expected(expected('null')))
 })
 
-test('a union shows its value, and the name of the type where several look alike', async () => {
+test('shows the value of an Avro union, and its type name if the branches are ambiguous', async () => {
   const card = { type: 'record', name: 'pay.Card', fields: [{ name: 'no', type: 'string' }] }
   const cash = { type: 'record', name: 'pay.Cash', fields: [] }
   assert.equal(await avroJson(['null', 'long'], Buffer.from([2, 14])), '7')
@@ -160,7 +160,7 @@ test('immediately rejects a few bytes that declare a huge length', async () => {
   assert.equal(messagePackJson(nested), null)
 })
 
-test('arbitrary bytes are decoded or rejected', async () => {
+test('arbitrary bytes are either decoded or rejected, and never crash a decoder', async () => {
   const schema = { type: 'array', items: ['null', 'string', { type: 'map', values: 'double' }] }
   const avro = await avroDecoder(JSON.stringify(schema), [])
   const proto = await protobufDecoder('syntax="proto3"; message A { repeated A a = 1; map<string, int64> m = 2; }', [])

@@ -7,7 +7,7 @@ import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { RegistryConnection } from '@ottla/client/registry'
 import { Schemas } from './schemas.ts'
 
-/** `answer` gives the status, or the schema. */
+/** `answer` returns either an HTTP status or the schema. */
 function open(answer: (path: string) => Promise<number | object>, login: { login?: string; token?: string } = {}) {
   const time = new FakeTime()
   const asked: OutgoingRequest[] = []
@@ -63,7 +63,7 @@ test('a slow registry delays one request for a second, and its schema is used wh
   assert.equal(asked.length, 1)
 })
 
-test('a pause of this process does not count as a slow registry', async () => {
+test('a pause of the local process is not mistaken for a slow registry', async () => {
   const answer = deferred<object>()
   const { time, schemas } = open(async () => await answer.promise)
   const looked = schemas.load('ids/1')

@@ -60,7 +60,7 @@ test('groups whose coordinator does not respond are not counted as keeping up', 
   )
 })
 
-test('the history of thousands of partitions has larger steps', () => {
+test('the lag history uses a coarser resolution for thousands of partitions', () => {
   const minuteMs = 60_000
   const nowMs = 754.9 * minuteMs
   const times = (partitions: number) => pastTimes({ nowMs, minutes: 60, partitions }).map((ms) => ms / minuteMs)

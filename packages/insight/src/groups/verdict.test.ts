@@ -6,7 +6,7 @@ import { groupVerdict, type PartitionProgress, verdictOf, worstOf } from './verd
 const SECOND = 1_000
 const NOW = 10_000_000
 
-/** A commit every 40 seconds until `agoMs` before now: pairs of offset and lag. */
+/** Builds a history from pairs of offset and lag, with a commit every 40 seconds. The last commit is `agoMs` before now. */
 function progress(pairs: readonly (readonly [number, number])[], more: Partial<PartitionProgress> = {}, agoMs = 0) {
   const commits = pairs.map(([offset, lag], i) => {
     return { atMs: NOW - agoMs - (pairs.length - 1 - i) * 40 * SECOND, offset, lag }
@@ -14,18 +14,18 @@ function progress(pairs: readonly (readonly [number, number])[], more: Partial<P
   return { nowMs: NOW, lag: pairs.at(-1)?.[1] ?? 1, waitingMs: 300 * SECOND, commits, ...more }
 }
 
-test('a group without lag is fine, however old its last commit is', () => {
+test('a group without lag is healthy, however old its last commit is', () => {
   assert.equal(verdictOf(progress([[10, 0]], { lag: 0 }, 3_000 * SECOND)), 'fine')
   assert.equal(verdictOf(progress([], { lag: 0 })), 'fine')
 })
 
-test('the first record after an idle night raises no alarm until a minute later', () => {
+test('the first record after a long idle period raises no alarm for one minute', () => {
   const night = 8 * 3_600 * SECOND
   assert.equal(verdictOf(progress([[10, 0]], { lag: 1, waitingMs: 5 * SECOND }, night)), 'fine')
   assert.equal(verdictOf(progress([[10, 0]], { lag: 1, waitingMs: 61 * SECOND }, night)), 'stopped')
 })
 
-test('a consumer that died with lag has stopped, though its commits were fine', () => {
+test('a consumer that died with lag is reported as stopped, even if its earlier commits were healthy', () => {
   assert.equal(
     verdictOf(
       progress(
@@ -43,7 +43,7 @@ test('a consumer that died with lag has stopped, though its commits were fine', 
   assert.equal(verdictOf(progress([])), 'stopped')
 })
 
-test('a group that commits in other partitions has not stopped: it has not reached this one yet', () => {
+test('a group is not reported as stopped in one partition while it commits in other partitions', () => {
   const waiting = progress([[5, 10]], { lag: 500 }, 200 * SECOND)
   assert.equal(verdictOf({ ...waiting, groupCommitMs: NOW - 200 * SECOND }), 'stopped')
   assert.equal(verdictOf({ ...waiting, groupCommitMs: NOW - 5 * SECOND }), 'not-reached')
@@ -58,14 +58,14 @@ test('a group that keeps committing the same offset is stuck', () => {
   assert.equal(verdictOf(progress(commits)), 'stuck')
 })
 
-test('a lagging group is never fine: its lag is decreasing, or there is too little history', () => {
+test('a lagging group is not reported as healthy if its lag is decreasing or its history is too short', () => {
   const shrinking = [60_000, 50_000, 40_000].map((lag, i) => [i, lag] as const)
   const hours = { waitingMs: 36_000 * SECOND }
   assert.equal(verdictOf(progress(shrinking, hours)), 'catching-up')
   assert.equal(verdictOf(progress(shrinking.slice(0, 2), hours)), 'catching-up')
 })
 
-test('a lag that grows while the offset moves is behind; one that was zero in between is fine', () => {
+test('a group is falling behind if its lag grows while it commits, unless the lag reached zero in between', () => {
   const growing = [10, 9, 20].map((lag, i) => [5 + i, lag] as const)
   assert.equal(verdictOf(progress(growing)), 'behind')
   const wasZero = [10, 0, 20].map((lag, i) => [5 + i, lag] as const)
@@ -89,7 +89,7 @@ test('a group without members has stopped, unless a consumer keeps committing at
   assert.equal(verdictOf(progress(reading, { hasMembers: true }, 70 * SECOND)), 'catching-up')
 })
 
-test('an offset beyond the end is a sign of lost records, unless it was committed a moment ago', () => {
+test('a committed offset beyond the log end indicates lost records, unless the commit is very recent', () => {
   assert.equal(verdictOf(progress([[50, 0]], { lag: -40 }, 61 * SECOND)), 'ahead')
   assert.equal(verdictOf(progress([], { lag: -40 })), 'ahead')
   assert.equal(verdictOf(progress([[50, 0]], { lag: -1 }, SECOND)), 'fine')
@@ -100,7 +100,7 @@ test('the worst partition determines the verdict', () => {
   assert.equal(worstOf([]), null)
 })
 
-test('an hour of commits every second takes little memory, and keeps the last ten', () => {
+test('an hour of commits at one per second uses little memory, and the last ten commits are retained', () => {
   let commits: { atMs: number; offset: number }[] = []
   for (let i = 0; i < 2 * 3_600; i++) commits = thinned([...commits, { atMs: i * SECOND, offset: i }])
   assert.ok(commits.length < 80, `${commits.length}`)

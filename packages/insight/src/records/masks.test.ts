@@ -59,7 +59,7 @@ test('masks everything except the shown fields, if they are configured', () => {
   assert.equal(new Masks({ hidden: [], shown: ['value'] }).applied('plain', 'value').text, 'plain')
 })
 
-test('masks content with unidentifiable fields entirely, and shows text without fields', () => {
+test('fully masks content whose fields cannot be identified, but shows plain text that has no fields', () => {
   const unclear = [
     null,
     '{"password":"a"',
@@ -119,7 +119,7 @@ test('masks a text entirely if it assigns a value to a masked name in an unknown
   for (const text of others) assert.equal(hide.applied(text, 'value').masked, false, text.slice(0, 50))
 })
 
-test('masks a value if the name of a masked field is its sibling or its table header', () => {
+test('masks a value if a sibling value or its column header is the name of a masked field', () => {
   const rows: [string, string][] = [
     ['{"name":"password","value":"x"}', '{"name":"password","value":"•••"}'],
     ['[{"v" : {"a":1}, "k": "Password:"},{"k":"a","v":1}]', '[{"v" : "•••", "k": "Password:"},{"k":"a","v":1}]'],
@@ -144,7 +144,7 @@ test('scans a name with thousands of dots only once', () => {
   assert.equal(hide.json(`{"${name}card.number.b":1}`), `{"${name}card.number.b":"•••"}`)
 })
 
-test('masks a text with too many values entirely, even if they are in embedded strings', () => {
+test('fully masks a text that has too many values, including values in embedded JSON strings', () => {
   const list = (count: number): string => JSON.stringify([Array<number>(count).fill(1)])
   const isHidden = (text: string): boolean => hide.applied(text, 'value').text === '•••'
   assert.deepEqual([list(99_000), list(101_000)].map(isHidden), [false, true])

@@ -32,7 +32,7 @@ test('shows binary data as hex', () => {
   assert.deepEqual(shown(Buffer.from('a\0b')), ['hex', '610062'])
 })
 
-test('a list truncates a long value at a character boundary', () => {
+test('the record list truncates a long value at a character boundary', () => {
   const { text, bytes, cut } = contentOf(Buffer.from('aé€😀'), 8)
   assert.deepEqual([text, bytes, cut], ['aé€', 10, true])
   const long = Buffer.from(`{"a":"${'x'.repeat(300_000)}"}`)
@@ -81,7 +81,7 @@ test('a search for many backslashes terminates', { timeout: 10_000 }, () => {
   assert.equal(new SoughtText(`${'\\'.repeat(1_000)}x`).isIn(written), true)
 })
 
-test('a field is compared as text, large numbers digit for digit', () => {
+test('compares a field as text, so that large numbers are compared exactly', () => {
   const json = Buffer.from(
     '{"a":{"b":[10,"x"]},"id":9223372036854775807,"no":null,"yes":true,"p":1.10,"u":"\\u0041","dotted.name":17,"in":{"dotted.name":{"x":18}},"padded":" Anna"}',
   )

@@ -14,7 +14,7 @@ export interface AssignorMember {
 /** Partition counts of the topics that exist. */
 export type PartitionCounts = ReadonlyMap<string, number>
 
-/** By topic: for each partition, the racks of its replicas. */
+/** The racks of each partition's replicas, by topic. */
 export type PartitionRacks = ReadonlyMap<string, readonly ReadonlySet<string>[]>
 
 export type Assignment = ReadonlyMap<string, readonly GroupPartition[]>

@@ -8,19 +8,19 @@ import { type GroupPartition, partitionKey } from './membership.ts'
 
 const TOPICS = ['a', 'b', 'c']
 const RACKS = ['a', 'b', 'c'] as const
-/** The replica of each partition is in one rack, in turn. */
+/** Each partition has its replica in one rack. The racks are assigned round-robin. */
 const IN_TURN = new Map(TOPICS.map((topic) => [topic, Array.from({ length: 12 }, (_, i) => new Set([RACKS[i % 3]!]))]))
 /** With different subscriptions, partitions freed in the previous round may have to move again. */
 const ROUNDS_MAX = 4
 
-/** Members with any subscriptions, topics with any counts (0: it does not exist). */
+/** Generates members with arbitrary subscriptions, and topics with arbitrary partition counts (0 if the topic does not exist). */
 const groups = fc.record({
   counts: fc.tuple(...TOPICS.map(() => fc.integer({ min: 0, max: 12 }))),
   wanted: fc.array(fc.subarray(TOPICS, { minLength: 1 }), { minLength: 1, maxLength: 8 }),
   /** The members that remain in the next round, and those that are new. */
   stays: fc.array(fc.boolean(), { minLength: 8, maxLength: 8 }),
   joins: fc.integer({ min: 0, max: 3 }),
-  /** Whether the members name their racks. */
+  /** Whether the members specify their racks. */
   racks: fc.constantFrom({}, { racks: IN_TURN }),
 })
 
@@ -62,7 +62,7 @@ for (const name of ['range', 'roundrobin', 'sticky'] as const) {
 }
 
 for (const name of ['roundrobin', 'sticky', 'cooperative-sticky'] as const) {
-  test(`${name}: members with the same topics differ by at most one partition`, () => {
+  test(`${name}: the assignments of members with equal subscriptions differ in size by at most one`, () => {
     fc.assert(
       fc.property(groups, (group) => {
         const members = group.wanted.map((_, index) => fresh(index, TOPICS))
@@ -75,7 +75,7 @@ for (const name of ['roundrobin', 'sticky', 'cooperative-sticky'] as const) {
   })
 }
 
-test('range: members get consecutive partitions of each topic, and the first ones get at most one more', () => {
+test('range: members get consecutive partitions of each topic, and the first members get at most one extra', () => {
   const members = ['m2', 'm0', 'm1'].map((memberId) => ({ ...fresh(0, ['a', 'b']), memberId }))
   const assignment = ASSIGNORS.range(
     members,
@@ -96,7 +96,7 @@ test('range: members get consecutive partitions of each topic, and the first one
   )
 })
 
-/** The next round: some members have left, some have joined, and the others own their assignment. */
+/** Builds the next rebalance: some members have left, some have joined, and the others own their previous assignment. */
 function nextRound(
   group: { wanted: string[][]; stays: boolean[]; joins: number },
   before: Assignment,
@@ -107,7 +107,7 @@ function nextRound(
   return [...staying, ...Array.from({ length: group.joins }, (_, index) => fresh(100 + index, TOPICS))]
 }
 
-test('sticky: members with the same topics keep their partitions, up to their share', () => {
+test('sticky: members with equal subscriptions keep their partitions, up to their fair share', () => {
   fc.assert(
     fc.property(groups, (group) => {
       const same = { ...group, wanted: group.wanted.map(() => TOPICS) }
@@ -150,7 +150,7 @@ test('sticky: if nothing changes, no partition moves', () => {
   )
 })
 
-test('cooperative-sticky: a partition is not assigned while another member has it, and the next rebalances assign the rest', () => {
+test('cooperative-sticky: a partition that another member still owns is assigned only in a later rebalance', () => {
   fc.assert(
     fc.property(
       groups,
@@ -187,7 +187,7 @@ test('cooperative-sticky: a partition is not assigned while another member has i
   )
 })
 
-test('if two members claim a partition, the newer generation keeps it, and with the same generation neither does', () => {
+test('a partition claimed by two members stays with the newer generation, or with neither if they are equal', () => {
   const place = { topic: 'a', partition: 0 }
   const claim = (index: number, generation: number): AssignorMember => {
     return { ...fresh(index, ['a']), owned: [place], generation }
@@ -199,7 +199,7 @@ test('if two members claim a partition, the newer generation keeps it, and with 
   assert.equal(ownerOf('cooperative-sticky', [claim(0, 2), claim(1, 2)]), undefined)
 })
 
-test('range and roundrobin: a dynamic member changes nothing for the static ones before it, whatever its name', () => {
+test('range and roundrobin: static members are ordered before a dynamic member, whatever its member id', () => {
   const pods = ['pod-0', 'pod-1'].map((groupInstanceId, i) => ({ ...fresh(i, ['a']), groupInstanceId }))
   for (const memberId of ['analysis-1f', 'worker-1f']) {
     const members = [{ ...fresh(2, ['a']), memberId }, ...pods]
@@ -226,7 +226,7 @@ for (const name of ['range', 'cooperative-sticky'] as const) {
   })
 }
 
-test('cooperative-sticky: what an eager member has revoked before it joins is assigned at once', () => {
+test('cooperative-sticky: partitions that an eager member revoked before joining are assigned immediately', () => {
   const owned = [0, 1, 2, 3].map((partition) => ({ topic: 'a', partition }))
   const bytes = [
     encodeSubscription({ topics: ['a'], owned, generation: 1, rack: null }, { eager: true }),
@@ -242,13 +242,13 @@ test('cooperative-sticky: what an eager member has revoked before it joins is as
   assert.deepEqual(sizes, [2, 2])
 })
 
-test('thousands of topics are assigned to hundreds of members without a search through all pairs', () => {
+test('assigns thousands of topics to hundreds of members without examining every topic-member pair', () => {
   const counts = new Map(Array.from({ length: 5000 }, (_, i) => [`topic ${i}`, 1]))
   const members = Array.from({ length: 300 }, (_, index) => fresh(index, [...counts.keys()]))
   for (const assign of Object.values(ASSIGNORS)) assert.equal(keysOf(assign(members, counts)).length, 5000)
 })
 
-test('a thousand members share ten thousand partitions without a search through all of them for each', () => {
+test('assigns ten thousand partitions to a thousand members without scanning all members per partition', () => {
   const members = Array.from({ length: 1000 }, (_, index) => fresh(index, ['a']))
   const sizes = [...ASSIGNORS.sticky(members, new Map([['a', 10_000]])).values()].map(({ length }) => length)
   assert.deepEqual([Math.min(...sizes), Math.max(...sizes)], [10, 10])

@@ -1,10 +1,10 @@
 /**
  * One member of a classic group. It joins, syncs and sends heartbeats, and rejoins if the group rebalances or has removed it (KIP-394,
- * KIP-345). What the members exchange, and what an assignment means, is up to an `EmbeddedProtocol`: classic-membership.ts is the one of
- * consumers.
+ * KIP-345). An `EmbeddedProtocol` defines the metadata that members exchange and the meaning of an assignment. The embedded protocol for
+ * consumers is in classic-membership.ts.
  *
- * Heartbeats are sent from one SyncGroup to the next JoinGroup, also while the embedded protocol prepares that join. While the coordinator
- * holds a JoinGroup, no heartbeats are needed.
+ * Heartbeats are sent from one SyncGroup to the next JoinGroup, including while the embedded protocol prepares that join. No heartbeats are
+ * needed while a JoinGroup is pending at the coordinator.
  */
 
 import { errorName, ProtocolError, type ResponseOf } from '@ottla/protocol'
@@ -20,12 +20,12 @@ import { WakeableSleep } from './wakeable-sleep.ts'
 const REBALANCE_MARGIN_MS = 10_000
 /** The interval between calls of `watch`, in ms. */
 const WATCH_INTERVAL_MS = 1_000
-/** From this version on LeaveGroup has a list of members. */
+/** The first version of LeaveGroup that takes a list of members. */
 const LEAVE_LIST_VERSION_MIN = 3
 
 export type Joined = ResponseOf<typeof JoinGroup>
 
-/** The steps of one generation, in the order in which they are called. An error of a step is fatal to the member. */
+/** The steps of one generation, in the order in which they are called. An error in any step is fatal to the member. */
 export interface EmbeddedProtocol {
   /** The group's protocol type. */
   readonly type: string
@@ -39,9 +39,9 @@ export interface EmbeddedProtocol {
   adopt(assignment: Buffer): Promise<void>
   /** Called every second while the group is stable. It may call `rejoin`. */
   watch(): Promise<void>
-  /** The group has removed this member. Called at any time. */
+  /** Called when the group has removed this member, which can happen at any time. */
   lose(): Promise<void>
-  /** The member cannot continue. Called at any time. */
+  /** Called on a fatal error, which can happen at any time. */
   fail(error: Error): void
 }
 
@@ -94,7 +94,9 @@ export class ClassicMember {
     this.#rejoin.wake()
   }
 
-  /** A static member does not leave, so that it can return to the same partitions within its session timeout. */
+  /**
+   * Leaves the group. A static member sends no LeaveGroup, so that it gets the same partitions if it returns within its session timeout.
+   */
   async leave({ signal }: { readonly signal: AbortSignal }): Promise<void> {
     const memberId = this.#memberId
     if (memberId === '' || this.#options.groupInstanceId !== null) return
@@ -125,7 +127,7 @@ export class ClassicMember {
     const finishing = this.#protocol.beforeJoin()
     if (finishing !== null) await finishing
     this.#beating.abort()
-    // Heartbeats may have requested a join meanwhile. This is that join.
+    // A heartbeat may have requested a rejoin meanwhile. This join satisfies that request.
     this.#needsJoin = false
     const joined = await this.#join(await this.#protocol.protocols())
     if (joined === null) return
@@ -173,7 +175,8 @@ export class ClassicMember {
       protocolName: joined.protocolName,
       assignments: await this.#protocol.assign(joined),
     }
-    // The same timeout as for heartbeats. If the group's leader is slow, the member rejoins and waits here again, without a rebalance.
+    // SyncGroup has the same timeout as heartbeats. If the group leader is slow, the member rejoins and waits here again, without causing a
+    // rebalance.
     const timeoutMs = sessionTimeoutMs / 2
     const codes = ({ errorCode }: { errorCode: number }): number[] => [errorCode]
     const answer = await this.#attempt(
@@ -209,7 +212,7 @@ export class ClassicMember {
       const request = { groupId: coordinator.key, generationId, memberId: this.#memberId, groupInstanceId }
       try {
         const codes = ({ errorCode }: { errorCode: number }): number[] => [errorCode]
-        // If the connection is dead, there must be time for another one before the session ends.
+        // The timeout leaves enough time to replace a dead connection before the session expires.
         const timeoutMs = sessionTimeoutMs / 2
         const answer = await coordinator.once({ api: Heartbeat, request, codes, lane, timeoutMs, signal })
         failures = 0

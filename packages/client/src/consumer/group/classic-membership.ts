@@ -31,7 +31,7 @@ import {
 import { SubscribedTopics } from './subscribed-topics.ts'
 
 export interface ClassicOptions extends MembershipOptions {
-  /** In order of preference. */
+  /** The assignors, in order of preference. */
   readonly assignors: readonly AssignorName[]
   readonly heartbeatIntervalMs: number
 }
@@ -44,20 +44,17 @@ export class ClassicMembership implements Membership {
   readonly #member: ClassicMember
   #signal = AbortSignal.abort()
   #owned: readonly GroupPartition[] = []
-  /**
-   * The last assignment and its generation. Sticky assignors need it, also after the partitions were revoked for a
-   * join.
-   */
+  /** The last assignment and its generation. Sticky assignors need it even after the partitions were revoked before a rejoin. */
   #last: { partitions: readonly GroupPartition[]; generation: number } = { partitions: [], generation: -1 }
   #losses = 0
   #joinedNames: readonly string[] = []
-  /** Only for the group's leader: the topics of all members, and what the last assignment depended on. */
+  /** The topics of all members, and the metadata on which the last assignment was based. Set only on the group leader. */
   #shared: { names: readonly string[]; hasRacks: boolean; shape: string } | null = null
 
   constructor(options: ClassicOptions) {
     this.#options = options
     this.#assignors = options.assignors
-    // All members must use the same protocol. So if one assignor is eager, the whole list is.
+    // All members must use the same rebalance protocol, so the eager protocol is used if any assignor in the list is eager.
     this.#isEager = options.assignors.some((name) => name !== 'cooperative-sticky')
     this.#topics = new SubscribedTopics(options.client, options.subscription)
     this.#member = new ClassicMember(this.#embeddedProtocol(), options)
@@ -137,7 +134,7 @@ export class ClassicMembership implements Membership {
     const added = without(assigned, this.#owned)
     this.#owned = assigned
     if (added.length > 0) await this.#options.host.assign(added)
-    // The other members get the revoked partitions in the next rebalance.
+    // The member rejoins to trigger another rebalance, in which the revoked partitions go to other members.
     if (gone.length > 0) this.#member.rejoin()
   }
 
@@ -155,7 +152,7 @@ export class ClassicMembership implements Membership {
     if (shared !== null && this.#shapeOf(shared) !== shared.shape) this.#member.rejoin()
   }
 
-  /** The partition counts of the topics. If members name their racks, also the racks of the replicas. */
+  /** Returns a fingerprint of the topics' partition counts and, if members specify racks, of the racks of the replicas. */
   #shapeOf({ names, hasRacks }: { readonly names: readonly string[]; readonly hasRacks: boolean }): string {
     const counts = [...this.#topics.counts(names)].map(([name, count]) => `${name} ${count}`)
     if (!hasRacks) return counts.join('\n')
@@ -181,7 +178,10 @@ export class ClassicMembership implements Membership {
   }
 }
 
-/** A member with an unreadable subscription gets no partitions. Otherwise it would crash every leader of the group. */
+/**
+ * Decodes a member's subscription. A member whose subscription cannot be decoded gets no partitions, because throwing would crash every
+ * member that becomes the group leader.
+ */
 function readSubscription(metadata: Buffer, assignor: string): MemberSubscription {
   try {
     return decodeSubscription(metadata, assignor)

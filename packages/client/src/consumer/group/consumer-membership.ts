@@ -1,16 +1,17 @@
 /**
- * One member of a group with the consumer protocol (KIP-848): the heartbeats that join, stay and leave, and the reconciliation of its
- * current partitions with the target assignment.
+ * One member of a group with the consumer protocol (KIP-848). It joins, stays in and leaves the group through heartbeats, and reconciles
+ * its current partitions with the target assignment:
  *
  * 1. Removed partitions are revoked: the application finishes their records, and the offsets are committed.
- * 2. A heartbeat with the remaining partitions is sent immediately, so that other members get the revoked ones.
- * 3. New partitions are consumed from then on, and acknowledged in the same way.
+ * 2. A heartbeat with the remaining partitions is sent immediately, so that other members can get the revoked partitions.
+ * 3. New partitions are consumed from then on, and are acknowledged in the same way.
  *
- * Other heartbeats do not list partitions. After an error the next heartbeat is a full one, because the coordinator may not have received
- * the previous one.
+ * Other heartbeats do not list partitions. After an error, the next heartbeat is a full heartbeat, because the coordinator may not have
+ * received the previous one.
  *
- * Kafka's coordinator rejects a member with a group instance id that a live member holds. It also rejects the holder itself, if that was
- * fenced or does not know that it had joined. So a rejected member releases the instance id, which only its holder can do, and rejoins.
+ * Kafka's coordinator rejects a join with a group instance id that a live member holds. It even rejects the holder itself, if the holder
+ * was fenced or never received the response to its join. A rejected member therefore tries to release the instance id, which succeeds only
+ * for the holder, and then rejoins.
  */
 
 import { getOrInsert, randomUuid } from '@ottla/base'
@@ -38,9 +39,9 @@ const JOIN_EPOCH = 0
 const LEAVE_EPOCH = -1
 /** The epoch with which a static member leaves temporarily. */
 const LEAVE_FOR_A_WHILE_EPOCH = -2
-/** Until the coordinator sends its own interval, in ms. */
+/** The heartbeat interval that applies until the coordinator returns its own, in ms. */
 const HEARTBEAT_INTERVAL_MS = 3_000
-/** The first version with a pattern. */
+/** The first version of ConsumerGroupHeartbeat that supports a subscription pattern. */
 const PATTERN_VERSION_MIN = 1
 
 type Request = RequestInputOf<typeof ConsumerGroupHeartbeat>
@@ -67,7 +68,7 @@ export class ConsumerMembership implements Membership {
     this.#options = options
     const { client, subscription } = options
     this.#subscription = subscription
-    // The coordinator applies the pattern.
+    // The coordinator resolves a pattern itself, so the client tracks only explicitly named topics.
     this.#topics = new SubscribedTopics(client, 'topics' in subscription ? subscription : { topics: [] })
     this.#memberId = randomUuid(client.ports.random)
     this.#due = new WakeableSleep(client.ports.timers)
@@ -170,7 +171,7 @@ export class ConsumerMembership implements Membership {
     const target: IdentifiedPartition[] = []
     for (const { topicId, partitions } of topicPartitions) {
       const topic = await this.#nameOf(topicId)
-      // The next heartbeat is a full one, and its response contains the assignment.
+      // If the topic id is unknown, the next heartbeat is a full heartbeat, so that its response contains the assignment again.
       if (topic === null) this.#saysAll = true
       else target.push(...partitions.map((partition) => ({ topicId, topic, partition })))
     }
@@ -190,7 +191,7 @@ export class ConsumerMembership implements Membership {
     }
   }
 
-  /** Runs until the current partitions are the assigned ones. The assignment may change meanwhile. */
+  /** Runs until the current partitions match the target assignment, which may change meanwhile. */
   async #reconcile(): Promise<void> {
     this.#isReconciling = true
     try {
@@ -242,10 +243,13 @@ export class ConsumerMembership implements Membership {
     throw groupError(`join group "${this.#options.coordinator.key}"`, error, message)
   }
 
-  /** Returns false if another member holds the instance id. The coordinator compares the member ids. */
+  /**
+   * Tries to release the group instance id. Returns false if another member holds it, which the coordinator determines by comparing member
+   * ids.
+   */
   async #releaseInstance(): Promise<boolean> {
     const { errorCode } = await this.#tellLeaving(LEAVE_FOR_A_WHILE_EPOCH, this.#signal)
-    // With UNKNOWN_MEMBER_ID the session of the holder has ended meanwhile.
+    // UNKNOWN_MEMBER_ID means that the holder's session has expired meanwhile, so the instance id is also free.
     return ['NONE', 'UNKNOWN_MEMBER_ID'].includes(errorName(errorCode))
   }
 

@@ -1,6 +1,6 @@
 /**
- * Owns the bytes that members of a classic group exchange through the coordinator, in the format of Kafka's own
- * clients: subscription, assignment, and the user data of the sticky assignor.
+ * Encodes and decodes the data that members of a classic group exchange through the coordinator: the subscription, the assignment, and the
+ * user data of the sticky assignor. The format is that of Kafka's own clients.
  */
 import {
   array,
@@ -18,12 +18,12 @@ import { byTopic, fromTopics, type GroupPartition } from './membership.ts'
 
 export const PROTOCOL_TYPE = 'consumer'
 
-/** The newest version. Members with an older one skip the fields that they do not know. */
+/** The newest version of the format. Members that use an older version skip the fields that they do not know. */
 const VERSION = 3
 
 /**
- * The eager sticky assignor writes this without a version. A member owns no partitions when it joins, so these are its
- * previous ones.
+ * The user data of the eager sticky assignor, which is written without a version. It lists the member's previous partitions, because an
+ * eager member owns no partitions when it joins.
  */
 const StickyUserData = data(
   'StickyUserData',
@@ -36,15 +36,15 @@ const StickyUserData = data(
 
 export interface MemberSubscription {
   readonly topics: readonly string[]
-  /** The member's partitions, or its previous ones. */
+  /** The partitions that the member owns or, for an eager member, previously owned. */
   readonly owned: readonly GroupPartition[]
-  /** The generation of the assignment with these partitions; −1 if unknown. */
+  /** The generation in which these partitions were assigned, or −1 if unknown. */
   readonly generation: number
   /** Null if the member has no rack. */
   readonly rack: string | null
 }
 
-/** An `eager` member owns no partitions when it joins. Its previous ones are in the user data. */
+/** Encodes a subscription. An `eager` member owns no partitions when it joins, so its previous partitions go into the user data. */
 export function encodeSubscription(subscription: MemberSubscription, options: { eager: boolean }): Buffer {
   const { topics, owned, generation, rack: rackId } = subscription
   const previousAssignment = byTopic(owned)
@@ -60,8 +60,8 @@ export function encodeSubscription(subscription: MemberSubscription, options: { 
 /**
  * Decodes a member's subscription for this assignor. Throws DecodeError.
  *
- * Only `sticky` reads the user data. `cooperative-sticky` would treat them as partitions that the member still owns and must revoke before
- * they are reassigned. But an eager member has already revoked them, so they would stay unassigned.
+ * Only `sticky` reads the previous partitions from the user data. `cooperative-sticky` would treat them as partitions that the member still
+ * owns and must revoke before they are reassigned. But an eager member has already revoked them, so they would stay unassigned.
  */
 export function decodeSubscription(bytes: Buffer, assignor: string): MemberSubscription {
   const { topics, userData, ownedPartitions, generationId, rackId } = decodeVersioned(
@@ -84,7 +84,7 @@ export function encodeAssignment(partitions: readonly GroupPartition[]): Buffer 
   })
 }
 
-/** An empty buffer means no partitions: the group's leader may leave a member out. Throws DecodeError. */
+/** Decodes an assignment. An empty buffer means no partitions, because the group leader may omit a member. Throws DecodeError. */
 export function decodeAssignment(bytes: Buffer): GroupPartition[] {
   if (bytes.length === 0) return []
   return fromTopics(decodeVersioned(ConsumerProtocolAssignment, bytes, { newer: 'clamped' }).assignedPartitions)

@@ -12,12 +12,12 @@ function headerOf(error: Error, name: string): string {
   return String(letter.headers?.find(({ key }) => key === `kafka_dlt-exception-${name}`)?.value)
 }
 
-test('an error whose properties are not strings makes a dead letter that can be sent', () => {
+test('builds a valid dead-letter record from an error whose properties are not strings', () => {
   assert.equal(headerOf(Object.assign(new Error(), { message: ['no id'] }), 'message'), "[ 'no id' ]")
   assert.equal(headerOf(Object.assign(new Error(), { name: 404, message: undefined }), 'fqcn'), '404')
 })
 
-test('an error that quotes a large record is truncated, and keeps its stack frames', () => {
+test('truncates an error message that quotes a large record, and keeps the stack frames', () => {
   const error = new Error(`Invalid order: ${'x'.repeat(400_000)}`)
   assert.equal(headerOf(error, 'message').length, 8192)
   assert.match(headerOf(error, 'stacktrace'), /^Error: Invalid order: x{1,4096}…x+\n +at /)

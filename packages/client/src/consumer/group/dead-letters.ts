@@ -27,7 +27,10 @@ const EXCEPTION = `${PREFIX}exception-`
  */
 const ERROR_TEXT_LENGTH_MAX = 8192
 
-/** The headers of an earlier error are replaced. Those of an earlier topic stay in front of the new ones. */
+/**
+ * Builds the dead-letter record. Error headers from an earlier failure are replaced. Origin headers from an earlier topic are kept, before
+ * the new origin headers.
+ */
 export function deadLetterOf(record: ConsumerRecord, { error, group, isLogAppendTime }: Failure): ProducerRecord {
   const { key, value, topic, partition, offset, timestampMs } = record
   const origin = {
@@ -46,7 +49,7 @@ export function deadLetterOf(record: ConsumerRecord, { error, group, isLogAppend
   return { key, value, headers }
 }
 
-/** The error's name takes the place of the Java class name. */
+/** Describes an error for the dead-letter headers. The error's name is used where Spring writes the Java class name. */
 export function described(error: unknown): Record<string, unknown> {
   if (!(error instanceof Error)) return { fqcn: typeof error, message: messageOf(error) }
   const { name, message, stack = '', cause } = error
@@ -54,7 +57,10 @@ export function described(error: unknown): Record<string, unknown> {
   return { fqcn: name, ...reason, message, stacktrace: stack }
 }
 
-/** Libraries set an error's properties to arbitrary values, such as a list of messages. The end of a long stack contains its frames. */
+/**
+ * Converts an error property to text of bounded length. Libraries set these properties to arbitrary values, such as a list of messages.
+ * Truncation keeps the end of the text, because the end of a long stack trace contains the frames.
+ */
 export function errorText(property: unknown): string {
   const text = messageOf(property)
   if (text.length <= ERROR_TEXT_LENGTH_MAX) return text

@@ -1,6 +1,6 @@
 /**
- * Owns what the application works on: up to one batch of each partition. A batch leaves the fetcher and gets its lease in one step, without
- * an await. What the application does not finish is redelivered.
+ * Tracks the batches that the application is processing, at most one per partition. A batch is taken from the fetcher and leased in one
+ * synchronous step. Records that the application does not finish are redelivered.
  */
 import { assert } from '@ottla/base'
 import { AsyncValue } from '@ottla/base/call-scope'
@@ -13,27 +13,29 @@ import type { OwnedPartition } from './owned-partition.ts'
 import type { OwnedPartitions } from './owned-partitions.ts'
 import { Work } from './processing-timeout.ts'
 
-/** The async context of a handler call. `consumer.commit()`, `sendOffsets(consumer)` and `leave()` find their caller by it. */
+/**
+ * The async context of a handler call. `consumer.commit()`, `sendOffsets(consumer)` and `leave()` use it to identify the calling handler.
+ */
 export interface Caller {
-  /** Null after the call. */
+  /** The running handler call, or null after the call has ended. */
   call: HandlerCall | null
-  /** False while timers or promises of earlier calls may run in this context too. */
+  /** Whether the context belongs to this call alone. False while timers or promises of earlier calls may also run in it. */
   isExact: boolean
 }
 
 /** A call of `forEach` or `forEachBatch`, or a loop over records or batches. */
 export interface Reader {
-  /** How many partitions it works on at the same time. */
+  /** The number of partitions that the reader processes concurrently. */
   readonly concurrency: number
   readonly callsHandlers: boolean
-  /** Whether it handles records of one partition at the same time. */
+  /** Whether the reader handles records of one partition concurrently. */
   readonly isKeyed: boolean
 }
 
 const NO_READER: Reader = { concurrency: 1, callsHandlers: false, isKeyed: false }
 
 export interface TakeOptions {
-  /** Joins small batches of a partition up to this many records. With 0 none are joined. */
+  /** Small batches of a partition are merged up to this many records. 0 disables merging. */
   readonly recordsMax: number
   readonly signal: AbortSignal
 }
@@ -50,7 +52,7 @@ export class Deliveries {
   /** The handler calls that have called `leave`. */
   readonly #leavingCalls = new Set<HandlerCall>()
   readonly callers = new AsyncValue<Caller>()
-  /** The application has called `consumer.commit()`, whose result depends on its caller. */
+  /** Whether the application has called `consumer.commit()`, whose result depends on the calling handler. */
   needsCallers = false
   #reader: Reader = NO_READER
 
@@ -60,12 +62,12 @@ export class Deliveries {
     this.#partitions = parts.partitions
   }
 
-  /** The batches that handlers of `forEach` and `forEachBatch` work on. */
+  /** The batches that handlers of `forEach` and `forEachBatch` are processing. */
   get handled(): Delivery[] {
     return this.#reader.callsHandlers ? [...this.#current] : []
   }
 
-  /** Whether a loop works on a batch. */
+  /** Whether a loop over records or batches is processing a batch. */
   get areInLoop(): boolean {
     return !this.#reader.callsHandlers && this.#current.size > 0
   }
@@ -84,7 +86,7 @@ export class Deliveries {
     return this.areRead ? this.#current : [this.#elsewhere]
   }
 
-  /** Partitions that a handler or a loop works on. */
+  /** The partitions that a handler or a loop is processing. */
   get inProgress(): OwnedPartition[] {
     return Array.from(this.#current, ({ owned }) => owned)
   }
@@ -105,14 +107,15 @@ export class Deliveries {
     this.#reader = NO_READER
   }
 
-  /** The call that may be waiting for the caller, or null if the caller is not a handler. */
+  /** The handler call from which the current code runs, and which may be waiting for it. Null outside a handler. */
   get ofCaller(): HandlerCall | null {
     return this.callers.value?.call ?? null
   }
 
   /**
-   * The running handler calls whose records the caller's commit includes: its own call or, for a rebalance callback, all calls that have
-   * called `leave`. The async context of a callback has no meaning, because it belongs to whichever code called `leave` first.
+   * Returns the running handler calls whose records are included in the caller's commit. For a handler, that is its own call. For a
+   * rebalance callback, it is all calls that have called `leave`. A callback's async context cannot be used, because it belongs to
+   * whichever code called `leave` first.
    */
   callsToCommit({ isInCallback }: { readonly isInCallback: boolean }): HandlerCall[] {
     if (isInCallback) return [...this.#leavingCalls].filter(({ isRunning }) => isRunning)
@@ -126,12 +129,12 @@ export class Deliveries {
     for (const call of this.callsToCommit({ isInCallback: false })) this.#leavingCalls.add(call)
   }
 
-  /** Deliveries end after the records in progress. */
+  /** Aborts all deliveries. Each delivery ends after its records in progress. */
   abort(): void {
     for (const delivery of this.#current) delivery.abort('the consumer stops reading')
   }
 
-  /** Waits for the next batch of a partition that the application does not work on. Rejects as the fetcher does. */
+  /** Waits for the next batch of a partition that the application is not processing. Rejects with the fetcher's errors. */
   async take({ recordsMax, signal }: TakeOptions): Promise<Delivery> {
     for (;;) {
       signal.throwIfAborted()
@@ -150,7 +153,7 @@ export class Deliveries {
     delivery.hasEnded = true
     this.#current.delete(delivery)
     if (!isExhausted && !this.#reader.callsHandlers) this.#left = owned
-    // The application may hold the output of a record that will be redelivered.
+    // The application may still hold the output of a record that will be redelivered, so the partition is remembered.
     if (owned.progress.isLost && delivery.lease.isProcessedLate) this.#partitions.leftBehind ??= owned
     const comesAgain = owned.progress.end(delivery.lease, { isExhausted })
     if (comesAgain) this.#fetcher.putBack(batch)
@@ -164,13 +167,13 @@ export class Deliveries {
   /** Returns null if the batch has nothing to deliver now. */
   #begin(batch: FetchedBatch, recordsMax: number): Delivery | null {
     const owned = this.#partitions.get(batch)
-    assert(owned?.position === batch.position, 'The fetcher has batches of owned partitions only')
+    assert(owned?.position === batch.position, 'The fetcher must return batches only for owned partitions')
     if (owned.progress.needsLookup) {
       this.#fetcher.putBack(batch)
       void this.#releaseAfter(this.#partitions.resolve(owned), batch)
       return null
     }
-    // A batch that is retried stays the same, so that its attempts can be counted.
+    // A retried batch is not merged with further batches, so that its attempts can be counted.
     const isAlone = recordsMax === 0 || owned.progress.hasRest
     const delivery = Delivery.begin(owned, isAlone ? batch : this.#fetcher.join(batch, recordsMax))
     if (delivery === null) this.#fetcher.release(batch)
@@ -181,7 +184,7 @@ export class Deliveries {
     return delivery
   }
 
-  /** Until then the fetcher offers no batch of the partition. */
+  /** Releases the batch's partition after `wait` resolves. Until then, the fetcher returns no batch of that partition. */
   async #releaseAfter(wait: Promise<void>, batch: FetchedBatch): Promise<void> {
     await wait
     this.#fetcher.release(batch)

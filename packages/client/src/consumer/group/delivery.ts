@@ -10,16 +10,16 @@ export class Delivery extends Work {
   readonly progress: PartitionProgress
   readonly lease: Lease
   readonly batch: FetchedBatch
-  /** The generation of the progress when the delivery began. */
+  /** The value of `PartitionProgress.generation` when the delivery began. */
   readonly generation: number
   #records: SingleRecords | null = null
-  /** The application may have views of the batch. */
+  /** Whether the application may hold views of the batch's buffer. */
   #isShown = false
   #isExhausted = false
   #abortReason: Error | null = null
   /** The controllers of the running handler calls that have accessed their signal. */
   #controllers: Set<AbortController> | null = null
-  /** Running handler calls that have not called `leave`. */
+  /** The number of running handler calls that have not called `leave`. */
   #busyCount = 0
   #hasLeavingCall = false
   readonly #blocked = new Notifier()
@@ -46,12 +46,12 @@ export class Delivery extends Work {
     this.batch = batch
   }
 
-  /** Whether a handler may begin with another record. Once false, it stays so. */
+  /** Whether a handler may start on another record. Once false, it stays false. */
   get isOpen(): boolean {
     return this.lease.state === 'open'
   }
 
-  /** Every record of the batch was taken. */
+  /** Whether every record of the batch has been read. */
   get isExhausted(): boolean {
     return this.#isExhausted
   }
@@ -69,7 +69,7 @@ export class Delivery extends Work {
     return this.#busyCount > 0
   }
 
-  /** Only handlers that have called `leave` are left. They may be waiting for it, so it must not wait for them. */
+  /** Whether all remaining handlers have called `leave`. They may be awaiting `leave`, so `leave` must not wait for them. */
   get isBlockedByLeave(): boolean {
     return this.#hasLeavingCall && this.#busyCount === 0
   }
@@ -82,7 +82,7 @@ export class Delivery extends Work {
     this.#busyCount++
   }
 
-  /** A call has ended, or has called `leave`. */
+  /** Called when a handler call has ended or has called `leave`. */
   callSettled(): void {
     this.#busyCount--
     if (this.isBlockedByLeave) this.#blocked.notifyAll()
@@ -93,7 +93,7 @@ export class Delivery extends Work {
     if (this.isBlockedByLeave) this.#blocked.notifyAll()
   }
 
-  /** The next record, or null at the end and after an interrupt. Throws RecordFormatError or DecompressionError. */
+  /** Returns the next record, or null at the end of the batch or after an interrupt. Throws RecordFormatError or DecompressionError. */
   read(): ConsumerRecord | null {
     if (!this.isOpen) return null
     this.#records ??= this.batch.singly()
@@ -102,12 +102,12 @@ export class Delivery extends Work {
     return record
   }
 
-  /** The loop's body has ended: what it has received is processed. */
+  /** Marks the records that the loop has received as processed. Called when the loop body has ended. */
   confirm(): void {
     if (this.lease.state !== 'void') this.progress.confirmHanded()
   }
 
-  /** For a loop over records: the last one is processed, and it receives the next. */
+  /** Marks the previous record of a record loop as processed, and returns the next record. */
   nextRecord(): ConsumerRecord | null {
     this.confirm()
     this.progressed()
@@ -116,30 +116,31 @@ export class Delivery extends Work {
     return record
   }
 
-  /** The whole batch, or null after an interrupt. */
+  /** Returns the whole batch, or null after an interrupt. */
   wholeBatch(): FetchedBatch | null {
     if (!this.isOpen) return null
     this.#isShown = true
     return this.batch
   }
 
-  /** The whole batch is processed. */
+  /** Marks the whole batch as processed. */
   finish(): void {
     this.#isExhausted = true
   }
 
-  /** Interrupts the delivery, and asks its running handlers to end. */
+  /** Interrupts the delivery, and aborts the signals of its running handlers. */
   abort(why: string): void {
     if (this.#abortReason !== null) return
     this.progress.interrupt()
     const { topic, partition } = this.owned
     const reason = new DOMException(`The handler of "${topic}-${partition}" was aborted: ${why}`, 'AbortError')
     this.#abortReason = reason
-    // Listeners are the application's code, which must not run in the middle of a state change.
+    // The signals are aborted in a microtask, because their listeners are application code, which must not run in the middle of a state
+    // change.
     for (const controller of this.#controllers ?? []) void Promise.resolve().then(() => controller.abort(reason))
   }
 
-  /** The controller aborts with the delivery, until `unwatch`. */
+  /** Aborts the controller when the delivery is aborted, until `unwatch` is called. */
   watch(controller: AbortController): void {
     if (this.#abortReason !== null) return controller.abort(this.#abortReason)
     this.#controllers ??= new Set()

@@ -118,9 +118,9 @@ export class GroupMember implements CallHost {
   }
 
   /**
-   * Whether the next reader may rejoin: an error ended this member, and the application has received it. An application that exceeded the
-   * processing timeout without reading need not have received it. A member is not replaced if its client is closed, or if another instance
-   * has taken its instance id: the two would fence each other indefinitely.
+   * Whether the next reader may rejoin the group. That requires that an error ended this member and that the application has received the
+   * error, unless the application exceeded the processing timeout while it was not reading. A member is not replaced if its client is
+   * closed, or if another instance has taken over its instance id, because the two would fence each other indefinitely.
    */
   get isReplaceable(): boolean {
     const error = this.#endReason
@@ -129,12 +129,15 @@ export class GroupMember implements CallHost {
     return this.#hasToldError || error instanceof ProcessingTimeoutError
   }
 
-  /** Why the member leaves or has left; null while it stays. */
+  /** The reason why the member is leaving or has left, or null while it is in the group. */
   get end(): Error | null {
     return this.#endReason
   }
 
-  /** Whether a rebalance may be waiting for the caller: it is one of the member's handlers or callbacks, or a loop has records in progress. */
+  /**
+   * Whether a rebalance may be waiting for the calling code. True inside a handler or callback of this member, and while a loop has records
+   * in progress.
+   */
   get mayWaitForCaller(): boolean {
     return this.#callbacks.isInside || this.deliveries.ofCaller !== null || this.deliveries.areInLoop
   }
@@ -143,7 +146,7 @@ export class GroupMember implements CallHost {
     this.#membership.subscribe(topics)
   }
 
-  /** Waits for the next batch. An error of the fetcher ends the member. The reader's own signal does not. */
+  /** Waits for the next batch. A fetcher error ends the member, but an abort of the reader's own signal does not. */
   async take(options: TakeOptions): Promise<Delivery> {
     try {
       return await this.deliveries.take(options)
@@ -156,7 +159,10 @@ export class GroupMember implements CallHost {
     }
   }
 
-  /** Commits these offsets, or those of everything that is processed or that a loop has received, and of the caller's own record. */
+  /**
+   * Commits the given offsets. By default, commits all processed records, the records that a loop has received, and the calling handler's
+   * record.
+   */
   async commit(offsets?: readonly NewOffset[]): Promise<void> {
     if (offsets !== undefined) return await this.#commitOrDoubt(offsets, 'given')
     this.deliveries.needsCallers = true
@@ -176,8 +182,8 @@ export class GroupMember implements CallHost {
   }
 
   /**
-   * Leaves the group, after the handlers that run now, except those that call this. Idempotent. A call within a callback only
-   * starts this.
+   * Leaves the group after the running handlers have finished, except for handlers that call this method. Idempotent. Inside a rebalance
+   * callback, the call starts leaving without waiting for it.
    */
   async leave(): Promise<void> {
     this.deliveries.callerLeaves()
@@ -256,11 +262,11 @@ export class GroupMember implements CallHost {
     this.#tell('revoked', left)
     if (this.#options.autoCommit !== false) await this.#commitOrSay(left)
     this.partitions.leaveBehind(left)
-    // Earlier commits may still be retried. They must end before the next member of the partition commits.
+    // Earlier commits may still be retrying. They must finish before the partition's next owner commits.
     await this.#commits.underWay
     await this.#beforeCallbacks()
     await this.#callbacks.call(this.#options.onRevoked, () => left.filter((owned) => owned.revoke()))
-    // A transaction of the callback may have taken the offsets, and aborted.
+    // A transaction in the callback may have included the offsets and then aborted, which leaves the records uncommitted.
     this.partitions.leaveBehind(left.filter((owned) => this.partitions.has(owned)))
     this.partitions.remove(left)
   }
@@ -283,7 +289,7 @@ export class GroupMember implements CallHost {
     }
   }
 
-  /** If this commit fails, the next member reads the records again. None is skipped. */
+  /** Commits, and reports a failure as an event. After a failure, the next owner reads the records again, so no record is skipped. */
   async #commitOrSay(partitions: readonly OwnedPartition[]): Promise<void> {
     try {
       await this.#autoCommit(partitions, this.#ending.signal)
@@ -309,7 +315,7 @@ export class GroupMember implements CallHost {
     )
   }
 
-  /** The reader gets the error. `leave` also waits until the member has left the group. */
+  /** Ends the member, and reports the error to the reader. `leave` also waits until the member has left the group. */
   async #end(error: Error): Promise<void> {
     const awaited = this.deliveries.handled.filter((delivery) => !delivery.isOverdue)
     if (this.#leaving === null) this.#client.events.tell({ type: 'consumer-failed', group: this.#options.group, error })
@@ -317,7 +323,7 @@ export class GroupMember implements CallHost {
     await this.#leaving
   }
 
-  /** The application first processes the awaited records and batches. */
+  /** Leaves the group once the application has processed the `awaited` deliveries. */
   async #leave(error: Error, awaited: readonly Delivery[]): Promise<void> {
     this.#endReason = error
     const going = this.partitions.all
@@ -333,7 +339,7 @@ export class GroupMember implements CallHost {
       await this.#commits.underWay
     })
     await this.#beforeCallbacks()
-    // The application still works on a record. Other members get it too.
+    // These partitions still have a record in progress, which other members will also receive.
     const late = new Set(awaited.filter((one) => !one.hasEnded && !one.isBlockedByLeave).map(({ owned }) => owned))
     const isLost = (owned: OwnedPartition): boolean => error instanceof ProcessingTimeoutError || late.has(owned)
     const [lost, revoked] = [going.filter(isLost), going.filter((owned) => !isLost(owned))]
@@ -352,15 +358,16 @@ export class GroupMember implements CallHost {
   }
 
   /**
-   * An async handler counts as processed some microtasks after it has returned. A callback may commit, so it must not run in between. Only
-   * a timer has a task of its own: `soon` and `endOfTurn` may resume a handler together with the callback.
+   * Delays the rebalance callbacks by one task. An async handler's record is marked as processed a few microtasks after the handler
+   * returns, and a callback, which may commit, must not run in between. Only a timer gets a task of its own: `soon` and `endOfTurn` may
+   * resume a handler in the same task as the callback.
    */
   #beforeCallbacks(): Promise<void> | null {
     const mayCommit = this.#options.onRevoked !== undefined && this.#options.autoCommit === false
     return mayCommit ? this.#client.ports.timers.sleep(0) : null
   }
 
-  /** Times out after LEAVE_TIMEOUT_MS. */
+  /** Runs one step of leaving, with a timeout of LEAVE_TIMEOUT_MS. */
   async #bounded(act: (signal: AbortSignal) => Promise<void>): Promise<void> {
     const late = new AbortController()
     const timer = this.#client.ports.timers.after(LEAVE_TIMEOUT_MS, () =>
@@ -369,7 +376,7 @@ export class GroupMember implements CallHost {
     try {
       await unlessAborted(act(late.signal), late.signal)
     } catch {
-      // Records without a commit are read again, and the group removes the member when its session ends.
+      // The error can be ignored: uncommitted records are read again, and the group removes the member when its session expires.
     } finally {
       timer.cancel()
     }
@@ -383,8 +390,8 @@ function asError(error: unknown): Error {
 type Callback = (partitions: readonly GroupPartition[]) => void | Promise<void>
 
 /**
- * Calls the application's `onAssigned`, `onRevoked` and `onLost`: one after another, in the order of the
- * events. An error in a callback ends the consumer, because the application may not know any more which partitions it has.
+ * Calls the application's `onAssigned`, `onRevoked` and `onLost` sequentially, in event order. An error in a callback is fatal to the
+ * consumer, because the application may no longer know which partitions it owns.
  */
 class RebalanceCallbacks {
   readonly #onError: (error: Error) => void

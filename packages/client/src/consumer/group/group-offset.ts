@@ -1,4 +1,7 @@
-/** Owns what a member knows about the offset that its group has committed for one partition, also while commits are in flight. Pure. */
+/**
+ * Tracks what a member knows about its group's committed offset for one partition, including while commits are in flight. This module has
+ * no side effects.
+ */
 
 export interface StoredOffset {
   readonly offset: number
@@ -9,20 +12,23 @@ export interface StoredOffset {
 interface Doubt {
   /** The group's offset before the in-doubt commit. */
   readonly before: StoredOffset | null
-  /** The largest offset of such a commit. A lower one must not replace it. */
+  /** The highest offset of the in-doubt commits. A lower offset must not overwrite it. */
   floor: number | null
 }
 
 export class GroupOffset {
-  /** Null if the group has none, or if it is unknown. */
+  /** The group's committed offset, or null if the group has none or it is unknown. */
   #committed: StoredOffset | null = null
-  /** The offset of the latest commit, until it is stored. */
+  /** The offset of the latest commit while that commit is not yet stored. */
   #sentOffset: number | null = null
   #doubt: Doubt | null = null
-  /** Open transactions that contain an offset of the partition. A commit beside them could replace it with a lower one. */
+  /**
+   * The number of open transactions that contain an offset of this partition. A concurrent commit could overwrite that offset with a lower
+   * one.
+   */
   transactionCount = 0
 
-  /** Null if the group has none, or if it is unknown. */
+  /** The group's committed offset, or null if the group has none or it is unknown. */
   get committedOffset(): number | null {
     return this.#committed?.offset ?? null
   }
@@ -68,8 +74,9 @@ export class GroupOffset {
   }
 
   /**
-   * Resolves the doubt with the group's committed offset. Returns whether that offset comes from an in-doubt commit. An earlier offset may
-   * be higher than those in doubt, after a seek or a truncation. After a truncation it may also be equal, with another leader epoch.
+   * Resolves the in-doubt commits, given the group's committed offset. Returns whether that offset was stored by an in-doubt commit. After
+   * a seek or a log truncation, an offset committed earlier may be higher than the in-doubt offsets. After a truncation, it may also be
+   * equal but have a different leader epoch.
    */
   resolve(committed: StoredOffset | undefined): boolean {
     const doubt = this.#doubt

@@ -1,4 +1,6 @@
-/** One handler invocation and its context. Only its own call can include a record in progress in a commit or a transaction. */
+/**
+ * One handler invocation and its context. A record in progress can be included in a commit or a transaction only by its own handler call.
+ */
 import { UsageError } from '../../errors.ts'
 import type { Delivery } from './delivery.ts'
 import type { NewOffset } from './offset-requests.ts'
@@ -24,16 +26,16 @@ export interface HandlerContext {
   readonly commit: () => Promise<void>
 }
 
-/** The member, as a call uses it. */
+/** The operations of the group member that a handler call needs. */
 export interface CallHost {
   commitCall(call: HandlerCall): Promise<void>
   sendOffsetsOfCall(call: HandlerCall, sending: SendOffsets): Promise<PendingCommit>
 }
 
-/** What all calls of one `forEach` share. */
+/** The settings that all handler calls of one `forEach` share. */
 export interface CallSettings {
   readonly host: CallHost
-  /** Whether records of one partition are handled at the same time. */
+  /** Whether records of one partition are handled concurrently. */
   readonly isKeyed: boolean
 }
 
@@ -64,7 +66,7 @@ export class HandlerCall implements HandlerContext, OffsetSource {
     return this.#controller.signal
   }
 
-  /** A getter, so that it can be destructured, and costs nothing for handlers that do not use it. */
+  /** `commit` is a getter so that it can be destructured, and so that it costs nothing for handlers that do not use it. */
   get commit(): () => Promise<void> {
     return async () => {
       if (this.#isRunning) this.markProcessed()
@@ -93,7 +95,7 @@ export class HandlerCall implements HandlerContext, OffsetSource {
     return this.#controller !== null && this.#delivery.isAborted
   }
 
-  /** The offset that commits the call's record. After a seek it is the new position, or null if that is committed. */
+  /** The offset to commit for the call's record. After a seek, this is the new position, or null if that position is already committed. */
   get offset(): NewOffset | null {
     const { owned, lease, generation } = this.#delivery
     if (owned.progress.generation !== generation) return owned.uncommitted()
@@ -106,7 +108,7 @@ export class HandlerCall implements HandlerContext, OffsetSource {
     return await this.#settings.host.sendOffsetsOfCall(this, sending)
   }
 
-  /** Idempotent. */
+  /** Marks the call's record or batch as processed. Idempotent. */
   markProcessed(): void {
     if (this.#isProcessed) return
     this.#isProcessed = true
@@ -115,14 +117,14 @@ export class HandlerCall implements HandlerContext, OffsetSource {
     else progress.processedBelow(lease, this.#nextOffset)
   }
 
-  /** The handler has called `leave`. Idempotent. */
+  /** Records that the handler has called `leave`. Idempotent. */
   leaves(): void {
     if (this.#isRunning && !this.#isLeaving) this.#delivery.callSettled()
     this.#isLeaving = true
     this.#delivery.callLeaves()
   }
 
-  /** The handler has returned or thrown. */
+  /** Called when the handler has returned or thrown. */
   end(): void {
     if (!this.#isLeaving) this.#delivery.callSettled()
     this.#isRunning = false

@@ -1,4 +1,4 @@
-/** Owns the calls of the handler of one `forEach` or `forEachBatch`, for a delivery whose records are handled in order. */
+/** Invokes the handler of one `forEach` or `forEachBatch` for a delivery whose records are handled in order. */
 import type { Timers } from '@ottla/base/time'
 import type { ConsumerRecord, FetchedBatch } from '../fetched-batch.ts'
 import type { Caller, Deliveries } from './deliveries.ts'
@@ -6,7 +6,10 @@ import type { Delivery } from './delivery.ts'
 import { type CallSettings, HandlerCall, type HandlerContext } from './handler-call.ts'
 import type { Retries } from './retries.ts'
 
-/** The first this many calls always have their own async context. Most applications that call `consumer.commit()` have done so by then. */
+/**
+ * The number of initial handler calls that always get their own async context. Most applications that use `consumer.commit()` have called
+ * it by then.
+ */
 const EXCLUSIVE_CALLS_MIN = 10_000
 
 export type Handler<Item> = (item: Item, context: HandlerContext) => unknown
@@ -17,7 +20,7 @@ export interface HandlersOptions extends CallSettings {
   readonly timers: Timers
   /** Whether the consumer commits automatically. */
   readonly isAutoCommitted: boolean
-  /** Called after each record. Returns a promise if the event loop needs a turn. */
+  /** Called after each record. Returns a promise if the reader must yield to the event loop. */
   readonly turn: () => Promise<void> | null
 }
 
@@ -47,7 +50,7 @@ export class Handlers {
       caller.isExact = true
       try {
         const waiting = handler(record, call)
-        // An unconditional await would cost as much as processing the record.
+        // The code awaits only if necessary, because an await costs as much as processing the record.
         if (typeof (waiting as PromiseLike<unknown> | undefined)?.then === 'function') {
           caller.isExact = !isShared
           await waiting
@@ -93,7 +96,7 @@ export class Handlers {
     return new HandlerCall(delivery, { settings: this.options, nextOffset: offset + 1, attempt })
   }
 
-  /** The code that runs from here on belongs to the call. */
+  /** Enters the async context of the call, so that the code that follows is attributed to it. */
   enter(call: HandlerCall): Caller {
     const caller = { call, isExact: true }
     this.options.deliveries.callers.enter(caller)
@@ -101,9 +104,10 @@ export class Handlers {
   }
 
   /**
-   * Calls of a batch with the same scope share an async context; null is for a call that needs its own. A context costs as much as a small
-   * record. So calls in one turn of the event loop share one while the application only commits automatically. If such a call then waits,
-   * `consumer.commit()` leaves its record to the next automatic commit, and `leave` from the timer of an earlier call does not wait for it.
+   * Returns the scope in which calls of a batch share an async context, or null if the call needs its own context. Creating a context costs
+   * as much as processing a small record, so calls in the same event loop turn share a context as long as the application uses only
+   * auto-commit. If such a call then awaits, `consumer.commit()` leaves its record to the next auto-commit, and a `leave` from an earlier
+   * call's timer does not wait for it.
    */
   #sharingScope(): object | null {
     const { isAutoCommitted, deliveries } = this.options

@@ -12,7 +12,7 @@ import type { FailedCall } from './retries.ts'
 export interface KeyedHandlingOptions {
   readonly handlers: Handlers
   readonly handler: Handler<ConsumerRecord>
-  /** How many records are claimed at the same time. Some of them may wait for another one with their key. */
+  /** The maximum number of records claimed at a time, including records that wait for an earlier record with the same key. */
   readonly recordsMax: number
 }
 
@@ -20,7 +20,7 @@ export class KeyedHandling {
   readonly #delivery: Delivery
   readonly #options: KeyedHandlingOptions
   readonly #calls = new Set<Promise<void>>()
-  /** The last call for each key that has one. */
+  /** The most recent handler call for each key that has a call in progress. */
   readonly #byKey = new Map<string, Promise<void>>()
   readonly #failures: (FailedCall & { readonly record: ConsumerRecord })[] = []
   readonly #failedKeys = new Set<string>()
@@ -31,7 +31,7 @@ export class KeyedHandling {
     this.#options = options
   }
 
-  /** Resolves when no handler runs any more. Rejects with an error that ends `forEach`. */
+  /** Resolves when all handlers have finished. Rejects with an error that is fatal to `forEach`. */
   async run(): Promise<void> {
     try {
       await this.#beginAll()

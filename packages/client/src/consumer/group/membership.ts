@@ -12,7 +12,7 @@ export interface GroupPartition {
   readonly partition: number
 }
 
-/** The member, as OffsetCommit and OffsetFetch check it. */
+/** The member's identity, which the coordinator validates in OffsetCommit and OffsetFetch. */
 export interface MemberIdentity {
   readonly memberId: string
   /** The generation (classic) or the member epoch. */
@@ -27,11 +27,11 @@ export interface MembershipHost {
    * committed, so that the partitions can be reassigned. A call of `lose` ends the wait.
    */
   revoke(partitions: readonly GroupPartition[]): Promise<void>
-  /** Other members may already read all of our partitions. Stops delivering records, and commits nothing. */
+  /** Called when other members may already own all of this member's partitions. Stops delivering records, and commits nothing. */
   lose(): Promise<void>
   /** Starts reading the partitions. */
   assign(partitions: readonly GroupPartition[]): Promise<void>
-  /** The member cannot continue. The application gets the error. */
+  /** Called on a fatal error, which is then reported to the application. */
   fail(error: Error): void
 }
 
@@ -49,7 +49,7 @@ export interface MembershipOptions {
   readonly rebalanceTimeoutMs: number
 }
 
-/** Topic names, or a pattern for whole names. */
+/** A list of topic names, or a pattern that must match whole topic names. */
 export type Subscription = { readonly topics: readonly string[] } | { readonly pattern: string }
 
 export interface Membership {
@@ -88,7 +88,7 @@ export function partitionKey({ topic, partition }: GroupPartition): string {
   return `${partition} ${topic}`
 }
 
-/** Returns what is in `all` and not in `some`. */
+/** Returns the partitions of `all` that are not in `some`. */
 export function without<P extends GroupPartition>(
   all: readonly P[],
   some: readonly P[],

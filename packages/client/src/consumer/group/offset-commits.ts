@@ -1,8 +1,7 @@
 /**
- * Owns the commits of one member. They are sent one after another, so that an older offset never replaces a newer one.
- * They are retried while the coordinator moves or the group rebalances, each time with the current identity of the
- * member. After the member has lost its partitions they are not retried, because they would replace the commits of the
- * next members.
+ * Sends the offset commits of one member. Commits are sent sequentially, so that an older offset never overwrites a newer one. A commit is
+ * retried while the coordinator moves or the group rebalances, each time with the member's current identity. It is not retried after the
+ * member has lost its partitions, because it would overwrite the commits of the next owners.
  */
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import type { Client } from '../../client.ts'
@@ -29,7 +28,7 @@ const COMMIT_TIMEOUT_MS = 60_000
 
 /** These errors clear when the rebalance is over and the member knows its new generation or epoch. */
 const REBALANCING: readonly ErrorName[] = ['REBALANCE_IN_PROGRESS', 'STALE_MEMBER_EPOCH']
-/** The group has removed the member, unless the member has joined again during the request. */
+/** These errors mean that the group has removed the member, unless the member rejoined while the request was in flight. */
 const THROWN_OUT: readonly ErrorName[] = [
   ...(['UNKNOWN_MEMBER_ID', 'ILLEGAL_GENERATION', 'FENCED_MEMBER_EPOCH'] as const),
   // The whole group was deleted while the member had no connection.
@@ -39,7 +38,7 @@ const THROWN_OUT: readonly ErrorName[] = [
 export class OffsetCommits {
   readonly #options: OffsetCommitsOptions
   #turn: Promise<void> = Promise.resolve()
-  /** How often the member has lost its partitions. */
+  /** The number of times that the member has lost its partitions. */
   #losses = 0
 
   constructor(options: OffsetCommitsOptions) {
@@ -51,7 +50,7 @@ export class OffsetCommits {
     return this.#turn
   }
 
-  /** Other members have the partitions now. This also ends retries for partitions that the member gets again. */
+  /** Called when the member has lost its partitions. Stops all retries, even for partitions that are later reassigned to this member. */
   lose(): void {
     this.#losses++
   }
@@ -89,7 +88,7 @@ export class OffsetCommits {
     const { coordinator, identity } = this.#options
     const { onStored, ...attempt } = options
     const me = identity()
-    // Without a generation the coordinator would accept this as an admin's commit if the group has no members.
+    // A commit without a generation is not sent, because the coordinator would accept it as an admin commit if the group is empty.
     if (me.epoch <= 0) return { error: this.#error('UNKNOWN_MEMBER_ID'), isWorthRetrying: false, open: offsets }
     try {
       const outcomes = await commitOnce(coordinator, { offsets, identity: me, ...attempt })
@@ -112,7 +111,7 @@ export class OffsetCommits {
   #isWorthRetrying(error: ErrorName, isOther: boolean): boolean {
     if (REBALANCING.includes(error)) return true
     if (THROWN_OUT.includes(error)) return isOther
-    // If the topic is recreated, its offsets will be different.
+    // A commit for an unknown topic is not retried, because the offsets would be wrong for a recreated topic.
     return error !== 'UNKNOWN_TOPIC_OR_PARTITION' && new ProtocolError(error).retriable
   }
 

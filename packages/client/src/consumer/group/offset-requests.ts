@@ -1,6 +1,4 @@
-/**
- * Owns the requests OffsetCommit and OffsetFetch. The callers retry, and decide what an error means for the member.
- */
+/** Sends OffsetCommit and OffsetFetch requests. The callers retry, and decide what an error means for the member. */
 
 import { type ErrorName, errorName, type ResponseOf, ZERO_UUID } from '@ottla/protocol'
 import { OffsetCommit } from '@ottla/protocol/apis/08-offset-commit.ts'
@@ -35,28 +33,28 @@ export interface OffsetOutcome extends GroupPartition {
   readonly error: ErrorName
 }
 
-/** The offsets of a group that a transaction commits, and the member that has processed the records before them. */
+/** The group offsets that a transaction commits, and the member that processed the corresponding records. */
 export interface GroupOffsets {
   readonly group: string
-  /** The member's id and its generation or epoch. With them, the group rejects the offsets if it has removed the member. */
+  /** The member's id and its generation or epoch, which let the coordinator reject the offsets if the member was removed. */
   readonly memberId?: string
   readonly generation?: number
   readonly groupInstanceId?: string | null
   readonly offsets: readonly NewOffset[]
 }
 
-/** Newer versions identify topics by id. */
+/** The last version that identifies topics by name. Newer versions use topic ids. */
 const BY_NAME_VERSION_MAX = 9
-/** From this version on a request can have several groups. */
+/** The first version of OffsetFetch that supports several groups per request. */
 const GROUPS_VERSION_MIN = 8
-/** From this version on a request can ask for stable offsets: it fails while a transaction may change them. */
+/** The first version of OffsetFetch that can require stable offsets. Such a request fails while an open transaction may change them. */
 const STABLE_VERSION_MIN = 7
 
 type Attempt = { readonly timeoutMs?: number; readonly signal?: AbortSignal }
 
 /**
- * Makes one attempt, and returns one outcome for each partition. Without an identity it is the commit of an admin, for
- * a group without members. With `unlessSubscribed`, Ottla also accepts it while no member subscribes to the topics.
+ * Sends one OffsetCommit without retrying, and returns one outcome per partition. Without an identity, this is an admin commit, which
+ * requires an empty group. With `unlessSubscribed`, Ottla also accepts an admin commit while no member subscribes to the topics.
  */
 export async function commitOnce(
   coordinator: Coordinator,
@@ -88,7 +86,7 @@ export async function commitOnce(
   )
 }
 
-/** Throws RangeError for an offset that cannot be committed. A coordinator would delete the group's offset instead. */
+/** Throws RangeError for an offset that cannot be committed. If it were sent, the coordinator would delete the group's offset. */
 export function checkOffsets(offsets: readonly NewOffset[], group: string): void {
   const wrong = offsets.find(({ offset }) => !Number.isSafeInteger(offset) || offset < 0)
   if (wrong === undefined) return
@@ -126,12 +124,12 @@ function topicsById(offsets: readonly NewOffset[]) {
 }
 
 /**
- * Makes one attempt. Omits partitions without a committed offset. If `partitions` is null, returns all offsets of the group. Rejects with
- * ProtocolError.
+ * Sends one OffsetFetch without retrying. Omits partitions without a committed offset. If `partitions` is null, returns all offsets of the
+ * group. Rejects with ProtocolError.
  *
- * A member must not start before records that an open transaction is about to commit, so for a member the coordinator returns
- * UNSTABLE_OFFSET_COMMIT until the transaction has ended. Without an identity, it returns the committed offsets immediately: a busy group
- * almost always has an open transaction, and an operator wants to see its lag.
+ * A member must not reread records whose offsets an open transaction is about to commit, so for a member the coordinator returns
+ * UNSTABLE_OFFSET_COMMIT until the transaction has ended. Without an identity, the coordinator returns the committed offsets immediately,
+ * because a busy group almost always has an open transaction, and an operator still wants to see its lag.
  */
 export async function fetchOnce(
   coordinator: Coordinator,

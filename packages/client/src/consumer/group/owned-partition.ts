@@ -21,11 +21,11 @@ export class OwnedPartition implements GroupPartition {
   readonly partition: number
   /** Null until the start position is known. */
   position: PartitionPosition | null = null
-  /** Identifies the latest call of `seek`. An earlier one whose lookup ends later has no effect. */
+  /** Identifies the latest `seek` call, so that an earlier call whose offset lookup finishes later has no effect. */
   latestSeek: object | null = null
   readonly #progress = new PartitionProgress()
   readonly #fetcher: Fetcher
-  /** The topic id of the progress. */
+  /** The id of the topic to which the progress refers. */
   #topicId: string = ZERO_UUID
   #delivery: Holder | null = null
   readonly #released = new Notifier()
@@ -48,7 +48,7 @@ export class OwnedPartition implements GroupPartition {
     return this.#progress
   }
 
-  /** Sets where to begin. The caller adds the position to the fetcher. */
+  /** Sets the start position. The caller adds the position to the fetcher. */
   start(offset: number, committed: CommittedOffset | undefined): PartitionPosition {
     const { topic, partition } = this
     this.position = new PartitionPosition({ topic, partition, offset, untilOffset: Number.POSITIVE_INFINITY })
@@ -61,12 +61,12 @@ export class OwnedPartition implements GroupPartition {
     return this.position
   }
 
-  /** A delivery has begun. */
+  /** Called when a delivery begins. */
   hold(delivery: Holder): void {
     this.#delivery = delivery
   }
 
-  /** The delivery has ended. */
+  /** Called when the delivery has ended. */
   release(): void {
     this.#delivery = null
     this.#released.notifyAll()
@@ -94,8 +94,8 @@ export class OwnedPartition implements GroupPartition {
   }
 
   /**
-   * Moves to this offset, even if the start position was not known yet. In a partition that is being revoked, only sets the offset to
-   * commit: a handler that seeks back to its record has not processed it.
+   * Seeks to this offset, even if the start position is not known yet. If the partition is being revoked, this only sets the offset to
+   * commit, because a handler that seeks back to its record has not processed that record.
    */
   seek(offset: number): void {
     if (!this.progress.isReadable) return this.progress.seek(offset)
@@ -130,7 +130,7 @@ export class OwnedPartition implements GroupPartition {
     return true
   }
 
-  /** The offset to commit, or null if there is none. `withHanded` includes what a loop has received. */
+  /** Returns the offset to commit, or null if there is none. `withHanded` includes the records that a loop has received. */
   uncommitted({ withHanded = false }: { withHanded?: boolean } = {}): NewOffset | null {
     this.#catchUp()
     const due = withHanded ? this.progress.uncommittedWithHanded() : this.progress.uncommitted()

@@ -1,6 +1,6 @@
 /**
- * A member's assigned partitions and their start positions: the group's committed offset, or according to `from`. A single partition is in
- * owned-partition.ts.
+ * Tracks a member's assigned partitions and determines their start positions, from the group's committed offset or else from the `from`
+ * option. The state of a single partition is in owned-partition.ts.
  */
 import { assert, Notifier } from '@ottla/base'
 import { pause } from '@ottla/base/time'
@@ -54,7 +54,7 @@ export class OwnedPartitions {
     return this.#byKey.get(partitionKey(place))
   }
 
-  /** False for a partition that was revoked or lost, even if it was assigned again. */
+  /** Whether the member still owns this partition. False if the partition was revoked or lost, even if it was later reassigned. */
   has(owned: OwnedPartition): boolean {
     return this.get(owned) === owned && !owned.progress.isLost
   }
@@ -63,12 +63,12 @@ export class OwnedPartitions {
     return places.map((place) => this.get(place)).filter((owned) => owned !== undefined)
   }
 
-  /** The member has the partitions from now on. Nothing is read before `begin`. */
+  /** Adds newly assigned partitions. They are not read until `begin` is called. */
   add(places: readonly GroupPartition[]): OwnedPartition[] {
     const added = places.map((place) => new OwnedPartition(place, this.#options.fetcher))
     if (this.isPaused) for (const owned of added) owned.pause()
     for (const owned of added) {
-      assert(this.get(owned) === undefined, 'A partition is assigned once at a time')
+      assert(this.get(owned) === undefined, 'A partition must not be assigned twice')
       this.#byKey.set(partitionKey(owned), owned)
     }
     this.changes.notifyAll()
@@ -118,7 +118,7 @@ export class OwnedPartitions {
     this.#options.fetcher.remove(going.map(({ position }) => position).filter((position) => position !== null))
   }
 
-  /** The partitions go to other members. To be called after the last automatic commit. */
+  /** Records that the partitions are being handed over to other members. Call this after the last automatic commit. */
   leaveBehind(going: readonly OwnedPartition[]): void {
     this.leftBehind ??= going.find((owned) => owned.progress.hasUncommittedRecords) ?? null
   }
@@ -209,7 +209,7 @@ export class OwnedPartitions {
       .filter((owned) => owned.progress.isReadable && owned.position === null)
       .map((owned) => {
         const row = offsets.get(partitionKey(owned))
-        assert(row !== undefined, 'There is an offset for each partition')
+        assert(row !== undefined, 'Each partition must have an offset')
         return owned.start(row.offset, 'metadata' in row ? row : undefined)
       })
     this.#options.fetcher.add(positions)
@@ -238,7 +238,7 @@ export class OwnedPartitions {
       atStart?.startOf(owned, client.metadata.topic(owned.topic)?.topicId ?? ZERO_UUID) ?? 'beginning'
     const found = new Map<string, { offset: number }>()
     for (const [at, same] of Map.groupBy(some, targetOf)) {
-      // `begin` retries, together with all other partitions that have not begun.
+      // The lookup is not retried here, because `begin` retries it together with all other partitions that have not started.
       const asking = { isolation, signal, timeoutMs: 0 }
       const offsets = typeof at === 'number' ? same.map(() => at) : await startOffsets(client, same, { at, ...asking })
       for (const [index, owned] of same.entries()) found.set(partitionKey(owned), { offset: offsets[index]! })
@@ -246,7 +246,7 @@ export class OwnedPartitions {
     this.#start(some, found)
   }
 
-  /** Partitions without a leader are omitted. */
+  /** Returns the leader of each partition. Omits partitions without a leader. */
   async #leadersOf(open: readonly OwnedPartition[]): Promise<Map<OwnedPartition, number>> {
     const { client, signal } = this.#options
     for (const name of new Set(open.map(({ topic }) => topic))) {

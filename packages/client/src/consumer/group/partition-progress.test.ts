@@ -5,7 +5,7 @@ import { PartitionProgress } from './partition-progress.ts'
 const span = (fromOffset: number, nextOffset: number) => ({ fromOffset, nextOffset, leaderEpoch: 8 })
 const UNFINISHED = { isExhausted: false }
 
-/** A partition whose group has committed offset 5, of leader epoch 7. */
+/** Creates a partition for which the group has committed offset 5 with leader epoch 7. */
 function started(): PartitionProgress {
   const progress = new PartitionProgress()
   progress.startAt({ offset: 5, leaderEpoch: 7 })
@@ -13,7 +13,7 @@ function started(): PartitionProgress {
   return progress
 }
 
-/** The batch has failed, after a commit of its end that had no response. */
+/** The batch failed after a commit of its end offset had received no response. */
 function doubted(progress: PartitionProgress, batch = span(2, 4)): void {
   const lease = progress.begin(batch)!
   progress.doubt(batch.nextOffset, progress)
@@ -21,7 +21,7 @@ function doubted(progress: PartitionProgress, batch = span(2, 4)): void {
   assert.equal(progress.needsLookup, true)
 }
 
-test('a lease stays interrupted after a resume, and its rest is redelivered', () => {
+test('an interrupted lease stays interrupted after a resume, and its remaining records are redelivered', () => {
   const progress = started()
   const lease = progress.begin(span(5, 9))!
   progress.pause()
@@ -32,7 +32,7 @@ test('a lease stays interrupted after a resume, and its rest is redelivered', ()
   assert.equal(progress.begin(span(5, 9))?.fromOffset, 6)
 })
 
-test('nothing that began before a seek moves the offset', () => {
+test('work that began before a seek does not advance the offset', () => {
   const progress = started()
   const lease = progress.begin(span(5, 9))!
   const { generation } = progress
@@ -43,7 +43,7 @@ test('nothing that began before a seek moves the offset', () => {
   assert.deepEqual(progress.uncommitted(), { offset: 1, leaderEpoch: -1 })
 })
 
-test('a seek back to the committed offset is committed while a later offset is in flight', () => {
+test('a seek back to the committed offset is committed if a commit of a later offset is in flight', () => {
   const progress = started()
   progress.group.sending(9)
   progress.seek(5)
@@ -63,7 +63,7 @@ test('records that are processed out of order are committed without gaps, and ar
   assert.equal(progress.doneOffset, 9)
 })
 
-test('an offset after a marker is committed with the leader epoch of the marker, but not past a leased batch', () => {
+test('the offset after a transaction marker is committed with the marker\'s epoch, but not past a leased batch', () => {
   const progress = started()
   progress.drained({ offset: 6, leaderEpoch: 8 })
   assert.deepEqual(progress.uncommitted(), { offset: 6, leaderEpoch: 8 })
@@ -73,7 +73,7 @@ test('an offset after a marker is committed with the leader epoch of the marker,
   assert.equal(progress.doneOffset, 6)
 })
 
-test('no offset or leader epoch of a topic is committed after it was recreated', () => {
+test('offsets and leader epochs of a deleted topic are not committed after the topic was recreated', () => {
   const progress = started()
   const lease = progress.begin(span(5, 9))!
   progress.handOut(lease, 9)
@@ -88,7 +88,7 @@ for (const [fate, stored, done] of [
   ['was not stored', 5, 2],
   ['was stored', 4, 4],
 ] as const) {
-  test(`below the committed offset, after a truncation, a commit without a response ${fate}`, () => {
+  test(`tracks the offset after a truncation below the committed offset if an in-doubt commit ${fate}`, () => {
     const progress = started()
     doubted(progress)
     progress.learn({ offset: stored, leaderEpoch: 7 })
@@ -104,14 +104,14 @@ test('an offset from before a seek is not mistaken for that of an in-doubt commi
   assert.equal(progress.doneOffset, 2)
 })
 
-test('an automatic commit from before a truncation does not cover the new records', () => {
+test('an automatic commit from before a log truncation does not cover the records written after it', () => {
   const progress = started()
   progress.begin(span(2, 4))
   progress.stored({ offset: 5, leaderEpoch: 7 }, { generation: progress.generation, isDeclared: false })
   assert.equal(progress.doneOffset, 2)
 })
 
-test('a commit without a response was stored if the group has the same offset with the epoch of the next leader', () => {
+test('an in-doubt commit is treated as stored if the group has the same offset with the next leader epoch', () => {
   const progress = new PartitionProgress()
   progress.startAt({ offset: 4, leaderEpoch: 7 })
   doubted(progress)
@@ -119,7 +119,7 @@ test('a commit without a response was stored if the group has the same offset wi
   assert.equal(progress.doneOffset, 4)
 })
 
-test('a commit without a response is treated as stored also for the first records of a recreated topic', () => {
+test('an in-doubt commit of the first records of a recreated topic is also treated as stored', () => {
   const progress = started()
   progress.topicRecreated()
   doubted(progress)
@@ -127,11 +127,11 @@ test('a commit without a response is treated as stored also for the first record
   assert.equal(progress.doneOffset, 4)
 })
 
-test('the offset does not go back while the outcome of a transaction with a later one is unknown', () => {
+test('the offset does not move back while a transaction with a later offset has an unknown outcome', () => {
   const progress = started()
   doubted(progress)
   assert.equal(progress.doneOffset, 2)
   assert.equal(progress.uncommitted(), null, 'another transaction commits the offsets of all partitions')
   progress.learn({ offset: 5, leaderEpoch: 7 })
-  assert.equal(progress.uncommitted()?.offset, 2, 'it was not stored')
+  assert.equal(progress.uncommitted()?.offset, 2, 'the commit was not stored')
 })

@@ -1,9 +1,10 @@
 /**
- * Owns the progress of a member in one partition: whether records may be delivered, which of them are processed, and which offset is to
- * be committed. A pure state machine: no network, no timers, no promises.
+ * Tracks a member's progress in one partition: whether records may be delivered, which records are processed, and which offset to commit.
+ * This is a pure state machine, without I/O, timers or promises.
  *
- * Records are delivered under a lease on one batch. Invariant: a lease only moves from open to interrupted to void, an interrupted one
- * delivers no further record, and a void one changes no offset. So nothing that began before a seek, pause, revocation or stop can undo it.
+ * Records are delivered under a lease on one batch. A lease only moves from open to interrupted to void. An interrupted lease delivers no
+ * further records, and a void lease changes no offset. Work that began before a seek, pause, revocation or stop therefore cannot undo that
+ * operation.
  */
 import { assert } from '@ottla/base'
 import { GroupOffset, type StoredOffset } from './group-offset.ts'
@@ -15,14 +16,14 @@ export interface Span {
   readonly leaderEpoch: number
 }
 
-/** The right to process one batch. Only PartitionProgress changes it. */
+/** A lease permits the application to process one batch. Only PartitionProgress modifies it. */
 export class Lease {
-  /** Where the batch begins, without the records that were processed under an earlier lease. */
+  /** The first offset of the batch, excluding records that were processed under an earlier lease. */
   readonly fromOffset: number
   readonly nextOffset: number
   readonly leaderEpoch: number
   state: 'open' | 'interrupted' | 'void' = 'open'
-  /** Records that are processed out of order: the offsets that were claimed, and the index of the first one that is not processed. */
+  /** For out-of-order processing: the claimed offsets, and the index of the first claimed offset that is not processed yet. */
   readonly claimed: number[] = []
   firstClaimed = 0
   /** Whether a handler has succeeded after the lease became void. */
@@ -44,25 +45,25 @@ export class PartitionProgress {
   #lease: Lease | null = null
   #doneOffset: number | null = null
   #leaderEpoch = -1
-  /** The end of what a loop has received. It is processed when the loop continues, or commits. */
+  /** The offset after the records that a loop has received. They count as processed once the loop continues or commits. */
   #handed: StoredOffset | null = null
-  /** No record lies between the committed offset and this one. */
+  /** An offset such that no record lies between the committed offset and it. */
   #cleanOffset: number | null = null
   #hasRest = false
-  /** Records of the current batch that are processed, although an earlier one is not. */
+  /** The offsets in the current batch that are processed although an earlier record is still unprocessed. */
   readonly #processedAhead = new Set<number>()
 
-  /** The first record that is not processed. Null until it is known where to begin. */
+  /** The offset of the first unprocessed record, or null until the start position is known. */
   get doneOffset(): number | null {
     return this.#doneOffset
   }
 
-  /** Changes when earlier offsets lose their meaning: with a seek, and when the topic is recreated. */
+  /** A counter that changes whenever earlier offsets become invalid: on a seek, and when the topic is recreated. */
   get generation(): number {
     return this.#generation
   }
 
-  /** False from the beginning of the revocation. */
+  /** Whether records may be delivered. Becomes false when the revocation begins. */
   get isReadable(): boolean {
     return this.#ownership === 'owned'
   }
@@ -75,7 +76,7 @@ export class PartitionProgress {
     return this.#isPaused
   }
 
-  /** The next batch was delivered before, and was not finished. */
+  /** Whether the next batch is the unfinished rest of an earlier delivery. */
   get hasRest(): boolean {
     return this.#hasRest
   }
@@ -114,7 +115,7 @@ export class PartitionProgress {
     this.group.endDoubt()
   }
 
-  /** The offsets of the old topic are dropped: with them, the group would skip records of the new one. */
+  /** Drops the offsets of the old topic, because committing them would make the group skip records of the recreated topic. */
   topicRecreated(): void {
     this.seek(null)
     this.group.forget()
@@ -135,20 +136,20 @@ export class PartitionProgress {
     this.interrupt()
   }
 
-  /** Another member may have the partition. Nothing is committed any more. */
+  /** Called when another member may own the partition. No further offsets are committed. */
   lose(): void {
     this.#ownership = 'lost'
     if (this.#lease !== null) this.#lease.state = 'void'
   }
 
-  /** The current lease delivers no further record. */
+  /** Stops the current lease from delivering further records. */
   interrupt(): void {
     if (this.#lease?.state === 'open') this.#lease.state = 'interrupted'
   }
 
   /** Leases the next batch. Returns null if all of it is processed already. */
   begin(batch: Span): Lease | null {
-    assert(this.#lease === null && this.isReadable && !this.#isPaused, 'Only an idle, readable partition is leased')
+    assert(this.#lease === null && this.isReadable && !this.#isPaused, 'Only an idle, readable partition may be leased')
     const isRest = this.#hasRest
     this.#hasRest = false
     if (isRest) this.confirmHanded()
@@ -158,7 +159,8 @@ export class PartitionProgress {
       this.#skipTo(batch.nextOffset)
       return null
     }
-    // The log was truncated, or the topic recreated. With the higher offset, a failed batch would be treated as processed.
+    // The offset moves back if the log was truncated or the topic was recreated. Keeping the higher offset would mark a failed batch as
+    // processed.
     if (this.#doneOffset === null || fromOffset < this.#doneOffset) {
       this.#skipTo(fromOffset)
       this.group.dropFloor()
@@ -169,7 +171,7 @@ export class PartitionProgress {
 
   /** Ends the lease. Returns whether the batch has to be redelivered, from the first record that is not processed. */
   end(lease: Lease, { isExhausted }: { readonly isExhausted: boolean }): boolean {
-    assert(lease === this.#lease, 'A lease ends once')
+    assert(lease === this.#lease, 'A lease must not end twice')
     const isVoid = lease.state === 'void'
     lease.state = 'void'
     this.#lease = null
@@ -181,7 +183,7 @@ export class PartitionProgress {
     return this.#hasRest
   }
 
-  /** All records below this offset are processed. */
+  /** Marks all records below this offset as processed. */
   processedBelow(lease: Lease, offset: number): void {
     lease.isProcessedLate = lease.state === 'void'
     if (lease.isProcessedLate) return
@@ -189,12 +191,12 @@ export class PartitionProgress {
     this.#leaderEpoch = lease.leaderEpoch
   }
 
-  /** A loop has received the records below this offset. */
+  /** Records that a loop has received the records below this offset. */
   handOut(lease: Lease, offset: number): void {
     if (lease.state !== 'void') this.#handed = { offset, leaderEpoch: lease.leaderEpoch }
   }
 
-  /** What a loop has received is processed. */
+  /** Marks the records that a loop has received as processed. */
   confirmHanded(): void {
     if (this.#handed === null) return
     this.#doneOffset = this.#handed.offset
@@ -207,7 +209,7 @@ export class PartitionProgress {
     return this.#processedAhead.size > 0 && this.#processedAhead.has(offset)
   }
 
-  /** The batch's next record may be processed out of order. Returns false if it is processed already. */
+  /** Claims the batch's next record for out-of-order processing. Returns false if the record is already processed. */
   claim(lease: Lease, offset: number): boolean {
     lease.claimed.push(offset)
     if (!this.isProcessedAhead(offset)) return true
@@ -215,7 +217,7 @@ export class PartitionProgress {
     return false
   }
 
-  /** A claimed record is processed. */
+  /** Marks a claimed record as processed. */
   processed(lease: Lease, offset: number): void {
     if (lease.state === 'void') return
     this.#processedAhead.add(offset)
@@ -225,8 +227,8 @@ export class PartitionProgress {
   }
 
   /**
-   * Records that the buffer is empty and the next fetch starts here. The offsets in between are hidden from consumers, like transaction
-   * markers, or are no longer in the log.
+   * Records that the buffer is empty and that the next fetch starts at this offset. The skipped offsets are either hidden from consumers,
+   * such as transaction markers, or no longer in the log.
    */
   drained({ offset, leaderEpoch }: StoredOffset): void {
     if (this.#lease !== null || !this.isReadable) return
@@ -235,8 +237,9 @@ export class PartitionProgress {
   }
 
   /**
-   * The group has stored an offset that was sent in this generation. If the application has declared it processed, it is, even beyond what
-   * was delivered. Otherwise an offset above the present one means that the log was truncated meanwhile.
+   * Records that the coordinator has stored an offset that was sent in this generation. An offset that the application declared explicitly
+   * counts as processed, even beyond the delivered records. For any other offset, a value above the current offset means that the log was
+   * truncated meanwhile.
    */
   stored(stored: StoredOffset, sent: { readonly generation: number; readonly isDeclared: boolean }): void {
     if (sent.generation !== this.#generation) return this.group.forget()
@@ -251,26 +254,26 @@ export class PartitionProgress {
     else this.group.forget()
   }
 
-  /** The result of the lookup after `doubt`; undefined if the group has no offset. */
+  /** Applies the committed offset that was fetched after `doubt`. `committed` is undefined if the group has no offset. */
   learn(committed: StoredOffset | undefined): void {
     if (!this.group.resolve(committed) || committed === undefined) return
     if (committed.offset > (this.#doneOffset ?? -1))
       this.stored(committed, { generation: this.#generation, isDeclared: true })
   }
 
-  /** The offset of what is processed, or null if it need not or must not be committed. */
+  /** Returns the offset after the processed records, or null if it need not or must not be committed. */
   uncommitted(): StoredOffset | null {
     const offset = this.#doneOffset
     if (offset === null || this.isLost || !this.group.needs(offset)) return null
     return { offset, leaderEpoch: this.#leaderEpoch }
   }
 
-  /** Like `uncommitted`, but includes what a loop has received. */
+  /** Like `uncommitted`, but includes the records that a loop has received. */
   uncommittedWithHanded(): StoredOffset | null {
     return this.#handed === null || this.isLost ? this.uncommitted() : this.#handed
   }
 
-  /** Moves over offsets that have no record to process. */
+  /** Advances past offsets that have no record to process. */
   #skipTo(offset: number): void {
     if (this.#cleanOffset === this.#doneOffset) this.#cleanOffset = offset
     this.#doneOffset = offset

@@ -8,7 +8,7 @@ const OTHER_ID = 'bbbbbbbbbbbbbbbbbbbbbA'
 const place = (partition: number, topic = 't') => ({ topic, partition })
 
 for (const subscription of [{ topics: ['t', 'later'] }, { pattern: '.*' }])
-  test(`by ${Object.keys(subscription)}: partitions and topics that did not exist at the start are treated as added`, async () => {
+  test(`subscribed by ${Object.keys(subscription)}: partitions and topics created later are treated as added`, async () => {
     const { time, open } = await fakeCluster({ partitions: 2 })
     const atStart = await settled(time, PartitionsAtStart.ask(await open(), subscription), 10_000)
     assert.notEqual(atStart.startOf(place(1), TOPIC_ID), 'beginning')

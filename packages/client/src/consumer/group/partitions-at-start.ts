@@ -1,6 +1,6 @@
 /**
- * Remembers the end offsets at the time a consumer joined. A consumer that starts at the end receives all records written from then on,
- * however long the assignment takes. For a partition that is added later, these are all its records.
+ * Remembers the end offsets at the time a consumer joined. A consumer that starts at the end thus receives all records written after its
+ * join, however long the assignment takes. A partition that is added later is read from its beginning.
  */
 import { ZERO_UUID } from '@ottla/protocol'
 import { abortOf } from '../../abort.ts'
@@ -10,7 +10,9 @@ import { type Isolation, listOffsets } from '../../offsets.ts'
 import type { SeekTarget } from '../group-consumer-options.ts'
 import { type GroupPartition, partitionKey, type Subscription } from './membership.ts'
 
-/** How long joining waits for the end offsets, in ms. A partition without a leader must not keep the consumer from the others. */
+/**
+ * How long a join waits for the end offsets, in ms. A leaderless partition must not prevent the consumer from reading the other partitions.
+ */
 const END_OFFSETS_WAIT_MS_MAX = 5_000
 
 interface Known {
@@ -27,7 +29,7 @@ interface Asking {
 
 export class PartitionsAtStart {
   readonly #known = new Map<string, Known>()
-  /** By partition key. */
+  /** The end offsets, by partition key. */
   readonly #offsets = new Map<string, number>()
 
   static async ask(client: Client, subscription: Subscription, options: Asking = {}): Promise<PartitionsAtStart> {
@@ -36,7 +38,7 @@ export class PartitionsAtStart {
     return atStart
   }
 
-  /** Notes the partitions of the topics to which the member subscribes now, and their end offsets. */
+  /** Records the current partitions of the subscribed topics, and their end offsets. */
   async learn(client: Client, subscription: Subscription, options: Asking = {}): Promise<void> {
     const time = { timestampMs: client.ports.clock.wallMs() }
     const abort = abortOf(options)
@@ -58,7 +60,7 @@ export class PartitionsAtStart {
     await this.#learnEnds(client, places, options)
   }
 
-  /** Where to begin in a partition without a committed offset. `topicId` is the topic's current id. */
+  /** Returns the start position for a partition without a committed offset. `topicId` is the topic's current id. */
   startOf(place: GroupPartition, topicId: string): SeekTarget {
     const known = this.#known.get(place.topic)
     if (known === undefined || place.partition >= known.count) return 'beginning'
@@ -88,7 +90,7 @@ export class PartitionsAtStart {
       const ends = await listOffsets(client, queries, { ...options, signal })
       for (const end of ends) this.#offsets.set(partitionKey(end), end.offset)
     })
-    // A persistent error recurs when the partition is assigned.
+    // Errors are ignored here, because a persistent error recurs when the partition is assigned.
     await Promise.allSettled(asking)
     timer.cancel()
     options.signal?.throwIfAborted()
@@ -96,8 +98,8 @@ export class PartitionsAtStart {
 }
 
 /**
- * With the consumer protocol, the coordinator applies the pattern, in a dialect that JavaScript may reject. In that case all topics are
- * queried.
+ * Returns a predicate for the subscribed topics. With the consumer protocol, the coordinator evaluates the pattern in a regex dialect that
+ * JavaScript may reject. In that case, the predicate matches all topics.
  */
 function matcherOf(subscription: Subscription): (topic: string) => boolean {
   if ('topics' in subscription) return () => true

@@ -1,12 +1,15 @@
 /**
- * Owns a commit from the moment its offsets are chosen until its outcome is known. The outcome applies to the partitions as they were then:
- * not to one that was revoked and assigned again, and not to the position after a seek.
+ * Tracks a commit from the moment its offsets are chosen until its outcome is known. The outcome applies only to the partition state at
+ * that moment. It does not affect a partition that was since revoked and reassigned, or the position after a seek.
  */
 import type { GroupOffsets, NewOffset } from './offset-requests.ts'
 import type { OwnedPartitions } from './owned-partitions.ts'
 import type { PartitionProgress } from './partition-progress.ts'
 
-/** `processed`: the member's own progress. `given`: offsets that the application declares processed, as those of a transaction are. */
+/**
+ * The source of the offsets. `processed`: the member's own progress. `given`: offsets that the application declares as processed. The
+ * offsets of a `transaction` are also treated as declared.
+ */
 export type CommitKind = 'processed' | 'given' | 'transaction'
 
 /** A call of `transaction.sendOffsets`. */
@@ -38,7 +41,7 @@ export class PendingCommit {
     }
   }
 
-  /** The group has stored these offsets, or all. */
+  /** Records that the coordinator has stored these offsets, or all offsets of the commit by default. */
   stored(some: readonly NewOffset[] = [...this.#sent.keys()]): void {
     const isDeclared = this.#kind !== 'processed'
     for (const one of some) {
@@ -55,7 +58,7 @@ export class PendingCommit {
     this.aborted()
   }
 
-  /** The remaining offsets are not stored. Idempotent. */
+  /** Records that the remaining offsets were definitely not stored. Idempotent. */
   aborted(): void {
     for (const offset of this.#sent.keys()) this.#settle(offset)
   }

@@ -1,7 +1,7 @@
 /**
- * Enforces the processing timeout for a record or batch. Time is measured per batch in progress, so a hung handler is detected while others
- * make progress. A few periodic checks replace exact timers, so that a record costs only a counter. Detection may be late by up to a
- * quarter of the timeout.
+ * Enforces the processing timeout for a record or batch. Time is measured per batch in progress, so a hung handler is detected while other
+ * handlers make progress. Periodic checks are used instead of a timer per record, so that each record only increments a counter. Detection
+ * may be late by up to a quarter of the timeout.
  */
 import type { Timer, Timers } from '@ottla/base/time'
 
@@ -30,7 +30,7 @@ export class Work {
 
 export interface ProcessingTimeoutOptions {
   readonly timeoutMs: number
-  /** The work in progress. There is none while the application waits for records, so waiting cannot time out. */
+  /** Returns the work in progress. There is no such work while the application waits for records, so waiting never times out. */
   readonly works: () => Iterable<Work>
   readonly onExceeded: () => void
 }

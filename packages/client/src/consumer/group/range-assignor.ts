@@ -1,10 +1,10 @@
 /**
- * Owns the assignor `range`, which assigns each topic separately, in ranges of consecutive partitions. So the same
- * partitions of different topics go to the same member. Pure.
+ * The `range` assignor, which assigns each topic separately in ranges of consecutive partitions. Partitions with the same number in
+ * different topics therefore go to the same member. This module has no side effects.
  *
- * If racks matter, partitions first go to members in the rack of a replica, as far as shares stay equal. Topics with the
- * same members and partition counts are assigned together there, so that the same partitions still go to the same member.
- * The results are those of Kafka's RangeAssignor.
+ * With rack-aware assignment, partitions first go to members in the rack of one of their replicas, as long as the assignment stays
+ * balanced. In that step, topics with the same subscribers and partition counts are assigned together, so that they stay co-partitioned.
+ * The results match those of Kafka's RangeAssignor.
  */
 import {
   type Assignment,
@@ -45,7 +45,7 @@ function assignWithinRacks(topics: readonly TopicRanges[]): void {
   }
 }
 
-/** Assigns a partition of all topics to one member, if it is in a rack of each of them. */
+/** Assigns the same partition number of all these topics to one member, if that member's rack has a replica of each of these partitions. */
 function assignTogether(topics: readonly TopicRanges[]): void {
   const { count, members } = topics[0]!
   const open = new Set(members)
@@ -59,7 +59,7 @@ function assignTogether(topics: readonly TopicRanges[]): void {
   }
 }
 
-/** One topic while it is assigned. */
+/** The state of one topic during the assignment. */
 class TopicRanges {
   readonly topic: string
   readonly count: number
@@ -98,7 +98,7 @@ class TopicRanges {
     return rack === null || this.#racks?.[partition]?.has(rack) === true
   }
 
-  /** How many partitions the member may still get. */
+  /** Returns how many more partitions the member may be assigned. */
   roomOf(member: AssignorMember): number {
     return Math.max(0, this.#share + (this.#extra > 0 ? 1 : 0) - (this.#sizes.get(member) ?? 0))
   }

@@ -1,10 +1,10 @@
-/** Owns the wait for the partitions of a member. */
+/** Waits until a member has been assigned partitions. */
 import type { ClientPorts } from '../../client.ts'
 import type { GroupMember } from './group-member.ts'
 
 /**
- * How long a joined member waits for an assignment, in ms. No response indicates that it will get none: other members may still have to
- * revoke the partitions, which they learn with their next heartbeat.
+ * How long a member that has joined waits for an assignment, in ms. The protocol never says that a member will get no partitions: other
+ * members may still have to revoke them, and learn of that only with their next heartbeat.
  */
 const UNASSIGNED_MS_MAX = 15_000
 const CHECK_INTERVAL_MS = 1_000

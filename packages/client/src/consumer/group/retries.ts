@@ -1,7 +1,7 @@
 /**
- * Handles a failed record or batch: retries with backoff, and the dead-letter topic after the last attempt. Only an error caused by the
- * record uses up an attempt or produces a dead letter (blame.ts). No handler holds the record during a backoff, so the time is not
- * processing time, other partitions are processed, and the partition can be revoked.
+ * Handles a failed record or batch: retries it with backoff, and sends it to the dead-letter topic after the last attempt. Only an error
+ * caused by the record uses up an attempt or produces a dead letter (see blame.ts). No handler holds the record during a backoff, so the
+ * backoff does not count as processing time, other partitions continue, and the partition can be revoked.
  */
 import { getOrInsert } from '@ottla/base'
 import { isLogAppendTime } from '@ottla/protocol/records'
@@ -24,13 +24,13 @@ export interface RetryOptions {
 export interface FailedCall {
   readonly call: HandlerCall
   readonly error: unknown
-  /** Null for the handler of a batch. */
+  /** The failed record, or null if a batch handler failed. */
   readonly record: ConsumerRecord | null
 }
 
 type Counts = Record<Exclude<Blame, 'fatal'>, number>
 
-/** The failures of the records that are not processed, by offset. Those of a batch are at its first record. */
+/** The failures of unprocessed records, by offset. The failures of a batch are stored under the offset of its first record. */
 interface Failures {
   readonly generation: number
   readonly counts: Map<number, Counts>
@@ -42,7 +42,7 @@ export class Retries {
   readonly #client: Client
   readonly #group: string
   readonly #options: RetryOptions
-  /** Null until a handler fails. */
+  /** The failures of each partition. Created when a handler first fails. */
   #failures: WeakMap<PartitionProgress, Failures> | null = null
 
   /** Throws RangeError if `attempts` is invalid. */
@@ -55,7 +55,7 @@ export class Retries {
     this.#options = options
   }
 
-  /** The number of the next attempt at this offset. */
+  /** Returns the number of the next attempt for the record at this offset. */
   attemptAt({ progress, generation }: Delivery, offset: number): number {
     const failures = this.#failures?.get(progress)
     return failures?.generation === generation ? 1 + (failures.counts.get(offset)?.record ?? 0) : 1

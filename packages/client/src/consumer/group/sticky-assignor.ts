@@ -1,16 +1,15 @@
 /**
- * Owns the assignors that move as few partitions as possible: `sticky`, and `cooperative-sticky` (KIP-429). The latter
- * does not assign a partition while another member still has it. Pure.
+ * The `sticky` and `cooperative-sticky` (KIP-429) assignors, which move as few partitions as possible. `cooperative-sticky` does not assign
+ * a partition while another member still owns it. This module has no side effects.
  *
- * 1. Members keep their partitions if they still subscribe to the topic. If two members claim a partition, the one with
- *    the newer generation keeps it.
- * 2. Free partitions go to the member with the fewest partitions. Those that the fewest members subscribe to are
- *    assigned first.
- * 3. A partition moves if a member has at least two more than another one that subscribes to the topic. This ends,
- *    because each move makes the sum of the squares of all shares smaller.
+ * 1. Members keep their partitions if they still subscribe to the topic. If two members claim a partition, the member with the newer
+ *    generation keeps it.
+ * 2. Each unassigned partition goes to the member with the fewest partitions. Partitions with the fewest subscribers are assigned first.
+ * 3. A partition moves if its owner has at least two more partitions than another subscriber of the topic. This step terminates, because
+ *    each move reduces the sum of the squares of the members' partition counts.
  *
- * If racks matter, a free partition goes to a member in the rack of a replica that has room, and such a partition is
- * preferred for a move. A partition never moves for its rack alone, so that rebalances come to an end.
+ * With rack-aware assignment, an unassigned partition goes to a member that has spare capacity and is in the rack of a replica, and such
+ * rack-local partitions are preferred for moves. A partition never moves only because of its rack, so that rebalances converge.
  */
 import {
   type Assignment,
@@ -25,12 +24,12 @@ import { Subscribers } from './subscribers.ts'
 
 type Options = { readonly racks?: PartitionRacks }
 
-/** The partitions of one member while they are assigned. */
+/** The partitions of one member during the assignment. */
 interface Share {
   readonly memberId: string
   readonly topics: readonly string[]
   readonly rack: string | null
-  /** Previously owned partitions come first. */
+  /** The member's partitions, with previously owned partitions first. */
   readonly partitions: GroupPartition[]
   keptCount: number
 }
@@ -43,7 +42,7 @@ export function stickyAssignor(
   return assign(members, claims(members, counts), { counts, ...options })
 }
 
-/** Like `stickyAssignor`, without partitions that another member has to revoke first. The next rebalance assigns them. */
+/** Like `stickyAssignor`, but omits partitions that another member must revoke first. The next rebalance assigns them. */
 export function cooperativeStickyAssignor(
   members: readonly AssignorMember[],
   counts: PartitionCounts,
@@ -54,8 +53,7 @@ export function cooperativeStickyAssignor(
   const holders = new Map<string, string[]>()
   for (const { memberId, owned } of members)
     for (const key of owned.map(partitionKey)) holders.set(key, [...(holders.get(key) ?? []), memberId])
-  // A member may have partitions of a topic that it no longer subscribes to. It reads them until it gets its new
-  // assignment.
+  // A member may still own partitions of a topic that it no longer subscribes to, and consumes them until it receives its new assignment.
   const isFree = (key: string, memberId: string): boolean =>
     owners.get(key) === memberId || (holders.get(key) ?? []).every((holder) => holder === memberId)
   return new Map(
@@ -63,7 +61,7 @@ export function cooperativeStickyAssignor(
   )
 }
 
-/** Returns the member of each partition. If two members of the same generation claim a partition, neither keeps it. */
+/** Returns the owner of each partition. If two members of the same generation claim a partition, neither keeps it. */
 function claims(members: readonly AssignorMember[], counts: PartitionCounts): Map<string, string> {
   const best = new Map<string, { memberId: string | null; generation: number }>()
   const subscribers = new Subscribers(members)
@@ -113,7 +111,7 @@ function assign(
 
 type Nearness = (share: Share, place: GroupPartition) => boolean
 
-/** Whether a replica of the partition is in the member's rack; null if that makes no difference. */
+/** Returns a function that checks whether a partition has a replica in a member's rack, or null if racks do not affect the assignment. */
 function nearnessOf(members: readonly AssignorMember[], racks: PartitionRacks | undefined): Nearness | null {
   if (racks === undefined || !racksMatter(members, [...racks.values()].flat())) return null
   return ({ rack }, { topic, partition }) => rack === null || racks.get(topic)?.[partition]?.has(rack) === true
@@ -129,8 +127,8 @@ interface Rules {
 }
 
 /**
- * Makes one pass, beginning with the member that has the fewest partitions. Each takes from the member that has the
- * most. Returns false if nothing has moved.
+ * Runs one balancing pass, starting with the member that has the fewest partitions. Each member takes partitions from the member that has
+ * the most. Returns false if no partition moved.
  */
 function balanceOnce(shares: readonly Share[], rules: Rules): boolean {
   let moved = false

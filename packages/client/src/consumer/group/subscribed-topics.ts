@@ -25,7 +25,7 @@ export class SubscribedTopics {
     this.#names = 'topics' in subscription ? [...new Set(subscription.topics)] : []
   }
 
-  /** As of the last lookup. */
+  /** The subscribed topic names as of the last lookup. */
   get names(): readonly string[] {
     return this.#names
   }
@@ -45,8 +45,8 @@ export class SubscribedTopics {
         .filter(({ name, isInternal }) => !isInternal && this.#pattern!.test(name))
         .map(({ name }) => name)
     }
-    // The leader must not assign a partition that is gone. The member would leave with an error, and the next one would
-    // get the partition.
+    // The group leader refreshes its metadata so that it does not assign a deleted partition. The assignee would fail and leave, and the
+    // partition would then go to the next member.
     if (options.also !== undefined) await this.#client.metadata.refresh({ signal })
     await this.learn([...this.#names, ...(options.also ?? [])], { signal })
   }
@@ -65,7 +65,7 @@ export class SubscribedTopics {
     }
   }
 
-  /** Topics that do not exist are omitted. */
+  /** Returns the partition count of each topic. Omits topics that do not exist. */
   counts(names: Iterable<string>): PartitionCounts {
     const counts = new Map<string, number>()
     for (const name of names) {
@@ -75,7 +75,7 @@ export class SubscribedTopics {
     return counts
   }
 
-  /** As of the last lookup. Includes out-of-sync replicas, which are expected to catch up. */
+  /** Returns the racks of the replicas as of the last lookup. Includes out-of-sync replicas, because they are expected to catch up. */
   racks(names: Iterable<string>): PartitionRacks {
     const { brokers } = this.#client.connections
     const racks = new Map<string, ReadonlySet<string>[]>()
@@ -89,8 +89,8 @@ export class SubscribedTopics {
   }
 
   /**
-   * Returns the name of a topic by its id. The broker may have applied the pattern before this client has seen the
-   * topic. So all topics are requested if necessary.
+   * Returns the name of the topic with this id. The broker may have matched a topic against the pattern before this client has seen it, so
+   * the metadata of all topics is requested if necessary.
    */
   async nameOf(topicId: string, abort: { signal: AbortSignal }): Promise<string | null> {
     const known = this.#names.find((name) => this.#find(name)?.topicId === topicId)

@@ -8,7 +8,7 @@ interface Subscriber {
   readonly topics: readonly string[]
 }
 
-/** Members with the same list. */
+/** A set of members that subscribe to the same list of topics. */
 interface Kind {
   readonly list: readonly string[]
   readonly topics: ReadonlySet<string>
@@ -29,7 +29,7 @@ export class Subscribers<Member extends Subscriber> {
     for (const member of members) this.#kindOf.set(member, this.#find(member.topics) ?? this.#add(member.topics))
   }
 
-  /** In the order of the members. Topics with the same subscribers have the same array. */
+  /** Returns the subscribers of the topic, in member order. Topics with the same subscribers share the same array. */
   of(topic: string): readonly Member[] {
     const kinds = this.#kindsOf.get(topic) ?? []
     return getOrInsert(this.#lists, kinds.join(), () => {

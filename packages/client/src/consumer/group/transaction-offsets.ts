@@ -1,8 +1,10 @@
 /**
- * Owns the offsets that a transaction commits for a member. Invariant: an offset has one writer at a time. So the transaction of a handler
- * call has the offset of its own partition only, and only a member that works on one partition at a time sends those of all. The offsets are
- * rejected if another member has got their partition. They cover exactly the records that were processed at the call: if that is unknown or
- * no longer possible, the call rejects.
+ * Selects and sends the offsets that a transaction commits for a group member.
+ *
+ * Each offset has only one writer at a time. The transaction of a handler call therefore includes only the offset of its own partition, and
+ * only a member that processes one partition at a time sends the offsets of all partitions. Offsets are rejected if their partition has
+ * moved to another member. The offsets cover exactly the records that were processed at the time of the call. If that set is unknown, or
+ * can no longer be committed, the call rejects.
  */
 import { ProtocolError } from '@ottla/protocol'
 import type { Client } from '../../client.ts'
@@ -43,7 +45,7 @@ export class TransactionOffsets {
     this.#options = options
   }
 
-  /** The offset of the call's record or batch. */
+  /** Sends the offset of the handler call's record or batch. */
   async ofCall(call: HandlerCall, sending: SendOffsets): Promise<PendingCommit> {
     const { owned } = call.delivery
     this.#checkUsage({ isKeyed: call.isKeyed, ...sending })
@@ -54,7 +56,7 @@ export class TransactionOffsets {
     })
   }
 
-  /** The offsets of everything that is processed or that a loop has received, and of the caller's own record or batch. */
+  /** Sends the offsets of all processed records, of the records that a loop has received, and of the calling handler's record or batch. */
   async ofMember(sending: SendOffsets): Promise<PendingCommit> {
     const { partitions, deliveries, isInCallback } = this.#options
     const { reader } = deliveries
@@ -67,7 +69,8 @@ export class TransactionOffsets {
     // A rebalance callback may run concurrently with a loop body, as with a handler.
     const inProgress = isInCallback() ? deliveries.inProgress : []
     const callOf = new Map(calls.map((call) => [call.delivery.owned, call]))
-    // Handlers may continue between two attempts. The transaction lacks the output of their records.
+    // The offsets are captured now, because handlers may process more records between two attempts, and the transaction does not contain
+    // the output of those records.
     const atCall = partitions.all.map((owned) => ({
       owned,
       offset: owned.uncommitted({ withHanded: !inProgress.includes(owned) }),
@@ -76,7 +79,7 @@ export class TransactionOffsets {
     }))
     return await this.#commit(sending, ({ hasAllTopics }) => {
       const { leftBehind } = partitions
-      // Only `onRevoked` may still commit a revoked partition: for any other caller, it may have discarded the output.
+      // Only `onRevoked` may still commit a revoked partition. Any other caller cannot know whether `onRevoked` has discarded the output.
       const isRevoking = leftBehind !== null && partitions.has(leftBehind) && isInCallback()
       const gone = deliveries.partitions.find((owned) => !partitions.has(owned)) ?? (isRevoking ? null : leftBehind)
       partitions.leftBehind = null
@@ -92,7 +95,10 @@ export class TransactionOffsets {
     })
   }
 
-  /** After a seek, a call commits the new position. Once the call has ended, later records may have moved that. */
+  /**
+   * Returns the offset that the call commits. After a seek, that is the new position, which later records may have advanced once the call
+   * has ended.
+   */
   #offsetOf(call: HandlerCall, { given }: SendOffsets): NewOffset | null {
     const { owned, generation } = call.delivery
     if (given === undefined && !call.isRunning && owned.progress.generation !== generation) throw this.#moved(owned)
@@ -109,9 +115,10 @@ export class TransactionOffsets {
   }
 
   /**
-   * A worker that the handler awaits has sent the output of its record, but a timer has not. The two cannot be distinguished, and a wrong
-   * guess would duplicate or lose the record. A rebalance callback is not such a worker, and a member that has left fails with its own
-   * error.
+   * Rejects a call from outside the running handler. If the caller is a task that the handler awaits, the transaction contains the output
+   * of the handler's record; if it is a timer, it does not. The two cases cannot be distinguished, and a wrong guess would duplicate or
+   * lose the record. The check does not apply to a rebalance callback, which is never such a task, or to a member that has left, which
+   * fails with its own error.
    */
   #checkNoHandlerRuns(): void {
     const { group, deliveries, isInCallback, signal } = this.#options
@@ -123,8 +130,8 @@ export class TransactionOffsets {
   }
 
   /**
-   * The member keeps a partition until `onRevoked` has ended, and the callback may have discarded the output of its records. Only
-   * the callback knows that it has not.
+   * Rejects a commit of partitions whose output may have been discarded. The member owns a partition until `onRevoked` has returned, and
+   * only that callback knows whether it has discarded the output of the partition's records.
    */
   #checkNoneIsDiscarded(partitions: readonly OwnedPartition[]): void {
     if (this.#options.isInCallback()) return
@@ -133,24 +140,24 @@ export class TransactionOffsets {
   }
 
   /**
-   * After a rebalance the group may know the member's new generation or epoch before the member does. So a rejected commit is retried with
-   * the new one, if the member still owns its partitions. If a topic was deleted, its partitions without processed records must not block
-   * the others.
+   * Sends the offsets. After a rebalance, the coordinator may know the member's new generation or epoch before the member does, so a
+   * rejected commit is retried with the new value if the member still owns its partitions. If a topic was deleted, its partitions without
+   * processed records must not block the commit of the other partitions.
    */
   async #commit({ send, given }: SendOffsets, choose: Choose): Promise<PendingCommit> {
     const { client, group, partitions, commits, identity, signal } = this.#options
     const { backoff, ports } = client
     let hasAllTopics = true
     for (let failures = 1; ; failures++) {
-      // Chosen each time: another member may have a partition by now, and may have committed later offsets.
+      // The offsets are chosen again for each attempt, because another member may now own a partition and may have committed later offsets.
       const chosen = choose({ hasAllTopics })
       const { memberId, epoch: generation, groupInstanceId } = identity()
-      // A static member keeps its generation when it leaves.
+      // The signal is checked as well, because a static member keeps its generation after it leaves.
       if (generation <= 0 || signal.aborted) throw this.#lost(null)
       const offsets = given ?? chosen.filter((offset) => offset !== null)
       const pending = new PendingCommit(partitions, { offsets, kind: 'transaction' })
       try {
-        // A commit that arrived later would replace the offsets of the transaction.
+        // Earlier commits must finish first, because a commit that arrived later would overwrite the transaction's offsets.
         await commits.underWay
         await send({ group, memberId, generation, groupInstanceId, offsets })
         return pending

@@ -14,7 +14,10 @@ export class WakeableSleep {
     this.#woken.abort()
   }
 
-  /** There is one sleep at a time. It keeps the process alive. Rejects with the signal's reason. */
+  /**
+   * Sleeps until the delay has passed or `wake` is called, and keeps the process alive meanwhile. Only one sleep may be active at a time.
+   * Rejects with the signal's reason.
+   */
   async sleep(delayMs: number, signal: AbortSignal): Promise<void> {
     const ended = AbortSignal.any([signal, this.#woken.signal])
     await pause(delayMs, { timers: this.#timers, signal: ended })

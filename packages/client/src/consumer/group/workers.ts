@@ -1,9 +1,9 @@
 /**
- * Owns the calls of a handler for the batches of several partitions at the same time. Each worker processes one batch after
- * another. A partition has one worker at a time, so its order is kept. With one worker, the partitions take turns.
+ * Runs a handler concurrently for the batches of several partitions. Each worker processes one batch after another. A partition has only
+ * one worker at a time, which preserves its order. With a single worker, the partitions are served round-robin.
  *
- * At most one worker waits for records. When it gets some, it starts the next worker, up to `concurrency`. So a large
- * `concurrency` costs nothing while there is little to do.
+ * At most one worker waits for records. When it receives a batch, it starts the next worker, up to `concurrency`. A large `concurrency`
+ * therefore costs nothing under low load.
  */
 import { type Deferred, deferred } from '@ottla/base'
 import type { Deliveries } from './deliveries.ts'
@@ -14,7 +14,7 @@ export interface WorkersOptions {
   readonly concurrency: number
   /** Waits for the next batch. */
   readonly take: (signal: AbortSignal) => Promise<Delivery>
-  /** Whether `take` need not wait. */
+  /** Whether `take` would return without waiting. */
   readonly isReady: () => boolean
   readonly process: (delivery: Delivery) => Promise<void>
 }
@@ -25,7 +25,7 @@ export class Workers {
   readonly #ended: Deferred<void> = deferred<void>()
   #failure: { readonly error: unknown } | null = null
   #runningCount = 0
-  /** Workers that wait for records: more than one only for a moment. */
+  /** The number of workers that are waiting for records. It exceeds 1 only briefly. */
   #waitingCount = 0
 
   constructor(options: WorkersOptions) {
@@ -33,8 +33,8 @@ export class Workers {
   }
 
   /**
-   * Runs until the first error, or until the signal aborts. Then each worker finishes the record that it has. Rejects with the
-   * error, or with the signal's reason.
+   * Runs until the first error, or until the signal aborts. Each worker then finishes its current record. Rejects with the error, or with
+   * the signal's reason.
    */
   async run(signal: AbortSignal | undefined): Promise<never> {
     signal?.throwIfAborted()
@@ -86,7 +86,7 @@ export class Workers {
     try {
       await process(delivery)
     } catch (error) {
-      // Before the batch is put back, or a waiting worker would take it.
+      // The workers are stopped before the batch is put back, because a waiting worker would otherwise take it.
       this.#stop(error)
     } finally {
       deliveries.end(delivery)

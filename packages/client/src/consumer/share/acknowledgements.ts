@@ -1,8 +1,9 @@
 /**
- * Owns the acknowledgements that a member has not sent to a broker yet, and the calls that wait for their outcome.
+ * Buffers the acknowledgements that a member has not yet sent to a broker, and tracks the calls that wait for their outcome.
  *
- * A broker rejects all acknowledgements of a partition if one of them is for a lost lock. Records that got their lock in the same response
- * keep or lose it together. So after a rejection each such set is retried in a request of its own, and a lost lock harms no other record.
+ * A broker rejects all acknowledgements for a partition if one of them refers to a lost lock. Records that were acquired in the same
+ * response keep or lose their locks together. After a rejection, each such set is therefore retried in a separate request, so that a lost
+ * lock does not affect other records.
  */
 import { type Deferred, deferred } from '@ottla/base'
 import type { HeldRecord } from './held-record.ts'
@@ -20,7 +21,7 @@ export interface AcknowledgedPlace {
 export interface Acknowledgement {
   readonly held: HeldRecord
   readonly type: AcknowledgeType
-  /** Whether it was in a request that the broker has rejected. */
+  /** Whether the acknowledgement was part of a request that the broker rejected. */
   readonly isSuspect: boolean
 }
 
@@ -32,7 +33,7 @@ interface Flush {
 
 export class Acknowledgements {
   readonly #unsent = new Map<HeldRecord, Acknowledgement>()
-  /** Records that were settled since the last flush, and have no outcome yet. */
+  /** The records that the application has acknowledged since the last flush, and for which the broker's result is pending. */
   #open = new Set<HeldRecord>()
   /** The first failure since the last flush. */
   #error: Error | null = null
@@ -42,12 +43,14 @@ export class Acknowledgements {
     return this.#unsent.size === 0
   }
 
-  /** A renewal cannot go with a fetch, and retries must not wait for one. */
+  /**
+   * Whether a separate acknowledge request is needed. A renewal cannot be sent with a fetch, and retries must not wait for the next fetch.
+   */
   get needsOwnRequest(): boolean {
     return this.#unsent.values().some(({ type, isSuspect }) => type === 'renew' || isSuspect)
   }
 
-  /** Replaces an earlier renewal of the record. */
+  /** Queues an acknowledgement, replacing any queued renewal of the same record. */
   add(held: HeldRecord, type: AcknowledgeType): void {
     this.#unsent.set(held, { held, type, isSuspect: this.#unsent.get(held)?.isSuspect ?? false })
     if (type !== 'renew') this.#open.add(held)
@@ -58,7 +61,7 @@ export class Acknowledgements {
     if (!one.held.isLost) this.#unsent.set(one.held, { ...one, type: this.#unsent.get(one.held)?.type ?? one.type })
   }
 
-  /** Removes and returns the acknowledgements for one request, by `keyOf` their partition. */
+  /** Removes and returns the acknowledgements for one request, grouped by partition key (`keyOf`). */
   take(): Map<string, Acknowledgement[]> {
     const taken = Map.groupBy(this.#unsent.values(), ({ held }) => held.key)
     for (const [key, all] of taken) {
@@ -81,12 +84,14 @@ export class Acknowledgements {
     }
   }
 
-  /** Resolves when all records that were settled since the last flush are stored. Rejects if some may not be. */
+  /**
+   * Resolves when the broker has stored all acknowledgements made since the last flush. Rejects if some of them may not have been stored.
+   */
   flush(): Promise<void> {
     const flush = { open: this.#open, error: this.#error, flushed: deferred<void>() }
     this.#open = new Set()
     this.#error = null
-    // An earlier flush may still wait for its records, and reports their failure.
+    // An earlier flush may still be waiting for its records. That flush reports their failures.
     const earlier = Array.from(this.#flushes, ({ flushed }) => flushed.promise)
     this.#flushes.add(flush)
     this.#settle(flush)

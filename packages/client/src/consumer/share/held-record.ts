@@ -1,22 +1,24 @@
-/** Owns the state of one delivery to this member: its lock, and whether that is lost. held-records.ts changes it. */
+/**
+ * The state of one record that this member has acquired: its lock, and whether the lock is lost. The state is updated by held-records.ts.
+ */
 import type { SharedPartition } from './share-membership.ts'
 
 /** An acquisition lock. Records that were acquired in the same response share the object. */
 export interface Lock {
   readonly lockMs: number
-  /** When the lock expires, on the client's monotonic clock. Never later than on the broker. */
+  /** When the lock expires, on the client's monotonic clock. This is never later than the expiry on the broker. */
   readonly endMs: number
 }
 
 export class HeldRecord {
   readonly place: SharedPartition
-  /** `keyOf` the place. */
+  /** The key of the record's partition, from `keyOf`. */
   readonly key: string
   readonly offset: number
   lock: Lock
   /** When a renewal was last requested, in monotonic ms. Infinity if the broker has rejected it. */
   renewalMs = Number.NEGATIVE_INFINITY
-  /** Whether the consumer renews the lock. Otherwise that is up to the application. */
+  /** Whether the consumer renews the lock automatically. If false, the application must renew it. */
   isRenewed = true
   /** Whether the record has its final acknowledgement, which may not be sent yet. */
   isSettled = false

@@ -1,6 +1,6 @@
 /**
- * Owns the records that a member holds from one broker: renews their locks, notices which are lost, and decides what follows from the
- * broker's response to an acknowledgement. Nothing is sent about a record whose lock is lost.
+ * Tracks the records that a member has acquired from one broker. It renews their locks, detects lost locks, and handles the broker's
+ * responses to acknowledgements. No acknowledgement is sent for a record whose lock is lost.
  */
 import { getOrInsert } from '@ottla/base'
 import type { Clock } from '@ottla/base/time'
@@ -12,27 +12,30 @@ export interface HeldRecordsOptions {
   readonly clock: Clock
   /** Called when there are acknowledgements to send. */
   readonly onUnsent: () => void
-  /** Called for records that the application has acknowledged, if the broker may not have stored that. The group redelivers them. */
+  /**
+   * Called for records that the application has acknowledged if the broker may not have stored the acknowledgement. The group redelivers
+   * these records.
+   */
   readonly onFailed: (records: readonly HeldRecord[], error: Error) => void
 }
 
 /** The fraction of a lock's duration after which it is renewed. This leaves time for a second attempt. */
 const RENEWED_AFTER = 1 / 3
 
-/** The broker does not lead the partition any more, or has dropped its locks. */
+/** These errors mean that the broker no longer leads the partition, or has dropped its locks. */
 export const PARTITION_LOST: ReadonlySet<ErrorName> = new Set([
   'NOT_LEADER_OR_FOLLOWER',
   'FENCED_LEADER_EPOCH',
   'UNKNOWN_TOPIC_OR_PARTITION',
   'UNKNOWN_TOPIC_ID',
 ])
-/** At least one of the records is not locked for this member. */
+/** These errors mean that at least one of the records is not locked by this member. */
 const NOT_HELD: ReadonlySet<ErrorName> = new Set(['INVALID_RECORD_STATE', 'INVALID_REQUEST'])
 
 export class HeldRecords {
   readonly acknowledgements = new Acknowledgements()
   readonly #options: HeldRecordsOptions
-  /** By `keyOf` the partition, and by offset. */
+  /** The acquired records, by partition key (`keyOf`) and offset. */
   readonly #held = new Map<string, Map<number, HeldRecord>>()
 
   constructor(options: HeldRecordsOptions) {
@@ -68,7 +71,7 @@ export class HeldRecords {
     if (expired.length > 0) this.#lose(expired, lockLost('it has expired'))
   }
 
-  /** The broker has accepted the acknowledgements of a partition. `lock` is for the renewals. */
+  /** Called when the broker has accepted the acknowledgements for a partition. `lock` is the new lock of the renewed records. */
   stored(sent: readonly Acknowledgement[], lock: Lock): void {
     for (const { held, type } of sent) {
       if (type === 'renew') held.lock = lock
@@ -76,7 +79,7 @@ export class HeldRecords {
     }
   }
 
-  /** The broker has rejected the acknowledgements of a partition. */
+  /** Called when the broker has rejected the acknowledgements for a partition. */
   rejected(sent: readonly Acknowledgement[], error: ProtocolError): void {
     if (PARTITION_LOST.has(error.error)) return this.loseAll(error, sent[0]!.held.key)
     if (NOT_HELD.has(error.error)) {
@@ -88,8 +91,8 @@ export class HeldRecords {
   }
 
   /**
-   * The locks are lost, or the group or the broker does not allow renewals, which has the same error. So the handlers are aborted, but what
-   * they decide until the lock expires is still sent.
+   * Handles a rejected renewal. The same error is returned if the locks are lost and if the group or broker does not allow renewals. The
+   * handlers are therefore aborted, but acknowledgements that they make before the lock expires are still sent.
    */
   notRenewable(sent: readonly Acknowledgement[], error: Error): void {
     for (const { held } of sent.filter(({ type }) => type === 'renew')) {
@@ -99,7 +102,10 @@ export class HeldRecords {
     this.retry(sent.filter(({ type }) => type !== 'renew').map((one) => ({ ...one, isSuspect: true })))
   }
 
-  /** The acknowledgements may not be stored. Renewals are requested again in time. */
+  /**
+   * Called when a request has failed, so its acknowledgements may not have been stored. Renewals are requested again before the locks
+   * expire.
+   */
   failed(sent: readonly Acknowledgement[], error: Error): void {
     const settled = sent.filter(({ type, held }) => type !== 'renew' && !held.isLost).map(({ held }) => held)
     this.#end(settled, error)
@@ -109,7 +115,7 @@ export class HeldRecords {
     for (const one of sent) this.acknowledgements.retry(one)
   }
 
-  /** The broker has released the records of one partition, by `keyOf`, or of all. */
+  /** Called when the broker has released the records of the partition with this key (`keyOf`), or of all partitions. */
   loseAll(error: Error, key?: string): void {
     this.#lose(key === undefined ? this.#all() : [...(this.#held.get(key)?.values() ?? [])], error)
   }

@@ -22,7 +22,7 @@ function worker(roundTripsMs: readonly number[], hasRecords: (broker: number) =>
     }
   }
   const ready: ReadyRecords = new ReadyRecords({ clock: time, timers: time, recordsMax: 100, onWanted })
-  /** Resolves with the broker of each record. */
+  /** Resolves with the broker that each record came from. */
   const work = async (count: number): Promise<number[]> => {
     const brokers: number[] = []
     while (brokers.length < count) {
@@ -34,12 +34,12 @@ function worker(roundTripsMs: readonly number[], hasRecords: (broker: number) =>
   return { time, work }
 }
 
-test('a backlog on a near broker does not starve the partitions of more distant ones', async () => {
+test('a backlog on a low-latency broker does not starve the partitions on high-latency brokers', async () => {
   const { time, work } = worker([1, 2, 30])
   assert.deepEqual(await time.until(work(6)), [0, 1, 2, 0, 1, 2])
 })
 
-test('a free handler waits only briefly for a broker whose records another member has taken', async () => {
+test('an idle handler waits only briefly for a broker whose records another member has acquired', async () => {
   let isTaken = false
   const { time, work } = worker([1, 30], (broker) => broker === 0 || !isTaken)
   await time.until(work(1))
@@ -49,7 +49,7 @@ test('a free handler waits only briefly for a broker whose records another membe
   assert.equal(time.monotonicMs() - fromMs, 100 + 3 * 201)
 })
 
-test('prefetched records go back after a slow synchronous handler, during which no timer fires', async () => {
+test('prefetched records are released after a slow synchronous handler, although no timer could fire', async () => {
   let nowMs = 0
   const time = new FakeTime()
   const clock = { monotonicMs: () => nowMs, wallMs: () => nowMs }

@@ -1,45 +1,45 @@
 /**
- * Dispatches delivered records to free handlers. A record that finds none, because it was prefetched or several brokers responded at once,
- * waits briefly. It is then returned to its broker for other members, without increasing the delivery count. Apache Kafka does not support
- * that, so its records wait for a handler of this member.
+ * Dispatches acquired records to idle handlers. A record waits briefly if no handler is idle, which happens if it was prefetched or if
+ * several brokers responded at once. It is then returned to its broker for other members, without increasing the delivery count. Apache
+ * Kafka does not support such a return, so its records keep waiting for a handler of this member.
  *
- * The broker that responds first would always fill the free handlers, and starve the partitions of the others. So a broker whose records
- * were returned gets a head start the next time a handler is free.
+ * The fastest broker would always occupy the idle handlers, and starve the partitions on other brokers. A broker whose records were
+ * returned therefore gets a head start the next time a handler is idle.
  */
 import { type Deferred, deferred } from '@ottla/base'
 import type { Clock, Timer, Timers } from '@ottla/base/time'
 import type { Delivery, ShareSession } from './share-session.ts'
 
-/** Prefetched records are expected to start within this time. */
+/** Prefetched records are expected to reach a handler within this time, in ms. */
 const HORIZON_MS = 20
-/** A handler that takes longer ends the prefetching. */
+/** Prefetching stops if a handler takes longer than this, in ms. */
 const SLOW_MS = 50
 /** Prefetching starts after this many fast handlers in a row. */
 const WARM_UP_COUNT = 8
-/** Older durations lose their weight. */
+/** The limit on the number of handler durations in the average, so that older durations lose weight. */
 const SAMPLES_MAX = 4_000
 
 export interface ReadyRecordsOptions {
   readonly clock: Clock
   readonly timers: Timers
   readonly recordsMax: number
-  /** A handler is free, and there is no record for it. */
+  /** Called when a handler is idle and no record is available for it. */
   readonly onWanted: () => void
 }
 
 /** How long a record waits for a handler. */
 const READY_MS_MAX = 100
-/** How long the other sessions wait for one that has a head start. */
+/** How long the other sessions wait for a session that has a head start, in ms. */
 const HEAD_START_MS_MAX = 100
 
 export class ReadyRecords {
   readonly prefetch = new Prefetch()
   readonly #options: ReadyRecordsOptions
-  /** Oldest first. */
+  /** The records that wait for a handler, oldest first. */
   #ready: { readonly delivery: Delivery; readonly sinceMs: number }[] = []
   /** The free handlers. */
   readonly #waiting = new Set<Deferred<Delivery>>()
-  /** The sessions whose records went back, and that have not had their head start. Oldest first. */
+  /** The sessions whose records were returned to the broker and that have not had their head start yet, oldest first. */
   readonly #passedOver = new Set<ShareSession>()
   #headStart: { readonly session: ShareSession; readonly timer: Timer } | null = null
   #timer: Timer | null = null
@@ -55,7 +55,7 @@ export class ReadyRecords {
     return Math.min(this.#options.recordsMax, free + (session.deliveriesMax === null ? 0 : this.prefetch.count(free)))
   }
 
-  /** The records of one response. */
+  /** Adds the records of one response. */
   add(deliveries: readonly Delivery[]): void {
     const sinceMs = this.#options.clock.monotonicMs()
     for (const delivery of deliveries) {
@@ -70,12 +70,13 @@ export class ReadyRecords {
     this.#returnLater()
   }
 
-  /** Rejects with the signal's reason, or with the error of `fail`. */
+  /** Waits for the next record. Rejects with the signal's reason, or with the error passed to `fail`. */
   async next(signal: AbortSignal): Promise<Delivery> {
     signal.throwIfAborted()
     if (this.#failure !== null) throw this.#failure
     const nowMs = this.#options.clock.monotonicMs()
-    // No timer fires between synchronous handlers. They would work through all records, while locks expire and nothing is acknowledged.
+    // Old records are also returned here, because no timer fires between synchronous handlers. Such handlers would otherwise work through
+    // all records while locks expire and nothing is acknowledged.
     if ((this.#ready[0]?.sinceMs ?? nowMs) <= nowMs - READY_MS_MAX) this.returnOlder(nowMs - READY_MS_MAX)
     for (let one = this.#ready.shift(); one !== undefined; one = this.#ready.shift()) {
       const { held } = one.delivery
@@ -97,7 +98,7 @@ export class ReadyRecords {
     }
   }
 
-  /** Rejects the calls of `next`. Returns false if this has already happened. */
+  /** Rejects all calls of `next` with this error. Returns false if `fail` was already called. */
   fail(error: Error): boolean {
     if (this.#failure !== null) return false
     this.#failure = error
@@ -146,8 +147,9 @@ export class ReadyRecords {
 }
 
 /**
- * Decides how many records a consumer fetches beyond those that its free handlers start at once. With slow handlers that is none. A request for
- * each record would limit fast ones to a few thousand a second, so they get what they can start within a moment. Pure.
+ * Decides how many records a consumer fetches in addition to those that its idle handlers can start immediately. Slow handlers get no extra
+ * records. Fast handlers get as many as they can start within HORIZON_MS, because one request per record would limit them to a few thousand
+ * records per second. This class has no side effects.
  */
 class Prefetch {
   /** The number of handlers that have finished since the last slow one. */

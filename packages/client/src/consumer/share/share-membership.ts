@@ -21,16 +21,16 @@ export interface ShareMembershipOptions {
   readonly coordinator: Coordinator
   readonly topics: readonly string[]
   readonly onAssigned: (partitions: readonly SharedPartition[]) => void
-  /** The group has a new epoch: its members or its partitions have changed. */
+  /** Called when the group has a new epoch, because its members or partitions have changed. */
   readonly onEpoch: () => void
 }
 
 const JOIN_EPOCH = 0
 const LEAVE_EPOCH = -1
-/** Until the coordinator sends its own interval, in ms. */
+/** The heartbeat interval that applies until the coordinator returns its own, in ms. */
 const HEARTBEAT_INTERVAL_MS = 3_000
 
-/** The group does not know the member any more. It rejoins, and keeps the records that it has. */
+/** These errors mean that the coordinator no longer knows the member. The member rejoins, and keeps its acquired records. */
 const FORGOTTEN: ReadonlySet<ErrorName> = new Set(['FENCED_MEMBER_EPOCH', 'UNKNOWN_MEMBER_ID', 'GROUP_ID_NOT_FOUND'])
 
 export class ShareMembership {
@@ -52,12 +52,12 @@ export class ShareMembership {
     this.memberId = randomUuid(client.ports.random)
   }
 
-  /** The group has accepted the member, and its topics were looked up. */
+  /** Whether the group has accepted the member and the member's topics have been looked up. */
   get hasJoined(): boolean {
     return this.#reportedEpoch !== JOIN_EPOCH
   }
 
-  /** Whether one of the topics exists. */
+  /** Whether at least one of the subscribed topics exists. */
   get hasTopics(): boolean {
     return this.#topics.counts(this.#topics.names).size > 0
   }

@@ -1,9 +1,9 @@
 /**
- * Owns the share session of a member with one broker: one request after another, each with the acknowledgements that have accumulated
- * since the last. The session fetches while a handler is free; otherwise it only acknowledges.
+ * A member's share session with one broker. Requests are sent one at a time, each with the acknowledgements that have accumulated since the
+ * previous request. The session fetches while a handler is idle, and otherwise only sends acknowledgements.
  *
- * A session has an epoch, which counts the requests. After an error a new session begins. The member keeps the records that it has, unless
- * the connection was lost: then the broker gives them to others.
+ * The session epoch counts the requests. After an error, a new session begins. The member keeps its acquired records, unless the connection
+ * was lost, in which case the broker releases them to other members.
  */
 import { pause } from '@ottla/base/time'
 import { type ErrorName, errorName, ProtocolError, type RequestInputOf, type ResponseOf } from '@ottla/protocol'
@@ -48,24 +48,27 @@ export interface ShareSessionOptions extends Pick<HeldRecordsOptions, 'onFailed'
   readonly onRecords: (deliveries: readonly Delivery[]) => void
   /** Called when the leader has changed, or the metadata must be refreshed. */
   readonly onMoved: () => void
-  /** The member may not read one of its topics. Heartbeats do not report that, because they need only Describe. */
+  /**
+   * Called if the member is not authorized to read one of its topics. Heartbeats do not report this, because they need only the Describe
+   * permission.
+   */
   readonly onDenied: (topic: string) => void
 }
 
 /** How long a broker waits for records, in ms. */
 const WAIT_MS = 500
 const BYTES_MAX = 16 * 1024 * 1024
-/** A session without work checks again after this time, in ms. It is woken when there is some. */
+/** How long an idle session sleeps before it checks for work again, in ms. It is woken earlier when work arrives. */
 const IDLE_MS = 1_000
 const FINAL_EPOCH = -1
 const EPOCH_MAX = 2_147_483_647
-/** `shareAcquireMode`: never more than `maxRecords`. */
+/** The `shareAcquireMode` in which the broker never acquires more than `maxRecords` records. */
 const RECORD_LIMIT = 1
 
-/** The broker still has the member's records. Acknowledgements are sent in the next session. */
+/** After these errors, the member still holds its records on the broker. Their acknowledgements are sent in the next session. */
 const SESSION_ERRORS: ReadonlySet<ErrorName> = new Set(['INVALID_SHARE_SESSION_EPOCH', 'SHARE_SESSION_LIMIT_REACHED'])
 
-/** The acknowledgements of a request, by `keyOf` their partition. */
+/** The acknowledgements of a request, by partition key (`keyOf`). */
 type Sent = ReadonlyMap<string, readonly Acknowledgement[]>
 type Connection = Awaited<ReturnType<Client['connections']['to']>>
 
@@ -76,17 +79,20 @@ interface Response<Row> {
 
 export class ShareSession {
   readonly records: HeldRecords
-  /** The group's `share.delivery.count.limit`. Null unless the broker is Ottla's, and takes unprocessed records back without a count. */
+  /**
+   * The group's `share.delivery.count.limit`. Null unless the broker is an Ottla broker, which can take back unprocessed records without
+   * counting a delivery.
+   */
   deliveriesMax: number | null = null
   readonly #options: ShareSessionOptions
   readonly #lane: Lane
   readonly #due: WakeableSleep
   #epoch = 0
-  /** The partitions that the broker knows of, by `keyOf`. */
+  /** The partitions in the broker's session, by partition key (`keyOf`). */
   #known = new Map<string, AcknowledgedPlace>()
   /** When the last request was sent. */
   #sentMs = 0
-  /** Requests in a row that have failed, or have returned nothing but errors. */
+  /** The number of consecutive requests that have failed or returned only errors. */
   #failures = 0
   #isWoken = false
 
@@ -121,8 +127,8 @@ export class ShareSession {
   }
 
   /**
-   * Begins a session without taking records, which makes the broker set the start offsets of a new group. Call it before anything reads.
-   * Returns false if it has to be retried.
+   * Opens a session without acquiring records, which makes the broker initialize the start offsets of a new group. Call it before any
+   * records are read. Returns false if it must be retried.
    */
   async open(signal: AbortSignal): Promise<boolean> {
     this.#epoch = 0
@@ -133,7 +139,7 @@ export class ShareSession {
     return errors?.every((error) => error === 'NONE' || error === 'TOPIC_AUTHORIZATION_FAILED') === true
   }
 
-  /** Call it when `run` has ended. The broker gives all records that are not acknowledged to others. */
+  /** Closes the session. Call it after `run` has ended. The broker releases all unacknowledged records to other members. */
   async end({ signal }: { readonly signal: AbortSignal }): Promise<void> {
     try {
       while (this.#epoch > 0 && !this.records.acknowledgements.isEmpty) await this.#acknowledge(this.#epoch, signal)
@@ -144,13 +150,13 @@ export class ShareSession {
     }
   }
 
-  /** False if there was nothing to do. */
+  /** Sends the next request. Returns false if there was nothing to send. */
   async #turn(signal: AbortSignal): Promise<boolean> {
     const { acknowledgements } = this.records
     const partitions = this.#options.partitions()
     const recordsMax = partitions.length === 0 ? 0 : this.#options.wantedCount(this)
     if (acknowledgements.isEmpty && recordsMax === 0) return false
-    // A new session cannot begin with acknowledgements, and renewals come without a fetch.
+    // The first request of a session cannot carry acknowledgements, and renewals cannot be combined with a fetch.
     if (this.#epoch === 0)
       await this.#fetch(partitions, { recordsMax: acknowledgements.isEmpty ? recordsMax : 0, signal })
     else if (recordsMax > 0 && !acknowledgements.needsOwnRequest) await this.#fetch(partitions, { recordsMax, signal })
@@ -167,7 +173,8 @@ export class ShareSession {
     const now = new Map(partitions.map((one) => [keyOf(one), one]))
     const sent: Sent = isNew ? new Map() : this.records.acknowledgements.take()
     const added = partitions.filter((one) => !this.#known.has(keyOf(one)))
-    // Acknowledgements add their partition to the session. Unless it is forgotten again, the broker locks records that no handler gets.
+    // Acknowledging a record adds its partition to the session. A partition that is no longer read must be removed again, or the broker
+    // would lock records that no handler receives.
     const named = new Map(this.#known)
     for (const [key, [first]] of sent) named.set(key, first!.held.place)
     const forgotten = [...named].filter(([key]) => !now.has(key)).map(([, place]) => place)
@@ -209,7 +216,7 @@ export class ShareSession {
     return { lockMs, endMs: this.#sentMs + lockMs }
   }
 
-  /** Null if the request has failed as a whole. */
+  /** Sends a request and returns its response, or null if the whole request has failed. */
   async #send<Answer extends { readonly errorCode: number; readonly errorMessage: string | null }>(
     sent: Sent,
     signal: AbortSignal,
@@ -289,7 +296,7 @@ export class ShareSession {
         }
       }
     }
-    // The broker does not wait if all partitions have an error.
+    // The broker responds immediately if all partitions have an error, so such a response counts as a failure and causes a backoff.
     this.#failures = errors > 0 && errors === partitions.size ? this.#failures + 1 : 0
     if (deliveries.length > 0) this.#options.onRecords(deliveries)
   }
@@ -313,13 +320,15 @@ type FetchedPartition = ResponseOf<typeof ShareFetch>['responses'][number]['part
 interface AcquiredOffset {
   readonly offset: number
   readonly deliveryCount: number
-  /** Without a record, how the offset is acknowledged: compaction and transactions leave gaps, and a damaged record is released. */
+  /**
+   * The record or, if there is none, the acknowledgement for the offset: `gap` for gaps left by compaction and transactions, and `release`
+   * for a corrupt record.
+   */
   readonly record: ConsumerRecord | 'gap' | 'release'
 }
 
 /**
- * Reads the records that a ShareFetch response has acquired out of its batches, which may have other records too.
- * Throws DecompressionError.
+ * Extracts the acquired records from the batches of a ShareFetch response, which may also contain other records. Throws DecompressionError.
  */
 export function* acquiredOffsets(
   place: SharedPartition,
