@@ -1,13 +1,13 @@
 /**
  * Builds the npm package `ottla` into `dist/`: JavaScript, a declaration file for each entry point, the command, and the licenses of
- * bundled packages. npm runs it before it packs (scripts/prepare).
+ * bundled packages. npm runs this script before packing (scripts/prepare).
  *
- * The code is CommonJS. ES modules can import it by name, and CommonJS, Jest and bundlers can load nothing else without a setting. A
- * second build for ES modules would bring a second class of each error into applications that use both.
+ * The output is CommonJS, because ES modules can import it by name, while CommonJS code, Jest and bundlers can load nothing else without
+ * configuration. A second build for ES modules would duplicate each error class in applications that use both.
  *
- * The code is bundled, because a broker starts from a few files in half the time that it needs for 400 files. Packages with native code,
- * and those that are loaded on first use, stay dependencies. Comments are omitted, and other characters than ASCII are escaped: one of
- * them would double the memory that Node needs for the text of a file.
+ * The code is bundled, because a broker starts twice as fast from a few files as from 400. Packages with native code, and packages that are
+ * loaded on first use, remain dependencies. Comments are omitted and non-ASCII characters are escaped, because a single such character
+ * would double the memory that Node needs for a file's source text.
  */
 import { chmodSync, copyFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
@@ -37,7 +37,10 @@ const PAGES = join(SOURCES, 'console/src/pages')
 const STACK = join(SOURCES, 'ottla/src/async-disposable-stack.ts')
 const COMMAND = { start: join(SOURCES, 'server/src/main.ts'), cli: join(SOURCES, 'cli/src/main.ts') }
 
-/** The code names the modules of threads and processes as `new URL('./name.ts', import.meta.url)`. Each becomes a file of its own. */
+/**
+ * Matches `new URL('./name.ts', import.meta.url)`, by which the code refers to the entry modules of threads and processes. Each such module
+ * becomes a separate file.
+ */
 const THREAD_MODULE = /new URL\('\.\/([\w-]+)\.ts', import\.meta\.url\)/g
 
 const threadModules: Rolldown.Plugin = {
@@ -51,7 +54,8 @@ const threadModules: Rolldown.Plugin = {
       return { code: code.replaceAll(THREAD_MODULE, "new URL('./$1.cjs', import.meta.url)"), map: null }
     },
   },
-  // A module without exports runs at its top level, so a file that imported it would run it in the wrong thread or process.
+  // Checks that no file imports the entry module of a thread or process. Such a module runs when it is loaded, so it would run in the wrong
+  // thread or process.
   generateBundle(_options, bundle) {
     const chunks = Object.values(bundle).filter((file) => file.type === 'chunk')
     const runs = (id: string): boolean =>
@@ -95,7 +99,7 @@ function namesOf(list: string): string[] {
   return list.split(',').flatMap((name) => name.trim() || [])
 }
 
-/** The file from which the entry point re-exports a name, which may have an alias, as a string literal. */
+/** Returns, as a string literal, the file from which the entry point re-exports a name. The name may have an alias. */
 function sourceOf(name: string, specifier: string): string {
   const entry = fileURLToPath(import.meta.resolve(specifier))
   const exports = basename(entry) === 'index.ts' ? [...readFileSync(entry, 'utf8').matchAll(RE_EXPORT)] : []
@@ -104,7 +108,10 @@ function sourceOf(name: string, specifier: string): string {
   return JSON.stringify(found === undefined ? entry : join(dirname(entry), found[2]!))
 }
 
-/** These Node modules are slow to load, and a client needs neither. Node 22 also prints a warning for the first. */
+/**
+ * These Node modules are loaded lazily, because they are slow to load and a client needs neither. Node 22 also prints a warning for
+ * `node:sqlite`.
+ */
 const LATE = ['node:sqlite', 'node:worker_threads']
 
 /**
@@ -155,7 +162,10 @@ const importsOnce: Rolldown.Plugin = {
 const GETTER =
   /Object\.defineProperty\(exports, ["']([\w$]+)["'], \{\s*enumerable: true,\s*get: function ?\(\) \{\s*return ([\w$]+);\s*\}\s*\}\);/g
 
-/** A name that occurs elsewhere in the file, even as a property, gets `$$` and a number, which the bundler never generates. */
+/**
+ * Binds the imports of one `require` to constants. A name that occurs elsewhere in the file, even as a property, gets a suffix of `$$` and
+ * a number, which the bundler never generates.
+ */
 function readOnce(code: string, [line, name, source]: RegExpExecArray, index: number): string {
   const uses = new RegExp(`\\b${name}\\.([\\w$]+)`, 'g')
   const members = new Set(Array.from(code.matchAll(uses), ([, member]) => member!))
@@ -168,7 +178,7 @@ function readOnce(code: string, [line, name, source]: RegExpExecArray, index: nu
     .replace(line, () => `const { ${constants.join(', ')} } = ${source};`)
 }
 
-/** What every start of a broker loads, with all that these files import. */
+/** The modules that every broker startup loads, together with everything that they import. */
 const START_COMMAND = join(SERVER, 'start-command.ts')
 const STARTED = [
   COMMAND.start,
@@ -177,15 +187,18 @@ const STARTED = [
   join(SOURCES, 'storage/src/journal/journal.ts'),
 ]
 
-/** The thread that each broker starts for its metadata store. It loads only one other file, because it adds to the broker's memory. */
+/**
+ * The entry module of the thread that each broker starts for its metadata store. It loads only one other file, because its code adds to the
+ * broker's memory use.
+ */
 const STORE_THREAD = join(SOURCES, 'metadata/src/store/thread/store-thread.ts')
 
 const INSPECTION_JOB = join(BROKER, 'partition/leader/inspection-job.ts')
 
 /**
- * Groups the startup code into five files, because each file adds almost a millisecond to startup. The metadata store's thread loads the
- * first, which also suffices to start that thread, so it initializes while the others load. A process that only starts other brokers does
- * not load the last. Each file includes what its modules import, unless an earlier file does.
+ * Groups the startup code into five files, because each file adds almost a millisecond to startup. The first file is all that the metadata
+ * store's thread loads, and is enough to start that thread, so the thread initializes while the other files load. A process that only
+ * starts other brokers does not load the last file. Each file includes the imports of its modules, unless an earlier file already does.
  */
 const START_FILES = [
   { name: 'store', entries: [STORE_THREAD, COMMAND.start], holds: () => true },
@@ -200,7 +213,7 @@ const START_FILES = [
 ].map(({ name, entries, holds }) => ({
   debugName: name,
   name: (id: string, graph: Rolldown.ChunkingContext) => {
-    // The entries of a process or thread are files of their own: they run at their top level.
+    // The entry modules of processes and threads stay separate files, because they run when they are loaded.
     if (id === COMMAND.start || id === STORE_THREAD) return null
     return importedBy(entries, graph).has(id) && holds(id) ? name : null
   },
@@ -250,11 +263,11 @@ function nameOf(folder: string): string {
 function licenseOf(folder: string): string {
   const file = readdirSync(folder).find((entry) => /^licen[cs]e/i.test(entry))
   if (file !== undefined) return readFileSync(join(folder, file), 'utf8')
-  // This license has the same text for every package.
+  // The text of the Apache license is the same for every package, so this repository's copy can be used.
   const { license } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'))
   if (license === 'Apache-2.0') return readFileSync(join(ROOT, 'LICENSE'), 'utf8')
   if (license === '(Apache-2.0 AND BSD-3-Clause)' && folder.endsWith('@bufbuild/protobuf')) {
-    // The BSD license covers one file, and stands in its first comment.
+    // The BSD license covers one file, whose first comment contains the license text.
     const [notice] = /^(\/\/.*\n)+/.exec(readFileSync(join(folder, 'dist/esm/wire/varint.js'), 'utf8'))!
     return `${readFileSync(join(ROOT, 'LICENSE'), 'utf8')}\n${notice.replaceAll(/^\/\/ ?/gm, '')}`
   }
@@ -268,8 +281,8 @@ const COMMON: InlineConfig = {
   clean: false,
   logLevel: 'warn',
   report: false,
-  // The advice to write ES modules, the timings of plugins, that the interface to TypeScript 7.0 will change with 7.1, and the
-  // `import.meta.resolve` by which a clone finds the packages of the console's pages.
+  // These warnings are suppressed: the advice to write ES modules, plugin timings, the notice that the TypeScript 7.0 API will change in
+  // 7.1, and the use of `import.meta.resolve`, with which a source checkout finds the packages of the console's pages.
   suppressWarnings: /ESM format|PLUGIN_TIMINGS|tsgo|EMPTY_IMPORT_META/,
   target: TARGET,
   platform: 'node',
@@ -278,7 +291,7 @@ const COMMON: InlineConfig = {
   hash: false,
 }
 
-/** The console's pages as one module. The files have the names that packages/console/src/page-files.ts serves. */
+/** Bundles the console's pages into one module. The output files have the names that packages/console/src/page-files.ts serves. */
 async function buildPages(): Promise<void> {
   const outDir = join(DIST, 'pages')
   await build({
@@ -317,11 +330,11 @@ async function main(): Promise<void> {
   await build({
     ...COMMON,
     entry: PUBLIC,
-    // With CommonJS as its format, tsdown would also write the code again.
+    // The format is ESM because, with CommonJS, tsdown would also emit the code again.
     format: 'esm',
     outExtensions: () => ({ dts: '.d.cts' }),
     dts: { dtsOnly: true },
-    // The project of a user may not include the types of Node.
+    // The reference is added because a user's project may not include Node's types.
     banner: { dts: '/// <reference types="node" />' },
     tsconfig: join(SOURCES, 'ottla/tsconfig.json'),
   })

@@ -1,4 +1,4 @@
-/** Owns retries: which errors are worth another attempt, and how long to wait between attempts. */
+/** The retry policy: which errors are retriable, and how long to back off between attempts. */
 import type { Random } from '@ottla/base'
 import { type Clock, retry, type Timers } from '@ottla/base/time'
 import { ProtocolError } from '@ottla/protocol'
@@ -16,17 +16,17 @@ export const DEFAULT_BACKOFF: Backoff = { firstMs: 100, maxMs: 1000 }
 
 /** Delays vary randomly by up to this fraction. */
 const JITTER = 0.2
-/** Doubling stops here. The result is far above any maxMs, and the power stays finite. */
+/** The maximum number of doublings. The result is far above any maxMs, and the limit keeps the power finite. */
 const DOUBLINGS_MAX = 30
 
-/** The wait after this many failed attempts (1 or more), in ms. */
+/** Returns the backoff after this many failed attempts (1 or more), in ms. */
 export function backoffMs(failures: number, options: { backoff?: Backoff; random: Random }): number {
   const { firstMs, maxMs } = options.backoff ?? DEFAULT_BACKOFF
   const plainMs = Math.min(maxMs, firstMs * 2 ** Math.min(failures - 1, DOUBLINGS_MAX))
   return jittered(plainMs, options.random)
 }
 
-/** Changes a wait randomly by up to 20 %, so that clients do not all try again at the same moment. */
+/** Adds up to 20 % of random jitter to a delay, so that clients do not all retry at the same moment. */
 export function jittered(ms: number, random: Random): number {
   return ms * (1 - JITTER + 2 * JITTER * random.float())
 }
@@ -37,7 +37,7 @@ export function isRetriable(error: unknown): boolean {
   return isLostConnection(error) || error instanceof BrokersUnreachableError
 }
 
-/** Whether the response is missing, so that the broker may have carried out the request. */
+/** Whether the error means that no response arrived, so that the broker may have executed the request. */
 export function isLostConnection(error: unknown): boolean {
   if (error instanceof ConnectionClosedError || error instanceof RequestTimeoutError) return true
   return error instanceof Error && error.name === 'NetworkError'

@@ -7,7 +7,7 @@ import { isScram, ScramClient, ScramError, type ScramMechanism } from '@ottla/pr
 import { AuthenticationError } from './errors.ts'
 
 export interface SaslOptions {
-  /** Upper or lower case. PLAIN sends the password in cleartext, so use it only with `ssl`. */
+  /** The SASL mechanism, in upper or lower case. PLAIN sends the password in cleartext, so use it only with `ssl`. */
   readonly mechanism: 'plain' | 'scram-sha-256' | 'scram-sha-512' | 'PLAIN' | 'SCRAM-SHA-256' | 'SCRAM-SHA-512'
   readonly username: string
   readonly password: string
@@ -24,7 +24,7 @@ export interface SaslTokenOptions {
   readonly extensions?: Readonly<Record<string, string>>
 }
 
-/** The connection that authenticates. Its other requests wait for those that are sent here. */
+/** The connection that is being authenticated. Its other requests wait until the requests sent through this interface have completed. */
 interface SaslChannel {
   readonly address: string
   request<A extends AnyApi>(api: A, value: RequestInputOf<A>, options?: { versionMin: number }): Promise<ResponseOf<A>>
@@ -70,7 +70,7 @@ export async function logIn(connection: SaslChannel, sasl: SaslOptions | SaslTok
 async function agree(connection: SaslChannel, mechanism: string): Promise<void> {
   const { address } = connection
   const { errorCode: code, mechanisms } = await connection.request(SaslHandshake, { mechanism }, { versionMin: 1 })
-  // A listener without SASL returns this error. The user expects authentication, so the address is wrong.
+  // A listener without SASL returns this error. The application has configured authentication, so it has connected to the wrong address.
   if (code === errorCode('ILLEGAL_SASL_STATE')) {
     throw new AuthenticationError(`Cannot authenticate to ${address}: the listener does not use SASL`)
   }
@@ -81,7 +81,7 @@ async function agree(connection: SaslChannel, mechanism: string): Promise<void> 
   }
 }
 
-/** Rejects with ScramError. */
+/** Performs the SCRAM exchange. Rejects with ScramError. */
 async function proveByScram(mechanism: ScramMechanism, user: SaslOptions, ask: Ask): Promise<void> {
   const scram = new ScramClient(mechanism, { ...user, nonce: systemRandom.bytes(NONCE_BYTES).toString('base64url') })
   scram.verify(await ask(scram.final(await ask(scram.first()))))

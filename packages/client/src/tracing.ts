@@ -27,7 +27,7 @@ interface Tracer<Context> {
   ): T
 }
 
-/** What is used of the module `@opentelemetry/api`. */
+/** The subset of `@opentelemetry/api` that this module uses. */
 export interface OpenTelemetryApi<Context> {
   readonly trace: { getTracer(name: string): Tracer<Context> }
   readonly context: { active(): Context }
@@ -45,13 +45,13 @@ export class Tracing<Context = unknown> {
   readonly #api: OpenTelemetryApi<Context>
   readonly #tracer: Tracer<Context>
 
-  /** `import * as api from '@opentelemetry/api'`, then `new Tracing(api)`. */
+  /** Takes the OpenTelemetry module: `import * as api from '@opentelemetry/api'`, then `new Tracing(api)`. */
   constructor(api: OpenTelemetryApi<Context>) {
     this.#api = api
     this.#tracer = api.trace.getTracer('ottla')
   }
 
-  /** Like `to.send(topic, record)`, within a span whose trace the record carries. */
+  /** Like `to.send(topic, record)`, but within a span whose trace context is added to the record's headers. */
   async send(to: Sender, topic: string, record: ProducerRecord): Promise<RecordMetadata> {
     const { context, propagation, SpanKind } = this.#api
     const attributes = { ...operation('send', topic), ...keyAttribute(record.key) }
@@ -71,7 +71,7 @@ export class Tracing<Context = unknown> {
     })
   }
 
-  /** A handler for `forEach`: runs the given one within a span that continues the trace of the record. */
+  /** Wraps a `forEach` handler so that it runs in a span that continues the record's trace. */
   process<R extends ConsumerRecord, Rest extends unknown[] = []>(
     group: string,
     handler: (record: R, ...rest: Rest) => unknown,

@@ -25,7 +25,7 @@ export interface TypedRecord<K, V> extends Omit<ProducerRecord, 'key' | 'value'>
   readonly value: V | null
 }
 
-/** With an `error`, the key and the value are the bytes of the record. */
+/** The result of decoding a record. If `error` is set, the key and value are the record's raw bytes. */
 export type DecodedRecord<K, V> =
   | (Omit<ConsumerRecord, 'key' | 'value'> & {
       readonly error: null
@@ -57,7 +57,7 @@ export interface TopicFormats<KIn, KOut, VIn, VOut> {
   readonly value: AnyFormat<VIn, VOut>
 }
 
-/** `any` is treated as synchronous. */
+/** Whether a format's output type is a promise. `any` is treated as synchronous. */
 type IsAsync<Out> = 0 extends 1 & Out ? false : Out extends Promise<unknown> ? true : false
 
 /** A promise of the result if one of the formats is asynchronous. */
@@ -127,7 +127,7 @@ export class TypedTopic<VIn, VOut = VIn, KIn = string, KOut = KIn> {
       : []
     const { name: topic } = this
     const keyBytes = key === null ? null : this.#key.encode(key, { topic, part: 'key', headers })
-    // Encoding the value may fail before the key is awaited.
+    // This prevents an unhandled rejection if encoding the value fails before the key is awaited.
     if (isPromise(keyBytes)) keyBytes.catch(() => {})
     const valueBytes = value === null ? null : this.#value.encode(value, { topic, part: 'value', headers })
     const others = this.#isAsync ? { ...rest, headers } : rest
@@ -137,7 +137,10 @@ export class TypedTopic<VIn, VOut = VIn, KIn = string, KOut = KIn> {
     })
   }
 
-  /** Records that wait for a schema would otherwise be overtaken by others, whose schema is known. */
+  /**
+   * Resolves only after all earlier records are encoded. Otherwise records with a cached schema would overtake records that wait for their
+   * schema.
+   */
   #behindEarlier(encoded: Encoded): Promise<ProducerRecord> {
     const mine = Promise.all([encoded, this.#earlier]).then(([record]) => record)
     const done = Promise.allSettled([mine, this.#earlier]).then(() => {

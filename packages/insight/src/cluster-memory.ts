@@ -1,6 +1,6 @@
 /**
- * The per-user cache between requests: results that several pages request at the same time, and the latest counts, from which rates are
- * computed. Nothing is read without a request.
+ * A per-user cache that lives across requests. It holds results that several pages request concurrently, and the latest counts, from which
+ * rates are computed. It reads nothing in the background.
  */
 import { type Clock, systemClock } from '@ottla/base/time'
 import { type Client, listOffsets } from '@ottla/client'
@@ -16,7 +16,7 @@ import type { GroupSummary, GroupsBehind, Rates } from './views.ts'
 
 const FRESH_MS = 1_000
 const SHARE_OF_TIME = 10
-/** Applies however long the computation took: users who wait for a broker to return want to see it promptly. */
+/** The maximum age of a cached result, however long it took to compute, so that users promptly see a broker return. */
 const SHARED_MS_MAX = 30_000
 /** With more partitions, listing all end offsets is too expensive for one number on the overview. */
 const COUNTED_PARTITIONS_MAX = 2_000
@@ -25,14 +25,14 @@ const FURTHEST_SHOWN = 5
 const FURTHEST_ASKED = 20
 const UNKNOWN = { members: null, lag: null, lagSeconds: null, verdict: null }
 
-/** Averaging over this window keeps rows from being reordered constantly. */
+/** The window over which rates are averaged, so that rows sorted by rate are not reordered constantly. */
 const RATE_WINDOW_MS = 10_000
-/** A name that is no longer counted is evicted. */
+/** The samples of a name are evicted if it has not been counted for this long. */
 const RATE_FORGOTTEN_MS = 60_000
 
 /**
- * The client and the cache with which a view is read. Each user has a separate cache, because another user may not be authorized to see its
- * content.
+ * The client and the cache that are used to read a view. Each user has a separate cache, because other users may not be authorized to see
+ * its content.
  */
 export interface Access {
   readonly client: Client
@@ -43,7 +43,10 @@ interface Counted {
   readonly topics: readonly TopicDescription[]
   /** Empty if the caller is not authorized to describe the brokers. The caller then sees no traffic either. */
   readonly directories: readonly LogDirectory[]
-  /** The bytes that the brokers have received and sent, which Kafka's protocol does not report. Null unless all brokers were counted. */
+  /**
+   * The bytes that the brokers have received and sent, which the Kafka protocol does not report. Null unless the values of all brokers are
+   * available.
+   */
   readonly traffic: { readonly brokers: number; readonly inBytes: number; readonly outBytes: number } | null
 }
 
@@ -71,15 +74,15 @@ export class ClusterMemory {
   }
 
   /**
-   * Computes once what all open pages poll. A result is valid for a second, or for ten times as long as it took to compute, so that a
-   * cluster with thousands of topics does not spend its time on monitoring. A failure is shared with the callers that are waiting for it,
-   * and is not cached.
+   * Computes a result once for all open pages that poll it. A result is valid for a second, or for ten times as long as it took to compute,
+   * so that a cluster with thousands of topics does not spend its time on monitoring. A failure is shared with the callers that are waiting
+   * for it, and is not cached.
    */
   async shared<T>(name: string, compute: () => Promise<T>): Promise<T> {
     const startMs = this.#clock.monotonicMs()
     const known = this.#shared.get(name)
     if (known !== undefined && startMs < known.untilMs) return (await known.value) as T
-    // Callers may name topics that do not exist.
+    // Expired entries are evicted because the keys are unbounded: callers may request topics that do not exist.
     for (const [old, { untilMs }] of this.#shared) if (untilMs <= startMs) this.#shared.delete(old)
     const value = compute()
     const entry = { value, untilMs: Number.POSITIVE_INFINITY }
@@ -96,7 +99,10 @@ export class ClusterMemory {
     return await value
   }
 
-  /** Called when a broker does not respond. Cached results may contradict that, and were slow to compute only because of that broker. */
+  /**
+   * Called when a broker does not respond. Shortens the life of cached results, which may still show the broker as healthy, and may have
+   * been slow to compute only because of it.
+   */
   doubt(): void {
     this.#doubtMs = this.#clock.monotonicMs()
     const untilMs = this.#doubtMs + FRESH_MS
@@ -104,7 +110,7 @@ export class ClusterMemory {
       if (Number.isFinite(entry.untilMs)) entry.untilMs = Math.min(entry.untilMs, untilMs)
   }
 
-  /** Called after a change, which the caller expects to see. */
+  /** Clears the cache after a change, so that the caller sees its effect. */
   forget(): void {
     this.#shared.clear()
   }
@@ -118,7 +124,7 @@ export class ClusterMemory {
     const isSeen = directories.length > 0
     const counted = led.length > COUNTED_PARTITIONS_MAX ? null : await endsOf(client, led).catch(() => null)
     return {
-      // Without a byte count, the growth of the logs is an approximation.
+      // If the brokers' byte counts are unavailable, the growth of the logs serves as an approximation.
       bytesIn: !isSeen
         ? null
         : traffic === null
@@ -213,7 +219,7 @@ interface Sample {
 interface LastCount {
   readonly count: number
   readonly parts: number
-  /** The oldest first. */
+  /** The samples, oldest first. */
   readonly samples: readonly Sample[]
 }
 
@@ -227,8 +233,8 @@ export class GrowthRates {
   }
 
   /**
-   * Returns the rate per second. Null on the first count of a name, and when the count sums a different number of parts than before: a
-   * partition whose leader returns adds all its records at once. Decreases caused by deleted records are ignored.
+   * Returns the rate per second. Returns null for the first count of a name, and if the count covers a different number of partitions than
+   * before, because a partition whose leader returns adds all its records at once. Decreases caused by deleted records are ignored.
    */
   of(name: string, count: number, parts: number): number | null {
     const atMs = this.#clock.monotonicMs()
@@ -244,7 +250,7 @@ export class GrowthRates {
         all.findLastIndex((one) => atMs - one.atMs >= RATE_WINDOW_MS),
       ),
     )
-    // The names are ordered by the time of their last count.
+    // The entry is deleted and reinserted to keep the map ordered by the time of the last count.
     this.#counted.delete(name)
     this.#counted.set(name, { count, parts, samples })
     const [first] = samples

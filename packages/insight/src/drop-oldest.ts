@@ -1,6 +1,6 @@
 /**
- * Bounds a map that is in LRU order. To find its oldest entry, a Map skips the slots of all previously deleted entries. So entries are
- * evicted in bulk: one at a time, each eviction would cost as much as thousands of lookups.
+ * Bounds a map that is in LRU order. Entries are evicted in bulk, because a Map must skip the slots of all previously deleted entries to
+ * find its oldest entry. Evicting one entry at a time would cost as much as thousands of lookups each.
  */
 
 const DROPPED_SHARE = 1 / 4

@@ -4,7 +4,7 @@
 export type JsonNode =
   | { readonly kind: 'object'; readonly fields: readonly JsonField[]; readonly isCut: boolean }
   | { readonly kind: 'list'; readonly items: readonly JsonNode[]; readonly isCut: boolean }
-  /** `text` has no quotes. */
+  /** A string. `text` excludes the quotes. */
   | { readonly kind: 'text'; readonly text: string }
   /** A number, true, false or null, as written. */
   | { readonly kind: 'word'; readonly text: string }
@@ -52,7 +52,7 @@ function textAt(node: JsonNode, path: readonly string[]): string | null {
   return isCut(node) ? UNKNOWN_FIELD : null
 }
 
-/** `{3}`, or `[71+]` if there are more. */
+/** Formats the size of an object or array, such as `{3}`, or `[71+]` if the text was truncated and more items may follow. */
 export function sizeText(node: JsonNode): string {
   const size = `${childrenOf(node).length}${isCut(node) ? '+' : ''}`
   return node.kind === 'list' ? `[${size}]` : `{${size}}`
@@ -71,7 +71,7 @@ class JsonReader {
   readonly #text: string
   readonly #isCut: boolean
   #at = 0
-  /** The text was truncated here, so every open list ends. */
+  /** Whether the parser has reached the point of truncation, where all open objects and arrays end. */
   #hasEnded = false
 
   constructor(text: string, isCut: boolean) {

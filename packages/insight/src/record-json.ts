@@ -1,6 +1,6 @@
 /**
- * Records as JSON lines, the form that `ottla produce --json`, `ottla consume --json` and the HTTP gateway share. Errors have the number of
- * the line.
+ * Converts records to and from JSON lines, the format that `ottla produce --json`, `ottla consume --json` and the HTTP gateway share.
+ * Errors include the line number.
  */
 import { isUtf8 } from 'node:buffer'
 import { parseIsoTime } from '@ottla/base/time'
@@ -33,7 +33,7 @@ export interface LeftOut {
 }
 
 export interface JsonOptions {
-  /** Added to each record. */
+  /** The headers that are added to each record. */
   readonly headers: readonly { readonly key: string; readonly value: string }[]
   /** Overrides the partition of each line. */
   readonly partition: number | null
@@ -145,7 +145,7 @@ export function isBase64(value: unknown): value is { readonly base64: string } {
   return isObject(value) && typeof value['base64'] === 'string' && Object.keys(value).length === 1
 }
 
-/** A single character in the last group encodes no byte, so such a text was truncated. */
+/** Whether the text is valid base64. A single character in the last group encodes no byte, which indicates a truncated text. */
 export function isValidBase64(text: string): boolean {
   return /^[\w+/-]*={0,2}$/.test(text) && text.replace(/==?$/, '').length % 4 !== 1
 }

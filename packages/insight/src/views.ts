@@ -53,7 +53,7 @@ export interface ProblemValues {
   readonly reason?: string
 }
 
-/** Per second, over the last few seconds. Null until measured. */
+/** The rates per second over the last few seconds. A rate is null until it has been measured. */
 export interface Rates {
   readonly bytesIn: number | null
   readonly bytesOut: number | null
@@ -80,7 +80,7 @@ export interface TopicGroup {
 }
 
 export interface StoredPart {
-  /** Null while the leader does not know it yet. */
+  /** The size in bytes, or null while the leader does not know it yet. */
   readonly bytes: number | null
   /** The bytes in closed segments that are not uploaded yet. */
   readonly waitingBytes: number
@@ -128,7 +128,7 @@ export interface RecordRow {
 export interface Content {
   /** `null` is a missing value (a tombstone); an empty value is an empty string. */
   readonly as: 'null' | 'json' | 'text' | 'hex' | 'avro' | 'protobuf' | 'message-pack'
-  /** JSON exactly as it was written, digit for digit. */
+  /** The displayed text. JSON is returned exactly as it was written, with all digits of its numbers. */
   readonly text: string
   readonly bytes: number
   /** Whether the text is truncated. The stored record is complete. */
@@ -140,7 +140,7 @@ export interface Content {
    * The raw bytes in base64, if the text was decoded from them, as with Avro. Absent if the text is truncated, or if values may be masked.
    */
   readonly original?: string
-  /** The content has masked values, so the record cannot be resent as shown. */
+  /** Whether the content has masked values, in which case the record cannot be resent as shown. */
   readonly masked?: boolean
   /** Why the content is shown as hex although another format was expected, or is not shown at all. */
   readonly reason?: string
@@ -164,7 +164,7 @@ export interface SearchProgress {
   readonly bytes: number
   /** The fraction of the search range that has been read, from 0 to 1. */
   readonly share: number
-  /** Resumes after the last returned record, if the search is stopped now. */
+  /** The cursor that resumes after the last returned record if the search is stopped now. */
   readonly cursor?: string | null
   /** Live view only: the number of records that were skipped because there were too many. */
   readonly skipped?: number
@@ -180,7 +180,7 @@ export interface SearchEnd {
   readonly message?: string
   readonly read: number
   readonly found: number
-  /** Resumes after the last returned record. Null if nothing is left. */
+  /** The cursor that resumes after the last returned record, or null if nothing is left. */
   readonly cursor: string | null
 }
 
@@ -206,7 +206,7 @@ export interface GroupsBehind {
   readonly total: number
   /** The groups whose coordinator has responded, and whose lag can be evaluated. */
   readonly counted: number
-  /** How many of these are lagging. */
+  /** The number of counted groups that are lagging. */
   readonly behind: number
   /** The groups with the highest lag. */
   readonly furthest: readonly GroupSummary[]

@@ -1,6 +1,6 @@
 /**
- * Owns the connection to the cluster that the consumer and the producer of a NestJS server or client share. It opens with the
- * first of them, and closes with the last.
+ * Manages the cluster connection that the consumer and the producer of a NestJS server or client share. It opens when the first of them
+ * connects, and closes when the last disconnects.
  */
 import { systemClock } from '@ottla/base/time'
 import type { Client, ClientEvent } from '@ottla/client'
@@ -27,7 +27,7 @@ export interface ConnectionOptions {
   readonly log: Log
 }
 
-/** As long as a cluster may take to start, for example with `docker compose up`. */
+/** How long to wait for the brokers, in ms. It covers the startup of a cluster, for example with `docker compose up`. */
 const WAIT_FOR_BROKERS_MS = 30_000
 /** kafkajs's log levels. Messages above the application's `logLevel` are suppressed. */
 const LEVELS = { error: 1, warn: 2, info: 4 }
@@ -93,7 +93,7 @@ export class Connection {
   }
 
   #tell({ type, level, message }: ClientEvent): void {
-    // The deprecated alias of an event that is already logged.
+    // This event is skipped because it is a deprecated alias of an event that is already logged.
     if (type === 'send-repeated') return
     const { client, log } = this.#options
     if (LEVELS[level] > Number(client['logLevel'] ?? LEVELS.info)) return

@@ -65,9 +65,9 @@ export interface ConsumerSettings {
 
 /** The delay before rejoining after an error has ended the member. */
 const RESTART_MS = 1000
-/** How long to wait for a topic that is being created, in ms. The group finds one that comes later. */
+/** How long to wait for a topic that is being created, in ms. The group discovers a topic that is created later. */
 const TOPIC_TIMEOUT_MS = 2000
-/** How long `listen` waits for partitions, in ms. A server that gets none has to start as well. */
+/** How long `listen` waits for an assignment, in ms. A server must start even if it is assigned no partitions. */
 const READY_WAIT_MS_MAX = 5000
 
 export class KafkajsConsumer {
@@ -127,7 +127,7 @@ export class KafkajsConsumer {
     this.#running = this.#read(consumer, client, options)
     const timeout = new AbortController()
     const timer = client.ports.timers.after(READY_WAIT_MS_MAX, () => timeout.abort())
-    // The reader reports an error of the member.
+    // The error is ignored here, because the read loop reports member errors.
     await consumer.ready({ signal: timeout.signal }).catch(() => {})
     timer.cancel()
   }
@@ -159,7 +159,7 @@ export class KafkajsConsumer {
     )
   }
 
-  /** The next message of the partition is the one at this offset; −1 is the end, and −2 the beginning. */
+  /** Sets the offset of the partition's next message. −1 means the end, and −2 the beginning. */
   seek({ topic, partition, offset }: TopicOffset): void {
     const special = { '-1': 'end', '-2': 'beginning' } as const
     const to = special[offset as keyof typeof special] ?? Number(offset)
@@ -192,7 +192,7 @@ export class KafkajsConsumer {
   #onJoined(groupId: string): void {
     const assigned = partitionsByTopic(this.#consumer?.assignment ?? [])
     this.#events.emit(CONSUMER_EVENTS.GROUP_JOIN, { groupId, memberAssignment: Object.fromEntries(assigned) })
-    // NestJS would otherwise report indefinitely that the group is rebalancing.
+    // CONNECT is emitted because NestJS would otherwise report indefinitely that the group is rebalancing.
     this.#events.emit(CONSUMER_EVENTS.CONNECT)
   }
 
@@ -272,10 +272,13 @@ export async function createdTopic(
   }
 }
 
-/** NestJS's exception filter passes on a plain object, such as `{ status, message }`. A dead letter needs a name and a message. */
+/**
+ * Converts a thrown value to an Error. NestJS's exception filter passes on a plain object, such as `{ status, message }`, but a dead letter
+ * needs an error name and message.
+ */
 function asError(thrown: unknown): unknown {
   if (thrown instanceof Error || typeof thrown !== 'object') return thrown
-  // The stack of the handler is lost.
+  // The stack is empty because the handler's stack trace is not available.
   return Object.assign(new Error(), { name: 'RpcException', stack: '' }, thrown, { message: messageOf(thrown) })
 }
 

@@ -1,4 +1,4 @@
-/** Owns the listeners of a consumer or producer, under kafkajs's names of events. */
+/** Manages the event listeners of a consumer or producer, using kafkajs's event names. */
 
 export interface KafkajsEvent {
   readonly id: number
@@ -27,7 +27,7 @@ export class Events {
     this.#options = options
   }
 
-  /** Returns a function that removes the listener. Throws RangeError for an event that never happens here. */
+  /** Adds a listener, and returns a function that removes it. Throws RangeError for an event that this object never emits. */
   on(name: string, listener: Listener): () => void {
     if (!this.#names.includes(name))
       throw new RangeError(`There is no event "${name}": the events are ${this.#names.join(', ')}`)

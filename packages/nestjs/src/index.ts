@@ -1,12 +1,12 @@
 /**
- * The module `ottla/nestjs`: the transport of NestJS's microservices for Kafka, on Ottla's client in place of kafkajs.
+ * The module `ottla/nestjs`: the Kafka transport for NestJS microservices, built on Ottla's client instead of kafkajs.
  *
  *     import { OttlaServer } from 'ottla/nestjs'
  *
  *     app.connectMicroservice({ strategy: new OttlaServer({ client: { brokers }, consumer: { groupId: 'billing' } }) })
  *
- * Messages, patterns, replies and errors are those of NestJS's own transport, because its classes handle them. Only what they ask
- * of kafkajs is done here.
+ * Messages, patterns, replies and errors behave as in NestJS's own transport, because its classes still handle them. This module implements
+ * only the part of the kafkajs API that these classes use.
  */
 import { ClientKafka, type KafkaOptions as NestKafkaOptions, ServerKafka } from '@nestjs/microservices'
 import type { DeadLetterOptions, ForEachOptions, GroupConsumerOptions } from '@ottla/client/consumer'
@@ -41,7 +41,7 @@ export interface OttlaOptions {
   readonly deadLetters?: DeadLetterOptions['topic']
 }
 
-/** The options of NestJS's transport for Kafka, and those of Ottla's client. */
+/** The options of NestJS's Kafka transport, plus the options of Ottla's client. */
 export interface OttlaTransportOptions extends NestOptions {
   /** Additional options that NestJS's own transport does not have. */
   readonly ottla?: OttlaOptions
@@ -50,7 +50,7 @@ export interface OttlaTransportOptions extends NestOptions {
 /** The default number of attempts with a dead-letter topic. */
 const ATTEMPTS = 5
 
-/** The strategy of a microservice. It replaces `transport: Transport.KAFKA`. */
+/** The transport strategy for a microservice. It replaces `transport: Transport.KAFKA`. */
 export class OttlaServer extends ServerKafka {
   #connection: Connection | null = null
 
@@ -58,7 +58,7 @@ export class OttlaServer extends ServerKafka {
     super(options)
   }
 
-  /** Ottla's client, with the connections of this server. Throws if the server does not listen. */
+  /** Returns the `Kafka` instance that this server uses. Throws if the server is not listening. */
   override unwrap<T = Kafka>(): T {
     return unwrapped(this.#connection) as T
   }
@@ -82,7 +82,10 @@ export class OttlaServer extends ServerKafka {
 
 /** The client of a microservice: `customClass: OttlaClient` replaces `transport: Transport.KAFKA`. */
 export class OttlaClient extends ClientKafka {
-  /** Only for the compiler: with the type that it has in ClientKafka, that class itself does not fit `customClass`. */
+  /**
+   * This declaration exists only for the compiler: with the type that the field has in ClientKafka, the class is not assignable to
+   * `customClass`.
+   */
   declare protected _status$: never
   #connection: Connection | null = null
 
@@ -90,7 +93,7 @@ export class OttlaClient extends ClientKafka {
     super(options)
   }
 
-  /** Ottla's client, with the connections of this client. Throws if it is not connected. */
+  /** Returns the `Kafka` instance that this client uses. Throws if the client is not connected. */
   override unwrap<T = Kafka>(): T {
     return unwrapped(this.#connection) as T
   }
@@ -110,7 +113,7 @@ export class OttlaClient extends ClientKafka {
 
 type Given = Readonly<Record<string, unknown>>
 
-/** NestJS 12 awaits the client, NestJS 10 and 11 do not. */
+/** Returns the client itself, typed as a promise, because NestJS 12 awaits the result but NestJS 10 and 11 do not. */
 function notAwaited<T>(client: object): Promise<T> {
   return client as Promise<T>
 }

@@ -21,7 +21,7 @@ export interface ReceivedMessage {
   readonly timestamp: string
   readonly attributes: number
   readonly offset: string
-  /** Several values, if the record has several headers with this name. */
+  /** The headers by name. The value is an array if the record has several headers with that name. */
   readonly headers: Record<string, Buffer | null | (Buffer | null)[]>
 }
 
@@ -39,7 +39,7 @@ export function receivedMessage({ key, value, timestampMs, offset, headers }: Co
     timestamp: `${timestampMs}`,
     attributes: 0,
     offset: `${offset}`,
-    // Not by assignment: the sender may have named a header `__proto__`.
+    // Object.fromEntries is used instead of assignment, because the sender may have named a header `__proto__`.
     headers: Object.fromEntries(entries),
   }
 }

@@ -14,7 +14,7 @@ const EVENTS = { CONNECT: 'producer.connect', DISCONNECT: 'producer.disconnect' 
 
 interface Way {
   readonly acks?: number
-  /** The number of the codec in a batch. */
+  /** The numeric id of the compression codec, as in a batch header. */
   readonly compression?: number
 }
 
@@ -80,7 +80,7 @@ export class KafkajsProducer {
     return (await Promise.all(stored)).flat()
   }
 
-  /** For a message that goes to another topic. */
+  /** Sends a record in Ottla's own format, for forwarding a message to another topic. */
   async sendRecord(topic: string, record: ProducerRecord): Promise<void> {
     const producer = await this.#producer({})
     await producer.send(topic, record)

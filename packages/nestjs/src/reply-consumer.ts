@@ -13,7 +13,7 @@ import type { Events } from './events.ts'
 import { receivedMessage } from './messages.ts'
 
 const RESTART_MS = 1000
-/** How long to wait for a reply topic that is being created, in ms. Without it there are no replies. */
+/** How long to wait for a reply topic that is being created, in ms. Replies cannot be received until the topic exists. */
 const TOPIC_TIMEOUT_MS = 15_000
 
 export class ReplyConsumer {
@@ -55,7 +55,7 @@ export class ReplyConsumer {
     this.#running = this.#read({ reader, places, kafka, client }, eachMessage)
   }
 
-  /** Replies that are read need no commit. */
+  /** Does nothing, because replies are read without a group. */
   commitOffsets(): Promise<void> {
     return Promise.resolve()
   }
@@ -99,7 +99,7 @@ export class ReplyConsumer {
       } catch (error) {
         if (!signal.aborted) {
           this.#connection.log.error(error)
-          // NestJS then fails the requests that wait, as their replies may be lost.
+          // The STOP event makes NestJS fail the pending requests, whose replies may be lost.
           this.#events.emit(CONSUMER_EVENTS.STOP)
           await pause(RESTART_MS, { timers: client.ports.timers, signal })
         }
@@ -122,7 +122,9 @@ interface Reading {
   readonly client: Client
 }
 
-/** Spreads clients over the partitions. Throws if the topic is missing and the brokers do not create it. */
+/**
+ * Chooses a random partition, which spreads clients over the partitions. Throws if the topic is missing and the brokers do not create it.
+ */
 async function placeFor(client: Client, topic: string): Promise<Place> {
   const found = await createdTopic(client, topic, TOPIC_TIMEOUT_MS)
   if (found === null) throw new Error(`There is no topic "${topic}" for replies: create it`)

@@ -1,6 +1,6 @@
 /**
- * AsyncDisposableStack for Node 22, which has none. Later versions of Node use their own. In the built package, the code uses this file
- * instead of the global class (packages/ottla/build.ts). Remove it when Ottla no longer supports Node 22.
+ * A polyfill of AsyncDisposableStack for Node 22. Later versions of Node use the built-in class. In the built package, the code imports
+ * this file instead of using the global class (packages/ottla/build.ts). Remove it when Ottla no longer supports Node 22.
  */
 type Disposal = () => PromiseLike<void> | void
 
@@ -38,7 +38,7 @@ class Stack implements globalThis.AsyncDisposableStack {
     return moved
   }
 
-  /** Disposes in reverse order, one after the other. After an error it continues with the others. */
+  /** Disposes the resources sequentially, in reverse order. An error does not stop the disposal of the remaining resources. */
   async disposeAsync(): Promise<void> {
     const disposals = this.#disposals ?? []
     this.#disposals = null
@@ -58,7 +58,7 @@ class Stack implements globalThis.AsyncDisposableStack {
   }
 }
 
-/** Like SuppressedError, which Node 22 does not have either. */
+/** Builds an error like SuppressedError, which Node 22 also lacks. */
 function suppressing(suppressed: unknown, error: unknown): Error {
   const both = new Error('An error was suppressed during disposal')
   return Object.assign(both, { name: 'SuppressedError', error, suppressed })

@@ -1,8 +1,9 @@
 /**
- * Owns the code cache of `ottla start` in the installed package. Node's own cache has only the top level of a file, because Node stores it
- * before the file runs. This one is stored when the broker has started, and has all functions of a start. That saves a sixth of its time.
+ * The V8 code cache for `ottla start` in the installed package. Node's own cache contains only a file's top-level code, because Node writes
+ * it before the file runs. This cache is written after the broker has started, so it contains all functions that startup needs. That
+ * reduces the startup time by a sixth.
  *
- * A cache file has the name of its source file and the version of Node. Numbers are big-endian:
+ * A cache file is named after its source file and the Node version. Numbers are big-endian:
  *
  * | bytes | content               |
  * | ----- | --------------------- |
@@ -10,8 +11,9 @@
  * | 4     | CRC-32 of V8's data   |
  * | …     | V8's data             |
  *
- * Validity: both checksums are right. V8 checks its own version and flags, but of the source only the length, and its data not at all.
- * Crash rule: no file is synced. A torn or missing one is recreated.
+ * Validity: both checksums must match. V8 checks its own version and flags, but checks only the length of the source, and does not check
+ * its data.
+ * Crash rule: cache files are not fsynced. A torn or missing file is recreated.
  */
 import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import Module, { createRequire } from 'node:module'
@@ -19,11 +21,13 @@ import { basename, dirname, join } from 'node:path'
 import { Script } from 'node:vm'
 import { crc32 } from 'node:zlib'
 
-/** The broker has started by then. Much later, V8 would have flushed the functions that only startup needs. */
+/**
+ * The delay before the cache is written. The broker has started by then, and V8 has not yet flushed the functions that only startup needs.
+ */
 const STORE_AFTER_MS = 1000
 const HEADER_BYTES = 8
 
-/** Node calls this method for each CommonJS file. It is not documented, and all tools that transform modules replace it. */
+/** The method that Node calls to compile each CommonJS file. It is undocumented, but all tools that transform modules override it. */
 type Compile = (this: Module, source: string, path: string, ...more: unknown[]) => unknown
 
 interface Uncached {
@@ -32,13 +36,13 @@ interface Uncached {
   readonly sourceCrc: number
 }
 
-/** The files of `sourceDirectory` that are loaded within the next second get their code from `cacheDirectory`. */
+/** Uses the code cache in `cacheDirectory` for the files of `sourceDirectory` that are loaded within the next second. */
 export function useCodeCache(sourceDirectory: string, cacheDirectory: string): void {
   const prototype = Module.prototype as Module & { _compile: Compile }
   const ofNode = prototype._compile
   const uncached: Uncached[] = []
   prototype._compile = function (source, path, ...more) {
-    // A script cannot import ES modules.
+    // Files with a dynamic import are left to Node, because a vm.Script cannot import ES modules.
     if (dirname(path) !== sourceDirectory || source.includes('import(')) return ofNode.call(this, source, path, ...more)
     const cachePath = join(cacheDirectory, `${basename(path)}.${process.version}.${process.arch}`)
     const sourceCrc = crc32(source)
@@ -48,7 +52,7 @@ export function useCodeCache(sourceDirectory: string, cacheDirectory: string): v
     if (cachedData === null || script.cachedDataRejected === true) uncached.push({ script, cachePath, sourceCrc })
     return script.runInThisContext().call(this.exports, this.exports, createRequire(path), this, path, sourceDirectory)
   }
-  // One file in each turn of the event loop: the largest takes 10 ms.
+  // One file is written per event loop turn, because the largest takes 10 ms.
   const storeNext = (): void => {
     prototype._compile = ofNode
     const next = uncached.pop()
@@ -62,7 +66,7 @@ export function useCodeCache(sourceDirectory: string, cacheDirectory: string): v
   })
 }
 
-/** Null if there is no valid cache. */
+/** Returns the cached data, or null if there is no valid cache. */
 function readCache(path: string, sourceCrc: number): Buffer | null {
   try {
     const file = readFileSync(path)
@@ -73,7 +77,7 @@ function readCache(path: string, sourceCrc: number): Buffer | null {
   }
 }
 
-/** Does nothing where the directory cannot be written. */
+/** Writes the cache file. Does nothing if the directory is not writable. */
 function writeCache({ script, cachePath, sourceCrc }: Uncached): void {
   const temporary = `${cachePath}.${process.pid}`
   try {
@@ -93,6 +97,6 @@ function removeQuietly(path: string): void {
   try {
     rmSync(path, { force: true })
   } catch {
-    // The next start runs without the cache.
+    // The error is ignored: the next start simply runs without the cache.
   }
 }

@@ -1,4 +1,4 @@
-/** The APIs into which a test can inject faults: those that applications use. */
+/** The APIs into which a test can inject faults. These are the APIs that applications use. */
 
 export const API_KEYS: Readonly<Record<ApiName, number>> = {
   Produce: 0,
@@ -44,7 +44,7 @@ export const API_KEYS: Readonly<Record<ApiName, number>> = {
   StreamsGroupHeartbeat: 88,
 }
 
-/** An API of Kafka's protocol, by Kafka's name for it. */
+/** The name of an API in the Kafka protocol. */
 export type ApiName =
   | 'Produce'
   | 'Fetch'

@@ -1,6 +1,6 @@
 /**
- * The connection of a client, as the broker sees it: a proxy around the socket that applies the faults of a test. Responses keep the order
- * of the requests, so a delayed response also delays the later ones of its connection. HTTP passes through unchanged.
+ * A proxy around a client's socket on the broker side, which applies the faults that a test has injected. Responses keep the order of the
+ * requests, so a delayed response also delays later responses on its connection. HTTP passes through unchanged.
  */
 import type { Connection, ConnectionHandlers } from '@ottla/base/network'
 import { systemTimers, type Timer } from '@ottla/base/time'
@@ -11,13 +11,15 @@ import { FrameSplitter, SIZE_BYTES } from './frame-splitter.ts'
 
 /** The default of `socket.request.max.bytes`. */
 const REQUEST_BYTES_MAX = 104_857_600
-/** Read as the size of a frame, each of these exceeds a gigabyte. */
+/**
+ * Matches the start of an HTTP request. Read as a frame size, each of these prefixes exceeds a gigabyte, so it cannot be a Kafka request.
+ */
 const HTTP_START = /^(GET|HEAD|POST|PUT|DELE|OPTI|PATC)/
 
 export interface ClientConnectionOptions {
   readonly broker: number
   readonly faults: Faults
-  /** Encodes the response that fails a request. Both frames begin with their size. */
+  /** Encodes an error response for a request. Both the request and the response frame include the size prefix. */
   readonly errorResponse: (request: Buffer, error: ErrorName) => Promise<readonly Buffer[]>
   readonly onClose: () => void
 }
@@ -40,14 +42,14 @@ export class ClientConnection implements Connection, ConnectionIdentity {
   readonly #options: ClientConnectionOptions
   readonly #requests = new FrameSplitter(REQUEST_BYTES_MAX)
   readonly #responses = new FrameSplitter(Number.POSITIVE_INFINITY)
-  /** In the order of the requests. The broker bounds them: it pauses the connection. */
+  /** The pending exchanges, in request order. Their number is bounded because the broker pauses the connection. */
   readonly #exchanges: Exchange[] = []
-  /** Those of `#exchanges` to which the broker has yet to respond. */
+  /** The entries of `#exchanges` to which the broker has not responded yet. */
   readonly #atBroker: Exchange[] = []
   #isCut = false
-  /** Null until the client has sent something. */
+  /** Whether the connection carries HTTP. Null until the client has sent data. */
   #isHttp: boolean | null = null
-  /** What the client has sent since `hold`. Null while requests pass. */
+  /** The data that the client has sent since `hold`, or null while requests are being forwarded. */
   #held: Buffer[] | null = null
 
   constructor(socket: Connection, options: ClientConnectionOptions) {
@@ -107,12 +109,12 @@ export class ClientConnection implements Connection, ConnectionIdentity {
     this.destroy()
   }
 
-  /** Requests wait until `release`. */
+  /** Buffers incoming requests until `release` is called. */
   hold(): void {
     this.#held ??= []
   }
 
-  /** Forwards the requests that have waited, and ends the delays of responses. */
+  /** Forwards the buffered requests, and sends the delayed responses. */
   release(): void {
     for (const exchange of this.#exchanges.filter(({ effect }) => effect?.type === 'delay')) this.#endDelay(exchange)
     const held = this.#held ?? []
@@ -127,7 +129,7 @@ export class ClientConnection implements Connection, ConnectionIdentity {
     try {
       for (const request of this.#requests.push(bytes)) if (!this.#isCut) this.#forward(request)
     } catch (error) {
-      // A broker closes the connection after a malformed request, too.
+      // A malformed request closes the connection, as it would on a broker.
       if (!(error instanceof RangeError || error instanceof DecodeError)) throw error
       this.destroy()
     }
@@ -174,7 +176,7 @@ export class ClientConnection implements Connection, ConnectionIdentity {
   }
 }
 
-/** `body` is that of a Produce request. The broker rejects a version that it does not serve. */
+/** Returns whether a Produce request with this body gets a response. The broker rejects a version that it does not support. */
 function expectsResponse(body: Reader, version: number): boolean {
   const [first, last] = Produce.versions
   return version < first || version > last || Produce.request.at(version).read(body).acks !== 0

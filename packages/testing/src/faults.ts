@@ -1,4 +1,4 @@
-/** The faults that a test has injected, and which request gets which. client-connection.ts applies them. */
+/** Stores the faults that a test has injected, and matches them to requests. client-connection.ts applies them. */
 import { deferred, nearest } from '@ottla/base'
 import type { ErrorName } from '@ottla/protocol'
 import { API_KEYS, type ApiName } from './api-keys.ts'
@@ -13,7 +13,7 @@ export interface ConnectionFilter {
 
 /** Selects the requests that get a fault. */
 export interface FaultOptions extends ConnectionFilter {
-  /** How many requests get the fault. `Infinity`: all until `clear` or `reset`. Default: 1. */
+  /** The number of requests that the fault affects. With `Infinity`, it affects all requests until `clear` or `reset`. Default: 1. */
   readonly count?: number
 }
 
@@ -23,7 +23,7 @@ export interface Fault {
   readonly hits: number
   /** Resolves when `count` requests have arrived, or the fault is cleared. */
   readonly done: Promise<void>
-  /** Later requests do not get the fault. */
+  /** Removes the fault, so that later requests are not affected. */
   clear(): void
 }
 
@@ -34,7 +34,7 @@ export type Effect =
 
 export interface ConnectionIdentity {
   readonly broker: number
-  /** Null before the first request. */
+  /** The client id, or null before the first request. */
   readonly clientId: string | null
 }
 
@@ -48,7 +48,7 @@ interface ActiveFault {
 export class Faults {
   readonly #active = new Set<ActiveFault>()
 
-  /** Throws TypeError or RangeError. */
+  /** Injects a fault. Throws TypeError or RangeError for invalid arguments. */
   add(api: ApiName, effect: Effect, { count = 1, ...filter }: FaultOptions): Fault {
     if (!Object.hasOwn(API_KEYS, api)) {
       const meant = nearest(String(api), Object.keys(API_KEYS))

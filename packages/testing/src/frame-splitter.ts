@@ -6,7 +6,7 @@ export class FrameSplitter {
   readonly #frameBytesMax: number
   #chunks: Buffer[] = []
   #bytes = 0
-  /** The length of the next frame with its size field, or of that field while it is incomplete. */
+  /** The length of the next frame including its size field, or the length of the size field while that is incomplete. */
   #neededBytes = SIZE_BYTES
 
   constructor(frameBytesMax: number) {

@@ -1,4 +1,4 @@
-/** What a test does with groups, through Kafka's protocol: wait until they have caught up, and remove their members. */
+/** Group operations for tests, implemented with the Kafka protocol: waiting until groups have caught up, and removing their members. */
 
 import { type Client, Coordinator, listOffsets } from '@ottla/client'
 import {
@@ -26,8 +26,8 @@ interface Progress {
 }
 
 /**
- * One group may produce what another consumes, after the other was checked. So the groups have caught up only when two checks in a row
- * find no lag and the same end offsets.
+ * Waits until the groups have caught up. One group may produce records for another group that has already been checked, so two consecutive
+ * checks must find no lag and the same end offsets.
  */
 export async function caughtUp(
   client: Client,
@@ -59,14 +59,14 @@ async function progressOf(client: Client, group: GroupDescription): Promise<Prog
   const committed = await listGroupOffsets(client, groupId)
   const consumed = members.length > 0 ? members.flatMap(({ assignment }) => assignment) : committed
   if (consumed.length === 0) return blocked(`group "${groupId}" has no partitions`)
-  // A topic that was just created is not assigned yet.
+  // The subscribed topics are included, because a topic that was just created is not assigned yet.
   const names = new Set([...consumed.map(({ topic }) => topic), ...(await subscribedTopics(client, group))])
   const queries = (await describeTopics(client, [...names].toSorted())).flatMap(({ name: topic, partitions }) => {
     return partitions.map(({ partition, leader }) => ({ topic, partition, leader, at: 'end' }) as const)
   })
   const offline = queries.find(({ leader }) => leader < 0)
   if (offline !== undefined) return blocked(`"${offline.topic}-${offline.partition}" has no leader`)
-  // In this order, a last stable offset below the end means an open transaction.
+  // The end offsets are fetched first, so that a last stable offset below the end offset implies an open transaction.
   const ends = await listOffsets(client, queries, { isolation: 'read_uncommitted' })
   const stable = await listOffsets(client, queries, { isolation: 'read_committed' })
   const obstacles: string[] = []
@@ -90,7 +90,10 @@ async function progressOf(client: Client, group: GroupDescription): Promise<Prog
   return { obstacles, endOffsets: ends.map(({ offset }) => offset) }
 }
 
-/** Transaction markers, aborted and deleted records have offsets too, but a consumer need not commit past them. */
+/**
+ * Returns whether the range contains committed records. Transaction markers, aborted records and deleted records also occupy offsets, but a
+ * consumer need not commit past them.
+ */
 async function hasRecords(
   client: Client,
   { topic, partition, start, end }: { topic: string; partition: number; start: number; end: number },
@@ -104,7 +107,10 @@ async function hasRecords(
   return false
 }
 
-/** Rejects if the group has no members: a test that expects a rebalance would pass without one. */
+/**
+ * Removes all members of the group. Rejects if the group has no members, because a test that expects a rebalance would otherwise pass
+ * without one.
+ */
 export async function removeAllMembers(client: Client, groupId: string): Promise<void> {
   const { error, type, members } = (await describeGroups(client, [groupId]))[0]!
   if (error !== null) throw error
@@ -133,8 +139,8 @@ async function leaveShareGroup(coordinator: Coordinator, memberId: string): Prom
 }
 
 /**
- * Asks a coordinator for the topics that the members of a group subscribe to. The admin API has only their assignments.
- * Without those that match a pattern, and none for a streams group.
+ * Fetches the topics to which a group's members subscribe from the coordinator, because the admin API returns only their assignments.
+ * Excludes topics that are subscribed by pattern. Returns no topics for a streams group.
  */
 async function subscribedTopics(client: Client, { groupId, type }: GroupDescription): Promise<string[]> {
   if (type === 'streams') return []

@@ -1,5 +1,5 @@
 /**
- * The module `ottla/testing`: a cluster in the process of a test, which the test controls.
+ * The module `ottla/testing`: a cluster that runs in the test's process and that the test controls.
  *
  *     import { TestCluster } from 'ottla/testing'
  *

@@ -1,10 +1,10 @@
-/** Waits in real time until the cluster is in some state. */
+/** Polls in real time until the cluster reaches an expected state. */
 import { systemClock, systemTimers } from '@ottla/base/time'
 
 const INTERVAL_MS = 10
 const TIMEOUT_MS = 30_000
 
-/** Resolves when `obstacles` returns none. After the timeout it rejects with the last ones. */
+/** Resolves when `obstacles` returns an empty list. After the timeout, rejects with an error that lists the last obstacles. */
 export async function poll(
   obstacles: () => Promise<readonly string[]>,
   { goal, timeoutMs = TIMEOUT_MS }: { readonly goal: string; readonly timeoutMs?: number },

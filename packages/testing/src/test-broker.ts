@@ -1,6 +1,7 @@
 /**
- * One broker of a test cluster, with what outlasts a restart: its disk in memory and its TCP port. Clients reach it through
- * client-connection.ts. The other brokers and the cluster's own client use a second listener on a network in memory, which has no faults.
+ * One broker of a test cluster, together with the state that survives a restart: its in-memory disk and its TCP port. Clients reach it
+ * through client-connection.ts. The other brokers and the cluster's own client use a second listener on an in-memory network, which is not
+ * subject to faults.
  */
 import { MemoryDisk } from '@ottla/base/disk'
 import { type Connection, type Listening, type ListenOptions, type Network, NodeNetwork } from '@ottla/base/network'
@@ -30,7 +31,7 @@ export class TestBroker implements AsyncDisposable {
   readonly #parts: ClusterParts
   readonly #disk: MemoryDisk
   readonly #connections = new Set<ClientConnection>()
-  /** Stays open while the broker is stopped, so that no other process takes the port. */
+  /** The listening socket. It stays open while the broker is stopped, so that no other process takes the port. */
   #listening!: Listening
   /** Set while the broker listens for clients. */
   #accept: ListenOptions['accept'] | null = null
@@ -56,7 +57,7 @@ export class TestBroker implements AsyncDisposable {
     return `${HOST}:${this.#listening.port}`
   }
 
-  /** The address on the in-memory network. The OS never assigns a port as low as a broker id. */
+  /** The address on the in-memory network. It uses the broker id as the port, because the OS never assigns such a low port. */
   get internalAddress(): string {
     return `${HOST}:${this.id}`
   }
@@ -65,7 +66,7 @@ export class TestBroker implements AsyncDisposable {
     return this.#running !== null
   }
 
-  /** Idempotent, like `stop`. */
+  /** Starts the broker. Idempotent, like `stop`. */
   async start(): Promise<void> {
     this.#running ??= this.#stopped.then(() => this.#startBroker())
     await this.#running
@@ -82,7 +83,7 @@ export class TestBroker implements AsyncDisposable {
     for (const connection of this.#connections) if (matches(filter, connection)) connection.destroy()
   }
 
-  /** Requests of clients wait until the result is disposed. Delayed responses are sent then, too. */
+  /** Holds client requests until the result is disposed. Disposing it also sends the delayed responses. */
   holdClients(): Disposable {
     this.#isHolding = true
     for (const connection of this.#connections) connection.hold()
@@ -98,7 +99,7 @@ export class TestBroker implements AsyncDisposable {
     try {
       await this.stop()
     } finally {
-      // Last, as the port keeps the process alive while the broker waits for its timers.
+      // The port is closed last, because it keeps the process alive while the broker waits for its timers.
       await this.#listening.stop()
     }
   }

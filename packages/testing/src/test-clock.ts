@@ -1,19 +1,19 @@
-/** The clock and timers of the brokers of a test: real time, plus what the test has skipped. */
+/** The clock and timers for the brokers of a test cluster. The time is the real time plus the time that the test has skipped. */
 import { type Clock, nextTurn, sleepWith, systemClock, systemTimers, type Timer, type Timers } from '@ottla/base/time'
 
 /**
- * A timer with exactly this delay (24 days) is due at each `advance`, which awaits its callback. The brokers get it as the interval of
- * retention. With a short interval they would delete records with old timestamps in the middle of any test.
+ * A timer with exactly this delay (24 days) fires on each `advance`, which awaits its callback. The brokers use it as their retention check
+ * interval, because with a short interval they would delete records with old timestamps in the middle of any test.
  */
 export const AT_EACH_ADVANCE_MS = 2 ** 31 - 2
 
 /** Expired timers start work that takes a few turns of the event loop, such as a coordinator's write. */
 const SETTLING_TURNS = 20
 
-/** Longer than GRACE_MS, and shorter than STALL_MS, of the coordinators' deadlines.ts. */
+/** This value lies between GRACE_MS and STALL_MS in the coordinators' deadlines.ts. */
 const STEPPED_MS = 2_500
 const STEP_MS = 500
-/** In real time: more than two heartbeat intervals of a test cluster. */
+/** How long to wait for heartbeats, in real time. It exceeds two heartbeat intervals of a test cluster. */
 const HEARTBEATS_MS = 250
 
 interface PendingTimer {
@@ -75,12 +75,12 @@ export class TestClock implements Clock, Timers {
     )
   }
 
-  /** The wall clock shows the real time again. The monotonic clock never goes back. */
+  /** Resets the wall clock to the real time. The monotonic clock never goes back. */
   resetWall(): void {
     this.#wallSkippedMs = 0
   }
 
-  /** Each timer that is due then fires once, in the order of the due times. */
+  /** Moves the clock forward, and fires each timer that becomes due once, in deadline order. */
   async #jump(ms: number): Promise<void> {
     this.#wallSkippedMs += ms
     this.#monotonicSkippedMs += ms

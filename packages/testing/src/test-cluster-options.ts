@@ -19,7 +19,7 @@ const REPLICAS_MAX = 3
 const OWN_SETTINGS =
   /^((advertised\.)?listeners|listener\..*|.*inter\.broker.*|(node|broker)\.id|log\.dirs?|metadata\.store)$/
 
-/** Throws TypeError or ConfigError. */
+/** Returns the broker settings for these options. Throws TypeError or ConfigError. */
 export function settingsFor(options: TestClusterOptions): Readonly<Record<string, string>> {
   checkNames('TestCluster.start', options, ['brokers', 'topics', 'settings'])
   const { brokers = 1, settings = {} } = options
@@ -34,7 +34,7 @@ export function settingsFor(options: TestClusterOptions): Readonly<Record<string
     'offsets.topic.num.partitions': '3',
     'transaction.state.log.num.partitions': '3',
     'share.coordinator.state.topic.num.partitions': '3',
-    // As for other topics. With 2, transactions and share groups would stall when one of two brokers is stopped.
+    // The minimum ISR is 1, as for other topics. With 2, transactions and share groups would stall when one of two brokers is stopped.
     'transaction.state.log.min.isr': '1',
     'share.coordinator.state.topic.min.isr': '1',
     'group.initial.rebalance.delay.ms': '0',
@@ -48,7 +48,7 @@ export function settingsFor(options: TestClusterOptions): Readonly<Record<string
   }
 }
 
-/** Members learn of a new assignment with their next heartbeat. */
+/** Shortens the heartbeat interval, because members learn of a new assignment only with their next heartbeat. */
 function groupSettings(type: string): Record<string, string> {
   return {
     [`group.${type}.min.heartbeat.interval.ms`]: '100',
@@ -57,7 +57,7 @@ function groupSettings(type: string): Record<string, string> {
   }
 }
 
-/** Throws TypeError. A misspelled option would let a test pass without its fault. */
+/** Throws TypeError for an unknown option, because a misspelled option would let a test pass without injecting its fault. */
 export function checkNames(of: string, options: object, names: readonly string[]): void {
   if (typeof options !== 'object' || options === null) {
     throw new TypeError(`${of} takes an object with the options ${names.join(', ')}, not ${String(options)}`)

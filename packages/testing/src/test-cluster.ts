@@ -1,4 +1,6 @@
-/** The interface of `ottla/testing`. Owns the brokers of a test, and the client through which it reads and changes their state. */
+/**
+ * The public API of `ottla/testing`. It manages the brokers of a test, and the client through which the test reads and changes their state.
+ */
 import { MemoryNetwork } from '@ottla/base/network'
 import { systemTimers } from '@ottla/base/time'
 import { type Client, type Isolation, openClient } from '@ottla/client'
@@ -28,8 +30,9 @@ import { SCHEMAS_TOPIC, TestRegistry } from './test-registry.ts'
 const BACKOFF = { firstMs: 5, maxMs: 100 }
 
 /**
- * Brokers in the process of a test, without a disk, on free ports of 127.0.0.1. Any Kafka client can connect. The test injects faults,
- * restarts brokers and advances their clock. Groups rebalance without Kafka's delays. Each broker serves the schema registry.
+ * A cluster of in-memory brokers that run in the test's process, on free ports of 127.0.0.1. Any Kafka client can connect. The test can
+ * inject faults, restart brokers and advance their clock. Groups rebalance without Kafka's usual delays. Each broker serves the schema
+ * registry.
  */
 export class TestCluster implements AsyncDisposable {
   readonly #parts: ClusterParts
@@ -37,7 +40,10 @@ export class TestCluster implements AsyncDisposable {
   readonly #brokers: TestBroker[] = []
   readonly #stack = new AsyncDisposableStack()
 
-  /** Resolves when all brokers serve and the topics exist. Rejects with ConfigError, TypeError or ProtocolError. */
+  /**
+   * Starts the cluster. Resolves when all brokers accept requests and the topics exist. Rejects with ConfigError, TypeError or
+   * ProtocolError.
+   */
   static async start(options: TestClusterOptions = {}): Promise<TestCluster> {
     const cluster = new TestCluster(options)
     try {
@@ -94,9 +100,10 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * Resolves when the groups have committed all records of the topics that they subscribe to, including those that they produce for each
-   * other. It waits for open transactions in these topics, and until a share group has its start offsets. It sees commits only, and clients
-   * commit every 5 seconds by default. After `timeoutMs` (default: 30,000) it rejects with an error that names the lagging partitions.
+   * Resolves when the groups have committed all records of the topics that they subscribe to, including records that they produce for each
+   * other. Also waits for open transactions in these topics to end, and for a share group to have its start offsets. Only commits count as
+   * progress, and clients commit every 5 seconds by default. After `timeoutMs` (default: 30,000), rejects with an error that names the
+   * lagging partitions.
    */
   async caughtUp(groups: string | readonly string[], options: { readonly timeoutMs?: number } = {}): Promise<void> {
     checkNames('caughtUp', options, ['timeoutMs'])
@@ -104,8 +111,8 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * Responds to the next request of an API with an error, for each of its partitions or other items. The broker does not execute it.
-   * Produce requests with `acks=0` have no response, and get no faults.
+   * Fails the next request of an API with this error, for each of its partitions or other items. The broker does not execute the request.
+   * Produce requests with `acks=0` have no response, and are not affected by faults.
    */
   failRequests(api: ApiName, options: FaultOptions & { readonly error: ErrorName }): Fault {
     const { error, ...selection } = options
@@ -115,14 +122,14 @@ export class TestCluster implements AsyncDisposable {
     return this.#inject(api, { type: 'fail', error }, selection)
   }
 
-  /** The broker executes the next request of an API at once, and its response arrives `delayMs` of real time later. */
+  /** Delays the response to the next request of an API by `delayMs` of real time. The broker executes the request immediately. */
   delayResponses(api: ApiName, options: FaultOptions & { readonly delayMs: number }): Fault {
     const { delayMs, ...selection } = options
     checkDuration('delayMs', delayMs)
     return this.#inject(api, { type: 'delay', delayMs }, selection)
   }
 
-  /** The broker executes the next request of an API, and the connection closes in place of the response. */
+  /** Closes the connection instead of sending the response to the next request of an API. The broker still executes the request. */
   dropResponses(api: ApiName, options: FaultOptions = {}): Fault {
     return this.#inject(api, { type: 'drop' }, options)
   }
@@ -154,13 +161,13 @@ export class TestCluster implements AsyncDisposable {
   }
 
   /**
-   * Moves the clock of the brokers forward: sessions, transactions and record locks expire, delayed records become due, and retention is
-   * applied. The clocks of clients do not move. A member keeps its session if it sends a heartbeat during the call, which takes a quarter
-   * of a second. Members of classic groups send too few, and rejoin.
+   * Moves the brokers' clock forward: sessions, transactions and record locks expire, delayed records become due, and retention is applied.
+   * The clients' clocks do not move. A member keeps its session if it sends a heartbeat during the call, which takes a quarter of a second.
+   * Members of classic groups do not send heartbeats often enough for that, and rejoin.
    */
   async advanceClock(ms: number): Promise<void> {
     checkDuration('ms', ms)
-    // A marker with a timestamp after the jump would keep its segment from expiring.
+    // Pending transaction markers are written first, because a marker with a timestamp after the jump would keep its segment from expiring.
     if (this.#brokers.some(({ isRunning }) => isRunning)) await this.#withClient(markersWritten)
     await this.#parts.clock.advance(Math.ceil(ms))
   }
@@ -175,7 +182,7 @@ export class TestCluster implements AsyncDisposable {
     this.#parts.faults.clear()
     this.#parts.clock.resetWall()
     await Promise.all(this.#brokers.filter(({ isRunning }) => !isRunning).map(({ id }) => this.startBroker(id)))
-    // Otherwise a client would create a topic automatically, between its deletion and its creation.
+    // Client requests are held, because a client could otherwise auto-create a topic between its deletion and its recreation.
     await using held = new AsyncDisposableStack()
     for (const broker of this.#brokers) held.use(broker.holdClients())
     await this.#withClient(async (client) => {
@@ -212,7 +219,7 @@ export class TestCluster implements AsyncDisposable {
     return broker
   }
 
-  /** Each call has a new client, which has no stale metadata. Its connections are in memory, and cost little. */
+  /** Runs the function with a new client, so that no metadata is stale. That is cheap, because its connections are in memory. */
   async #withClient<Result>(use: (client: Client) => Promise<Result>): Promise<Result> {
     const running = this.#brokers.filter(({ isRunning }) => isRunning)
     if (running.length === 0) throw new Error('No broker of the test cluster is running')
@@ -248,7 +255,7 @@ async function createAll(client: Client, topics: readonly NewTopic[]): Promise<v
   if (topics.length > 0) throwFirst(await createTopics(client, topics))
 }
 
-/** A producer's commit returns before the markers are written. */
+/** Waits until all transaction markers are written. A producer's commit returns before that. */
 async function markersWritten(client: Client): Promise<void> {
   const ending = async (): Promise<string[]> => {
     const found = await listTransactions(client, { states: ['PrepareCommit', 'PrepareAbort'] })
@@ -269,7 +276,7 @@ async function readAll(client: Client, topic: string, isolation: Isolation): Pro
   return records.toSorted((a, b) => a.partition - b.partition)
 }
 
-/** A group with members cannot be deleted. It loses its offsets with the topics. */
+/** Deletes the topics and groups. A group with members cannot be deleted, but loses its offsets when the topics are deleted. */
 async function deleteAll(client: Client, retained: readonly string[]): Promise<void> {
   for (const { transactionalId } of await listTransactions(client, { states: ['Ongoing'] })) {
     // A new producer with the same id aborts the open transaction.

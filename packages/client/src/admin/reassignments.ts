@@ -79,7 +79,7 @@ async function askToReassign(
   try {
     return await askController(client, strict, options)
   } catch (error) {
-    // An UnsupportedVersionError is raised by the client before the request is sent, so nothing has been changed yet.
+    // The client raises UnsupportedVersionError before it sends the request, so it is safe to retry without the option.
     if (!(error instanceof UnsupportedVersionError)) throw error
     return await askController(client, call, options)
   }

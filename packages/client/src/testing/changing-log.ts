@@ -12,7 +12,7 @@ type FetchedRow = RequestOf<typeof Fetch>['topics'][number]['partitions'][number
 interface Batch {
   readonly baseOffset: number
   readonly nextOffset: number
-  /** Empty for a transaction marker. */
+  /** The record values. Empty for a transaction marker. */
   readonly values: readonly string[]
   readonly bytes: Buffer
 }
@@ -47,7 +47,7 @@ export class ChangingLog {
     this.#push([], buildEndTransactionBatch({ ...producer, commit: true, timestampMs: 1, baseOffset, leaderEpoch }))
   }
 
-  /** Another leader is elected, which lacks the last batches. */
+  /** Elects a new leader that lacks the last `lostBatches` batches. */
   elect(options: { lostBatches: number }): void {
     const epoch = this.leaderEpoch + 1
     const keptMin = this.#batches.filter(({ baseOffset }) => baseOffset < this.startOffset).length
@@ -82,7 +82,7 @@ export class ChangingLog {
     return this.#epochs.findLast(({ startOffset }) => startOffset < offset)?.epoch ?? -1
   }
 
-  /** Returns where a reader resumes that has read up to this offset. */
+  /** Returns the offset at which a reader resumes after it has read up to this offset. */
   continuesAt(read: { offset: number; leaderEpoch: number }): number {
     const end = read.leaderEpoch < 0 ? this.endOffset : this.#endOf(read.leaderEpoch).endOffset
     return Math.max(this.startOffset, Math.min(read.offset, end))
@@ -112,7 +112,7 @@ export class ChangingLog {
     this.#batches.push({ baseOffset, nextOffset, values, bytes: Buffer.from(bytes) })
   }
 
-  /** The newest epoch up to this one, and where its records end. */
+  /** Returns the latest epoch that is not newer than this one, and its end offset. */
   #endOf(epoch: number): { epoch: number; endOffset: number } {
     const next = this.#epochs.find((row) => row.epoch > epoch)
     const found = this.#epochs.findLast((row) => row.epoch <= epoch)

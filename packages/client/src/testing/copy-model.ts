@@ -20,7 +20,7 @@ import { serveTransactions } from './transaction-fixture.ts'
 export type Processing = 'transactions' | 'regular commits'
 
 const SOURCE = 'source'
-/** The group and the partition, as the coordinator's offsets name them. */
+/** The key of the group and partition in the coordinator's offset map. */
 const KEY = 'g 0'
 const STEPS = 40
 /** The timeout for anything that must finish. It exceeds all timeouts of the application. */
@@ -43,11 +43,11 @@ export class CopyModel {
   readonly #fixture: GroupFixture
   readonly #served: ReturnType<typeof serveTransactions>
   readonly #log = new ChangingLog()
-  /** What the application has processed without a transaction, and what other members have. */
+  /** The values that the application has processed outside a transaction, and the values that other members have processed. */
   readonly #remembered: string[] = []
   #memberEpoch = 1
   #isCalm = false
-  /** From when the application gets records until it has processed them, also between two attempts. */
+  /** True from when the application receives records until it has processed them, including between two attempts. */
   #isHandling = false
   #program: Program | null = null
 
@@ -56,7 +56,7 @@ export class CopyModel {
     const fixture = random.below(2) === 0 ? await classicFixture() : await nextFixture()
     const served = serveTransactions(fixture, random.below(2) === 0 ? 1 : 2)
     const model = new CopyModel({ processing, random, fixture, served })
-    // A connection learns the broker's APIs when it opens.
+    // A connection discovers the broker's API versions when it opens.
     fixture.broker.hangUp()
     await fixture.time.run(1000)
     return model
@@ -95,7 +95,7 @@ export class CopyModel {
     }
     this.#isCalm = true
     await this.#checkAllProcessed()
-    // What was committed shows when the application begins there.
+    // A restart reveals wrong commits, because the application resumes at the committed offset.
     await this.#restart()
     this.#log.append(1)
     await this.#checkAllProcessed()
@@ -138,8 +138,8 @@ export class CopyModel {
   }
 
   /**
-   * A transaction names the topic of its offsets, not the topic's id. So the coordinator could store an offset of the old topic for the new
-   * one, and transactions have to end before.
+   * Recreates the topic. Open transactions must end first, because they identify the topic by name rather than by id, so the coordinator
+   * could store an offset of the old topic for the new one.
    */
   async #createAgain(): Promise<void> {
     if (this.#processing === 'transactions') await this.#until(() => this.#missing.length === 0 && !this.#isHandling)
@@ -150,13 +150,13 @@ export class CopyModel {
     this.#append()
   }
 
-  /** Another member has the partition for a while. */
+  /** Moves the partition to another member for a while. */
   async #rebalance(): Promise<void> {
     this.#assign([])
     const { consumer } = this.#program!
     const { id } = this.#served
     await this.#until(() => consumer.assignment.length === 0 && id.state !== 'Ongoing')
-    assert.deepEqual(consumer.assignment, [], 'partitions that the member does not release')
+    assert.deepEqual(consumer.assignment, [], 'the member must release its partitions')
     const committed = { offset: id.offsets.get(KEY) ?? 0, leaderEpoch: id.leaderEpochs.get(KEY) ?? -1 }
     const from = this.#log.continuesAt(committed)
     const to = from + this.#random.below(this.#log.endOffset - from + 1)
@@ -204,7 +204,7 @@ export class CopyModel {
       hasEnded = true
     })
     await this.#until(() => hasEnded)
-    assert.ok(hasEnded, 'the program ends')
+    assert.ok(hasEnded, 'the application must terminate')
   }
 
   /** The application's loop. It continues after an error, like an application that must process everything. */
@@ -240,7 +240,7 @@ export class CopyModel {
 
   async #copy({ producer, consumer }: Program, values: readonly string[]): Promise<void> {
     await producer.transaction(async (transaction) => {
-      // The transaction reports what could not be sent.
+      // A failed send can be ignored here, because the transaction reports it.
       for (const value of values) transaction.send('t', { partition: 1, value }).catch(() => {})
       this.#mayFail()
       await transaction.sendOffsets(consumer)

@@ -1,7 +1,7 @@
 /**
- * A scripted broker for tests, on an in-memory network. The test gives a function for each API, which returns a
- * response, null for no response, or 'hang-up'. The broker decodes and encodes with the protocol package, and records
- * the requests. FakeLog behaves like a partition, as far as a producer can tell.
+ * A scripted broker for tests, on an in-memory network. The test provides a handler for each API, which returns a response, null for no
+ * response, or 'hang-up' to close the connection. The broker uses the protocol package for decoding and encoding, and records the requests.
+ * FakeLog behaves like a partition from a producer's point of view.
  */
 
 import { seededRandom } from '@ottla/base'
@@ -45,7 +45,7 @@ export const TOPIC_ID = 'abcdefghijklmnopqrstuA'
 
 export class FakeBroker {
   readonly asked: Asked[] = []
-  /** Finalized levels by feature name, as connections learn them when they open. */
+  /** The finalized feature levels by name. A connection reads them when it opens. */
   readonly features = new Map<string, number>()
   readonly #handlers = new Map<number, Handler>()
   readonly #connections = new Set<Connection>()
@@ -78,7 +78,7 @@ export class FakeBroker {
     return this.asked.filter(({ name }) => name === api.name).length
   }
 
-  /** From now on the broker takes requests and does not respond, like a process that hangs. */
+  /** Makes the broker accept requests without responding, like a hung process. */
   standStill(): void {
     this.#stands = true
     this.#connections.clear()
@@ -155,9 +155,9 @@ export function metadataAnswer(options: { names: readonly string[]; partitions: 
   return { brokers: [{ nodeId: 1, host: 'broker', port: 9092 }], controllerId: 1, clusterId: 'c', topics }
 }
 
-/** Runs everything that needs no time to pass, or `forMs` of fake time. Throws if the promise is not settled then. */
+/** Runs all pending work, advancing the fake time by `forMs`. Throws if the promise has not settled by then. */
 export async function settled<T>(time: FakeTime, promise: Promise<T>, forMs = 0): Promise<T> {
-  // The caller gets the error below, after the time has passed.
+  // This prevents an unhandled rejection. The caller receives the error below, after the time has passed.
   promise.catch(() => undefined)
   await time.run(forMs)
   return await time.until(promise, { withinMs: 0 })
@@ -189,11 +189,11 @@ export class FakeLog {
     const baseOffset = this.values.length
     for (const record of readRecords(batch)) this.values.push(String(record.value))
     if (this.values.length !== baseOffset + batchRecordCount(batch, 0))
-      throw new Error('A batch contains as many records as it declares')
+      throw new Error('The record count of a batch does not match its header')
     return { error: 'NONE', baseOffset }
   }
 
-  /** The broker loses the last records, and what it knew of their producer. */
+  /** Simulates the loss of the last records and of their producer state. */
   forget(records: number): void {
     this.values.length -= records
     this.#known.pop()

@@ -36,7 +36,7 @@ export class FakeRegistry {
   readonly #schemas: Kept[] = []
   readonly #subjects = new Map<string, Kept[]>()
 
-  /** The schema's id. The same schema keeps its id in all subjects. */
+  /** Registers a schema and returns its id. The same schema has the same id in all subjects. */
   register(subject: string, { schema, schemaType, references }: FakeSchema): number {
     const text = JSON.stringify([schemaType, schema, references])
     const guid = uuidText(createHash('md5').update(text).digest())
@@ -56,7 +56,7 @@ export class FakeRegistry {
     return { status, body: JSON.stringify(answer) }
   }
 
-  /** `path` has no query. */
+  /** Returns the response to a request. `path` must not include the query string. */
   async answer(method: string, path: string, body?: string): Promise<FakeAnswer> {
     const question = `${method} ${path}`
     this.asked.push(question)

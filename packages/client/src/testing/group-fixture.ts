@@ -1,6 +1,6 @@
 /**
- * For tests of group consumers: a broker that leads three partitions with six records each, and coordinates the group
- * as the test says. It records the requests, and the callbacks of the application, in order.
+ * A fixture for tests of group consumers: a broker that leads three partitions with six records each, and a group coordinator that the test
+ * scripts. It records the requests and the application's callbacks in order.
  */
 import assert from 'node:assert/strict'
 import { type ErrorName, errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
@@ -22,7 +22,7 @@ import type { GroupConsumerOptions } from '../consumer/group-consumer-options.ts
 import { fakeCluster, settled, TOPIC_ID } from './fake-broker.ts'
 
 const PARTITIONS = 3
-/** In each partition: two batches of three records. */
+/** The end offset of each partition, which holds two batches of three records. */
 export const END = 6
 
 function log(fetchOffset: number): Buffer {
@@ -41,7 +41,7 @@ export const places = (...partitions: number[]): GroupPartition[] =>
 
 type Cluster = Awaited<ReturnType<typeof fakeCluster>>
 
-/** Six records in each partition, and where they begin and end. */
+/** Serves six records in each partition, and the partitions' start and end offsets. */
 function serveRecords({ broker, time }: Cluster): void {
   broker.on(Fetch, async ({ topics, maxWaitMs }) => {
     const responses = topics.map(({ topicId, partitions }) => ({
@@ -70,7 +70,7 @@ function serveRecords({ broker, time }: Cluster): void {
   }))
 }
 
-/** This broker is the group's coordinator, and stores these offsets. */
+/** Makes the broker the group coordinator, with these committed offsets. */
 function serveCommitted({ broker }: Cluster, committed: ReadonlyMap<number, number>): void {
   broker.on(FindCoordinator, ({ coordinatorKeys }) => ({
     coordinators: coordinatorKeys.map((key) => ({ key, nodeId: 1, host: 'broker', port: 9092, errorCode: 0 })),
@@ -145,7 +145,7 @@ export async function fixture() {
     await time.run(1000)
     return consumer
   }
-  /** What has happened since the last call. */
+  /** Returns the events since the last call. */
   const happened = (): string[] => events.splice(0)
   return { ...cluster, client, script, join, events, happened, committed }
 }

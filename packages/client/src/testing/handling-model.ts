@@ -23,7 +23,7 @@ const PROCESSING_TIMEOUT_MS = 4000
 const PATIENCE_MS = 120_000
 
 const KEYS_MAX = 4
-/** The key of each record. Some have none. */
+/** Returns the key of the record at this offset. Every fourth record has no key. */
 const keyOf = (offset: number): string | null => (offset % 4 === 0 ? null : `key ${offset % 3}`)
 
 /** The period from a partition's assignment until it is revoked or lost. */
@@ -31,11 +31,11 @@ interface Stay {
   readonly partition: number
   /** The record that must come next; null before the first one. */
   next: number | null
-  /** If records are handled by key: those that are processed, although one before them is not. */
+  /** With concurrency by key: the offsets that are processed although an earlier record is not. */
   readonly ahead: Set<number>
-  /** How many handlers work on it. */
+  /** The number of handlers that are running for the partition. */
   handlers: number
-  /** How often the application has chosen another offset. */
+  /** The number of seeks by the application. */
   seeks: number
 }
 
@@ -47,9 +47,9 @@ export class HandlingModel {
   readonly #random: Random
   readonly #fixture: Fixture
   readonly #isClassic: boolean
-  /** Handlers run for several keys of a partition at the same time. */
+  /** Whether handlers run concurrently for different keys of a partition. */
   readonly #isByKey: boolean
-  /** By partition: how many records there are, and which ones are processed. */
+  /** The end offset and the processed offsets of each partition. */
   readonly #ends = PARTITIONS.map(() => 0)
   readonly #processed = PARTITIONS.map(() => new Set<number>())
   readonly #stays = new Map<number, Stay>()
@@ -130,7 +130,7 @@ export class HandlingModel {
       onRevoked: (some) => {
         this.#note(`revoked ${some.map(({ partition }) => partition)}`)
         for (const { partition } of some)
-          this.#expect((this.#stays.get(partition)?.handlers ?? 0) === 0, `${partition} was revoked from its handler`)
+          this.#expect((this.#stays.get(partition)?.handlers ?? 0) === 0, `partition ${partition} was revoked while its handler was running`)
         gone(some)
       },
       onLost: (some) => {
@@ -197,14 +197,14 @@ export class HandlingModel {
     const stay = this.#stays.get(partition)
     const name = `${partition}:${first}-${last}`
     this.#note(`got ${name}`)
-    if (stay === undefined) return this.#expect(false, `${name} came from a partition that the member does not have`)
-    this.#expect(stay.handlers === 0, `${name} came while the partition had a handler`)
+    if (stay === undefined) return this.#expect(false, `${name} was delivered from an unassigned partition`)
+    this.#expect(stay.handlers === 0, `${name} was delivered while a handler of its partition was running`)
     this.#expect(
       !consumer.paused.some((place) => place.partition === partition),
-      `${name} came from a paused partition`,
+      `${name} was delivered from a paused partition`,
     )
     const due = stay.next ?? this.#fixture.committed.get(partition) ?? 0
-    this.#expect(first === due, `${name} came in place of ${due}`)
+    this.#expect(first === due, `${name} was delivered instead of offset ${due}`)
     stay.next = first
     const { seeks } = stay
     await this.#work(stay, name)
@@ -223,23 +223,26 @@ export class HandlingModel {
     }
   }
 
-  /** Earlier records with the same key must be processed. Others may be handled at the same time. */
+  /**
+   * Handles a record, and checks that all earlier records with the same key are processed. Records with other keys may be handled
+   * concurrently.
+   */
   async #handleByKey(consumer: GroupConsumer, { partition, offset, key }: ConsumerRecord): Promise<void> {
     const stay = this.#stays.get(partition)
     const name = `${partition}:${offset}`
     this.#note(`got ${name}`)
-    if (stay === undefined) return this.#expect(false, `${name} came from a partition that the member does not have`)
-    this.#expect(key?.toString() === (keyOf(offset) ?? undefined), `${name} has another key`)
-    this.#expect(stay.handlers < KEYS_MAX, `${name} came while as many records were handled as may be`)
+    if (stay === undefined) return this.#expect(false, `${name} was delivered from an unassigned partition`)
+    this.#expect(key?.toString() === (keyOf(offset) ?? undefined), `${name} has an unexpected key`)
+    this.#expect(stay.handlers < KEYS_MAX, `${name} was delivered beyond the concurrency limit`)
     this.#expect(
       !consumer.paused.some((place) => place.partition === partition),
-      `${name} came from a paused partition`,
+      `${name} was delivered from a paused partition`,
     )
     stay.next ??= this.#fixture.committed.get(partition) ?? 0
     this.#expect(offset >= stay.next && !stay.ahead.has(offset), `${name} came again`)
     for (let before = stay.next; before < offset; before++) {
       const isFree = key === null || keyOf(before) !== keyOf(offset) || stay.ahead.has(before)
-      this.#expect(isFree, `${name} came before ${before} was processed, which has its key`)
+      this.#expect(isFree, `${name} was delivered before offset ${before}, which has the same key, was processed`)
     }
     const { seeks } = stay
     await this.#work(stay, name)
@@ -280,7 +283,7 @@ export class HandlingModel {
     )) {
       this.#note(`commit ${partition}:${committedOffset}`)
       for (let offset = 0; offset < committedOffset; offset++)
-        this.#expect(this.#processed[partition]!.has(offset), `${partition}:${offset} is committed, and not processed`)
+        this.#expect(this.#processed[partition]!.has(offset), `${partition}:${offset} was committed before it was processed`)
     }
     return this.#strikes(10) ? 'COORDINATOR_LOAD_IN_PROGRESS' : 'NONE'
   }
@@ -305,7 +308,7 @@ export class HandlingModel {
     await consumer.seek(offset, places(partition))
   }
 
-  /** Another member has some of the partitions for a while, and processes records there. */
+  /** Moves some partitions for a while to another member, which processes records in them. */
   async #rebalance(consumer: GroupConsumer): Promise<void> {
     const kept = PARTITIONS.filter(() => this.#random.below(2) === 0)
     const gone = PARTITIONS.filter((partition) => !kept.includes(partition))
@@ -390,7 +393,9 @@ export class HandlingModel {
     return !this.#isCalm && this.#random.below(oneIn) === 0
   }
 
-  /** In large steps, as the application has much to do in each millisecond. */
+  /**
+   * Advances the fake time until the condition holds. The steps are large because the application does a lot of work in each millisecond.
+   */
   async #until(isSo: () => boolean): Promise<void> {
     for (let waitedMs = 0; !isSo(); waitedMs += 100) {
       assert.ok(waitedMs < PATIENCE_MS, `Still waiting for ${isSo}`)

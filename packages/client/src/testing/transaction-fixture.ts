@@ -30,7 +30,7 @@ type Row = { readonly value: string; fate: 'open' | 'committed' | 'aborted' }
 
 const EPOCH_MAX = 32_766
 
-/** What the coordinator stores of the transactional id. */
+/** The coordinator's state for one transactional id. */
 export class FakeTransactionalId {
   producerId = -1
   epoch = -1
@@ -87,13 +87,13 @@ export class FakeTransactionalId {
     return 'NONE'
   }
 
-  /** What the coordinator does after transactionTimeoutMs. */
+  /** Simulates the expiry of transactionTimeoutMs on the coordinator. */
   timeOut(): void {
     this.#bump()
     this.#finish('aborted')
   }
 
-  /** What the coordinator does after transactional.id.expiration.ms. */
+  /** Simulates the expiry of transactional.id.expiration.ms on the coordinator. */
   forget(): void {
     this.#isForgotten = true
     this.producerId += 1000
@@ -127,13 +127,13 @@ export class FakeTransactionalId {
     this.leaderEpochs.set(key, leaderEpoch)
   }
 
-  /** What the coordinator does when the topic is deleted. */
+  /** Deletes the offsets, as the coordinator does when the topic is deleted. */
   deleteOffsets(): void {
     this.offsets.clear()
     this.#pendingOffsets.clear()
   }
 
-  /** What a consumer with read_committed sees. */
+  /** The values that a read_committed consumer sees. */
   get committed(): string[] {
     return this.log.flat().flatMap(({ value, fate }) => (fate === 'committed' ? [value] : []))
   }
@@ -270,7 +270,7 @@ export async function transactionFixture(version: 1 | 2, options: ProducerOption
   const served = serveTransactions(cluster, version)
   const client = await cluster.open()
   const newProducer = () => new Producer(client, { transactionalId: 'orders-1', ...options })
-  /** The requests since the last call, with their versions, without those that look something up. */
+  /** Returns the requests since the last call with their versions, excluding lookup requests. */
   const asked = (): string[] =>
     cluster.broker.asked
       .splice(0)

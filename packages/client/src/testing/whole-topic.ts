@@ -1,4 +1,4 @@
-/** For tests: all that a topic has now, partition by partition. */
+/** A test helper that reads all current records of a topic, partition by partition. */
 import { describeTopics } from '../admin/topics.ts'
 import type { Client } from '../client.ts'
 import { AssignedConsumer, type AssignedConsumerOptions } from '../consumer/assigned-consumer.ts'

@@ -13,10 +13,10 @@ interface Found {
 
 const DISK_SHARE_LOW = 0.15
 const DISK_SHARE_EMPTY = 0.05
-/** With more affected topics, one message summarizes them all. */
+/** The maximum number of affected topics that are reported individually. Beyond it, one message summarizes them all. */
 const TOPICS_NAMED_MAX = 5
 
-/** The most severe first. */
+/** Returns the problems of the cluster, the most severe first. */
 export function problemsOf(state: Found): Problem[] {
   const found = [
     ...missingBrokers(state),
@@ -134,7 +134,7 @@ function* behind({ topics }: Found): Generator<Problem> {
   }
 }
 
-/** One problem for each task, however many brokers and subjects it fails for. */
+/** Yields one problem per failing task, regardless of the number of brokers and subjects for which it fails. */
 function* failingTasks({ failures = [] }: Found): Generator<Problem> {
   for (const [task, all] of Map.groupBy(failures, (failure) => failure.task)) {
     const { nodeId, subject, message } = all[0]!

@@ -18,9 +18,9 @@ export interface ClusterState {
   readonly controllerId: number | null
   readonly brokers: readonly BrokerSummary[]
   readonly topics: readonly TopicDescription[]
-  /** Empty if the caller is not authorized to see them. */
+  /** The log directories. Empty if the caller is not authorized to describe them. */
   readonly directories: readonly LogDirectory[]
-  /** The most severe first. */
+  /** The problems, the most severe first. */
   readonly problems: readonly Problem[]
 }
 
@@ -49,7 +49,7 @@ export async function readCluster({ client, memory }: Access): Promise<ClusterSt
   }
 }
 
-/** Sorted by name, including internal topics. */
+/** Returns all topics, including internal topics, sorted by name. */
 export async function allTopics({ client, memory }: Access): Promise<TopicDescription[]> {
   return await memory.shared('topics', () => soon((bound) => listTopics(client, bound)))
 }

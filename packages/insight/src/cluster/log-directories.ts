@@ -3,11 +3,11 @@
 import { type Client, isRetriable } from '@ottla/client'
 import { describeLogDirs, type LogDirectory } from '@ottla/client/admin'
 
-/** Short, because the user must learn quickly that a broker is unhealthy. */
+/** The timeout is short because the user must learn quickly that a broker is unhealthy. */
 export const ANSWER_MS_MAX = 2_000
 
 export interface FoundDirectories {
-  /** Empty if the caller is not authorized to see them. */
+  /** The log directories. Empty if the caller is not authorized to describe them. */
   readonly directories: readonly LogDirectory[]
   /** The brokers that did not respond. */
   readonly silent: readonly number[]

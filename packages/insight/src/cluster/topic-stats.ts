@@ -17,7 +17,7 @@ export interface PartitionFigures {
 
 const SETTINGS = ['retention.ms', 'cleanup.policy']
 
-/** By partition. Omits partitions without a leader, and those whose leader does not respond in time. */
+/** Returns the statistics of each partition. Omits partitions without a leader, and partitions whose leader does not respond in time. */
 export async function partitionFigures(
   client: Client,
   topic: TopicDescription,
@@ -25,7 +25,7 @@ export async function partitionFigures(
   return (await figuresOf(client, [topic])).get(topic.name) ?? new Map()
 }
 
-/** Omits topics that do not exist, or that the caller is not authorized to describe. */
+/** Returns the statistics of each topic. Omits topics that do not exist, or that the caller is not authorized to describe. */
 export async function topicFigures({ client, memory }: Access, names: readonly string[]): Promise<TopicFigures[]> {
   const topics = (await describeTopics(client, names)).filter(({ error }) => error === null)
   const figures = await figuresOf(client, topics)
@@ -44,7 +44,7 @@ export async function topicFigures({ client, memory }: Access, names: readonly s
         name,
         bytes: partitions.some(({ bytes }) => bytes === null) ? null : sum(partitions.map(({ bytes }) => bytes!)),
         records: sum(partitions.map(({ start, end }) => end - start)),
-        // A transaction marker takes an offset, but is not a record.
+        // The count is inexact for compacted and transactional topics. A transaction marker occupies an offset, but is not a record.
         exact: cleanupPolicy?.includes('compact') !== true && own.every(({ timestampMs }) => timestampMs !== null),
         newestMs: own.reduce<number | null>((newest, { timestampMs }) => later(newest, timestampMs), null),
         recordsIn: memory.growth.of(`records of ${name}`, sum(partitions.map(({ end }) => end)), partitions.length),
@@ -92,7 +92,7 @@ interface LedPartition {
   readonly leader: number
 }
 
-/** Queries each leader separately, so that one that has just failed does not block the statistics of the others. */
+/** Queries each leader separately, so that a leader that has just failed does not block the statistics of other partitions. */
 async function offsetsOf(
   client: Client,
   led: readonly LedPartition[],

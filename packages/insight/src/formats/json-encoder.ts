@@ -4,7 +4,7 @@ import { SchemaRegistryError } from '@ottla/client/errors'
 import type { SchemaRegistry } from '@ottla/client/registry'
 import { isBase64, isValidBase64 } from '../record-json.ts'
 
-/** Rejects if the text is not JSON, or does not match the schema. It removes a stale schema id from the headers. */
+/** Encodes a JSON text, and removes any stale schema id from the headers. Rejects if the text is not JSON, or does not match the schema. */
 export type JsonEncoder = (json: string, part: Parameters<AsyncFormat<unknown>['encode']>[1]) => Promise<Buffer>
 
 const { rawJSON } = JSON as unknown as { rawJSON: (text: string) => unknown }
@@ -22,7 +22,7 @@ export function jsonEncoder(
     try {
       return Buffer.from(await format.encode(value, part))
     } catch (error) {
-      // The plain value comes first, because a record or a map may have a field named base64.
+      // The value is first tried without base64 decoding, because a record or a map may have a field named base64.
       if (type === 'JSON' || error instanceof SchemaRegistryError || !json.includes('"base64"')) throw error
       return Buffer.from(await format.encode(withBytes(value), part))
     }
@@ -42,7 +42,7 @@ function parseNumbers(json: string, numberOf: (value: number, source: string) =>
   )
 }
 
-/** Each number is serialized as it was written. */
+/** Parses JSON so that each number is later serialized exactly as it was written. */
 function parseVerbatim(json: string): unknown {
   return parseNumbers(json, (value, source) => (String(value) === source ? value : rawJSON(source)))
 }

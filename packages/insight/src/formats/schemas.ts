@@ -1,6 +1,6 @@
 /**
- * Caches the decoders of schemas by id. A schema is immutable, so it is fetched once. A slow or unavailable registry briefly delays one
- * page load. For a while after that no page waits for it; schemas that arrive late are used on the next load.
+ * Caches schema decoders by id. A schema is immutable, so it is fetched only once. A slow or unavailable registry briefly delays one page
+ * load. For a while after that, no page waits for the registry, and schemas that arrive late are used on the next load.
  */
 import { deferred, getOrInsert } from '@ottla/base'
 import { type Clock, systemClock, systemTimers, type Timer, type Timers } from '@ottla/base/time'
@@ -45,7 +45,10 @@ const jsonMaker: ValueMaker<string> = {
 
 export interface SchemaDecoder {
   readonly as: Content['as']
-  /** Returns JSON; throws if the bytes do not match the schema. `head` is what follows the schema id, if the id is in a header. */
+  /**
+   * Decodes the bytes to JSON, and throws if they do not match the schema. If the schema id is in a header, `head` is the rest of that
+   * header.
+   */
   readonly read: (bytes: Buffer, head?: Buffer) => string
 }
 
@@ -59,15 +62,18 @@ interface Entry {
   readonly untilMs: number
 }
 
-/** The registry timeout. It elapses in steps, so that a pause of this process counts as one step and is not blamed on the registry. */
+/**
+ * The registry timeout. It is counted in steps, so that a pause of this process counts as only one step and is not attributed to the
+ * registry.
+ */
 const WAIT_MS_MAX = 1_000
 const WAIT_STEPS = 10
 /** After a failure, no request waits for the registry for this long. */
 const PAUSE_MS = 10_000
 const SCHEMAS_MAX = 2_000
 /**
- * Numbers and other bytes that begin with a zero look like schema-encoded data, nearly each with a different id. After this many unknown
- * ids within PAUSE_MS, lookups pause: a search would otherwise query the registry for each record.
+ * Numbers and other binary data that begin with a zero byte look like schema-encoded data, nearly always with different ids. Lookups pause
+ * after this many unknown ids within PAUSE_MS, because a search would otherwise query the registry for each record.
  */
 const UNKNOWN_MAX = 100
 
@@ -175,7 +181,7 @@ export class Schemas {
     return await schemaOf(registry, await registry.ask({ path: `/schemas/${path}` }))
   }
 
-  /** Null if the failure concerns the registry rather than this schema. */
+  /** Returns the reason why this schema is unusable, or null if the failure concerns the whole registry. */
   #failure(path: string, error: Error): Unreadable | null {
     if (error instanceof NoRegistryError) {
       this.#countUnknown()
@@ -209,7 +215,7 @@ function withoutRegistry(path: string): Unreadable {
   return unreadable('no-registry', `This may be encoded with registry schema ${schemaName(path)}: ${advice}`)
 }
 
-/** `17`, or the GUID. */
+/** Returns the schema's id, such as `17`, or its GUID. */
 export function schemaName(path: string): string {
   return path.slice(path.indexOf('/') + 1)
 }
@@ -229,7 +235,10 @@ export async function decoderOf({ type, text, references }: RegisteredSchema): P
   }
 }
 
-/** The bytes may be something else, such as a number that begins like a schema id. */
+/**
+ * Returns the bytes as JSON text. They are validated, because they may be other data, such as a number, that merely begins like a schema
+ * id.
+ */
 function jsonOf(bytes: Buffer): string {
   const text = bytes.toString()
   JSON.parse(text)

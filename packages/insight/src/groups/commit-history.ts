@@ -20,7 +20,7 @@ export interface Commit {
   readonly offset: number
 }
 
-/** By `PARTITION TOPIC`; the oldest commit first. */
+/** The commits of a group, oldest first, keyed by `PARTITION TOPIC`. */
 export type GroupCommits = ReadonlyMap<string, readonly Commit[]>
 
 const OFFSETS_TOPIC = '__consumer_offsets'
@@ -28,7 +28,7 @@ export const HISTORY_MS = 60 * 60_000
 /** A verdict considers this many recent commits. Older ones are downsampled to one per minute. */
 export const RECENT_COMMITS = 10
 const THINNED_MS = 60_000
-/** Bounds the first read of a partition of the internal topic. */
+/** The maximum number of commits in the first read of a partition of the internal topic. */
 const COMMITS_READ_MAX = 1_000_000
 const GROUPS_MAX = 20_000
 
@@ -51,7 +51,7 @@ export class CommitHistory {
     try {
       await reading
     } catch (error) {
-      // The user may describe the topic, but not read it.
+      // The user may be authorized to describe the topic but not to read it.
       if (isDenied(error)) return null
       throw error
     }
@@ -75,7 +75,7 @@ export class CommitHistory {
     await using consumer = await AssignedConsumer.open(client, { assignments, onOutOfRange: 'beginning' })
     for await (const batch of withReadTimeout(consumer)) {
       for (const { key, value, timestampMs } of batch.records()) this.#take(key, value, timestampMs)
-      // If the read fails, the next one resumes here.
+      // The position is saved after each batch, so that the next read resumes here if this read fails.
       this.#next.set(batch.partition, batch.nextOffset)
     }
     for (const { partition, until } of assignments) this.#next.set(partition, until)
@@ -94,7 +94,7 @@ export class CommitHistory {
   }
 }
 
-/** Drops expired commits, and a commit that is close to its predecessor as soon as it is no longer recent. */
+/** Drops expired commits, and downsamples older commits by dropping any that are close to their predecessor. */
 export function thinned(commits: Commit[]): Commit[] {
   const newestMs = commits.at(-1)!.atMs
   while (commits[0]!.atMs < newestMs - HISTORY_MS) commits.shift()

@@ -1,4 +1,4 @@
-/** The groups as the pages show them: state, members, lag and verdict. */
+/** Describes groups for the console's pages: their state, members, lag and health verdict. */
 
 import type { Client } from '@ottla/client'
 import { describeGroups, describeShareRecords, type GroupDescription, listGroups } from '@ottla/client/admin'
@@ -22,7 +22,7 @@ async function listed({ client, memory }: GroupAccess): Promise<GroupSummary[]> 
   if (groups.length > FIGURES_MAX) return groups
   const names = groups.map(({ name }) => name)
   const found = new Map((await figures({ client, memory }, names)).map((group) => [group.name, group]))
-  // A group whose coordinator does not respond still exists.
+  // A group whose coordinator does not respond is still listed, without statistics.
   return groups.map((group) => found.get(group.name) ?? group)
 }
 
@@ -35,7 +35,10 @@ export async function withoutFigures(client: Client, options: { signal?: AbortSi
   })
 }
 
-/** Omits groups that do not exist, and groups whose coordinator does not respond, so that they do not block the others. */
+/**
+ * Returns the statistics of the groups. Omits groups that do not exist, and groups whose coordinator does not respond, so that they do not
+ * block the others.
+ */
 export async function figures(access: GroupAccess, names: readonly string[]): Promise<GroupSummary[]> {
   const described = await inParallel(names, async (name) => {
     const answer = describeGroups(access.client, [name], { timeoutMs: GROUP_MS_MAX })
@@ -49,7 +52,10 @@ export async function figures(access: GroupAccess, names: readonly string[]): Pr
   })
 }
 
-/** False if the group was not queried yet, its coordinator did not respond, or this user is not authorized to read its commits. */
+/**
+ * Whether the group's health could be evaluated. False if the group was not queried yet, its coordinator did not respond, or this user is
+ * not authorized to read its commits.
+ */
 export function isJudged({ members, lag, verdict }: GroupSummary): boolean {
   return members !== null && (verdict !== null || !lag)
 }
@@ -87,7 +93,7 @@ export async function describe(access: GroupAccess, name: string): Promise<Group
   }
 }
 
-/** By partition and topic. */
+/** Returns the in-flight records of a share group, keyed by partition and topic. */
 async function recordsInFlight({ client }: GroupAccess, name: string): Promise<ReadonlyMap<string, RecordsInFlight>> {
   const records = await describeShareRecords(client, name, { timeoutMs: GROUP_MS_MAX })
   return new Map(records.map(({ topic, partition, ...counts }) => [`${partition} ${topic}`, counts]))
@@ -116,7 +122,7 @@ function summaryOf(
   }
 }
 
-/** Covers all partitions that have a leader. Null if the value is unknown for one of them. */
+/** Returns the rate at which the total lag of all partitions with a leader decreases, or null if it is unknown for any of them. */
 function shrinkingOf(lags: readonly PartitionLag[]): number | null {
   return lags
     .filter(({ lag }) => lag !== null)

@@ -11,7 +11,7 @@ import { type PartitionProgress, verdictOf } from './verdict.ts'
 const MINUTE_MS = 60_000
 const TREND_MS = 5 * MINUTE_MS
 const TREND_MS_MIN = 30_000
-/** Long enough for a coordinator or leader failover. */
+/** The timeout for a group's requests, which is long enough for a coordinator or leader failover. */
 export const GROUP_MS_MAX = 5_000
 
 /** The number of group partitions that are evaluated at once. */
@@ -51,7 +51,10 @@ export interface AskedGroup {
   readonly commits: boolean
 }
 
-/** By group. A group whose offsets cannot be read has the error instead, so that callers do not mistake it for a group without lag. */
+/**
+ * Returns the lags by group. For a group whose offsets cannot be read, returns the error instead, so that callers do not mistake it for a
+ * group without lag.
+ */
 export async function groupLags(
   access: GroupAccess,
   groups: readonly AskedGroup[],
@@ -75,7 +78,7 @@ export async function groupLags(
   )
 }
 
-/** Batches the rows of small groups. Processing all groups at once would block other requests. */
+/** Splits the groups into chunks, combining the rows of small groups. Processing all groups at once would block other requests. */
 function* partsOf(groups: readonly (readonly CommittedRow[])[]): Generator<readonly CommittedRow[]> {
   let part: CommittedRow[] = []
   for (const rows of groups) {
@@ -130,7 +133,7 @@ async function judged({ client, memory }: GroupAccess, rows: readonly CommittedR
   const judgements = new Map(
     waiting.map((row, i) => {
       const time = timeOf.get(row) ?? null
-      // Only transaction markers follow, no records.
+      // Only transaction markers follow the committed offset, so the group has read all records.
       if (time === 'none') return [row, HAS_READ_ALL]
       const progress = {
         nowMs,
@@ -140,7 +143,8 @@ async function judged({ client, memory }: GroupAccess, rows: readonly CommittedR
         groupCommitMs: lastCommits.get(row.group) ?? null,
         hasMembers: row.hasMembers,
       }
-      // For a share group it is only known whether it has members, and whether a record has just arrived.
+      // The verdict of a share group can be based only on whether it has members, and on whether its oldest pending record has just
+      // arrived.
       const isShareKnown = !row.hasMembers || verdictOf(progress) === 'fine'
       return [row, judgementOf(progress, row.commits ? history !== null : isShareKnown)]
     }),
@@ -163,7 +167,7 @@ type Judgement = Pick<PartitionLag, 'waitingMs' | 'verdict'>
 
 const HAS_READ_ALL: Judgement = { waitingMs: 0, verdict: 'fine' }
 
-/** Without the commit history, the verdict rests on the offsets alone. */
+/** Returns the verdict of a partition. If the commit history is unknown, the verdict is based on the offsets alone. */
 function judgementOf(progress: PartitionProgress, isHistoryKnown: boolean): Judgement {
   const isAhead = progress.lag < 0
   return {
@@ -183,14 +187,14 @@ interface Trended {
   readonly nowMs: number
 }
 
-/** Considers all partitions of a lagging group, because the others wait while one is consumed. */
+/** Computes the lag trend over all partitions of a lagging group, because a consumer may work on one partition while the others wait. */
 async function trends(
   { client, memory }: GroupAccess,
   { rows, history, nowMs }: Trended,
 ): Promise<ReadonlyMap<CommittedRow, number>> {
   const behind = new Set(rows.flatMap(({ group, lag }) => ((lag ?? 0) > 0 ? [group] : [])))
   const firsts = new Map([...behind].map((group) => [group, firstCommitMs(history?.get(group) ?? new Map())]))
-  // Rounded to the minute, so that consecutive polls look up the end offsets of that time only once.
+  // The time is rounded to the minute, so that consecutive polls can reuse the end offsets of that time.
   const sinceMs = Math.floor((nowMs - TREND_MS) / MINUTE_MS) * MINUTE_MS
   const known = rows.flatMap((row) => {
     const partitions = behind.has(row.group) && row.lag !== null ? history?.get(row.group) : undefined
@@ -211,12 +215,12 @@ async function trends(
   )
 }
 
-/** Infinite if the group has committed nothing. */
+/** Returns the time of the group's first commit, or Infinity if it has committed nothing. */
 function firstCommitMs(partitions: GroupCommits): number {
   return partitions.values().reduce((first, commits) => Math.min(first, commits[0]!.atMs), Number.POSITIVE_INFINITY)
 }
 
-/** Null if the group has committed nothing. */
+/** Returns the time of the group's last commit, or null if it has committed nothing. */
 function lastCommitMs(partitions: GroupCommits): number | null {
   const times = [...partitions.values()].map((commits) => commits.at(-1)?.atMs ?? 0)
   return times.length === 0 ? null : Math.max(...times)

@@ -1,4 +1,4 @@
-/** Finds the groups that have committed offsets for a topic. It queries every group, so it is used for only one page. */
+/** Finds the groups that have committed offsets for a topic. This is expensive because it queries every group, so only one page uses it. */
 
 import type { Client } from '@ottla/client'
 import { listGroupOffsets, listGroups } from '@ottla/client/admin'

@@ -38,7 +38,7 @@ interface Past {
   readonly partitions: number
 }
 
-/** Rounded, so that consecutive polls look up the end offsets of these times only once. */
+/** Returns the sample times. They are rounded, so that consecutive polls can reuse the end offsets of these times. */
 export function pastTimes({ nowMs, minutes, partitions }: Past): number[] {
   const step = STEPS.find((one) => (partitions * minutes) / one <= PAST_LAGS_MAX) ?? STEPS.at(-1)!
   const stepMs = step * MINUTE_MS

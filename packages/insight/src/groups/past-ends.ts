@@ -1,6 +1,6 @@
 /**
- * Caches the end offsets that partitions had at past times: the offset of the first later record. These never change, so each is looked up
- * once.
+ * Caches the end offsets that partitions had at past times. The end offset at a time is the offset of the first later record. These values
+ * never change, so each is looked up only once.
  */
 import { type Client, listOffsets } from '@ottla/client'
 import { dropOldest } from '../drop-oldest.ts'
@@ -27,7 +27,7 @@ export class PastEnds {
       return { topic, partition, at: { timestampMs: atMs } }
     })
     const answers = await listOffsets(client, queries)
-    // If no record has arrived since, the end offset was the current one.
+    // If no record has arrived since that time, the past end offset equals the current end offset.
     const found = new Map(
       [...unknown].map(([key, { endOffset }], i) => [key, answers[i]!.offset < 0 ? endOffset : answers[i]!.offset]),
     )

@@ -25,7 +25,7 @@ export type RecordTime = number | 'none' | null
 
 export class RecordTimes {
   readonly #times = new Map<string, number>()
-  /** There is no record before this offset. */
+  /** The offset up to which a range is known to contain no records. */
   readonly #empty = new Map<string, number>()
   readonly #readable: ReadableTopics
 
@@ -34,12 +34,12 @@ export class RecordTimes {
   }
 
   /**
-   * The results are in the order of `places`. Transaction markers and aborted records take offsets but are skipped: a group that has
-   * committed the offset after its last record has consumed everything, whichever of these follow.
+   * Returns the timestamp of the next record at each position, in the order of `places`. Transaction markers and aborted records are
+   * skipped although they occupy offsets, so a group that has committed the offset after the last real record has consumed everything.
    */
   async timesOf(client: Client, places: readonly Place[]): Promise<RecordTime[]> {
     const unknown = new Map(places.filter((place) => this.#known(place) === null).map((place) => [keyOf(place), place]))
-    // A partition is read from one offset at a time, and groups may be at different offsets.
+    // Several rounds may be needed, because groups may be at different offsets and each round reads a partition from only one offset.
     while (unknown.size > 0) {
       const round = new Map<string, Place>()
       for (const [key, place] of unknown) {
@@ -77,8 +77,8 @@ export class RecordTimes {
   }
 
   /**
-   * Finds the first record of each range that has one. Usually it is at the first offset; after markers and compacted records it is further
-   * on. A partition is not read beyond that record, because a group may lag by millions of records.
+   * Finds the first record of each range that has one. It is usually at the first offset, but may come later after transaction markers or
+   * compaction. A partition is not read beyond that record, because a group may lag by millions of records.
    */
   async #read(client: Client, parts: readonly Part[], isolation: Isolation): Promise<void> {
     let all = parts

@@ -1,8 +1,8 @@
 /**
- * Classifies a group's progress in one partition, from its recent commits. Pure.
+ * Classifies a group's progress in one partition from its recent commits. This module has no side effects.
  *
- * The rules are Burrow's, with these changes: the current lag is used, not the lag at the last commit. The first records after an idle
- * period raise no alarm. A lagging group is never `fine`, even while its lag decreases.
+ * The rules are those of Burrow, with three changes. The current lag is used rather than the lag at the last commit. The first records
+ * after an idle period raise no alarm. A lagging group is never `fine`, even while its lag decreases.
  */
 import type { Verdict } from '../views.ts'
 import { RECENT_COMMITS } from './commit-history.ts'
@@ -11,13 +11,13 @@ export interface PartitionProgress {
   readonly nowMs: number
   /** The number of records after the committed offset. Negative if the committed offset is beyond the end of the partition. */
   readonly lag: number
-  /** The age of the oldest of these records; null if unknown. */
+  /** The age of the oldest unconsumed record, or null if unknown. */
   readonly waitingMs: number | null
   /** The recent commits, oldest first, each with the lag at that time. */
   readonly commits: readonly PastCommit[]
   /** The group's last commit in any partition. */
   readonly groupCommitMs?: number | null
-  /** Without members, only commits show that a consumer with manual partition assignment is active. */
+  /** Whether the group has members. If not, only its commits show that a consumer with manual partition assignment is active. */
   readonly hasMembers?: boolean
 }
 
@@ -28,11 +28,14 @@ interface PastCommit {
 }
 
 const QUIET_MS = 60_000
-/** Without members, a commit that is overdue by this factor is no longer expected. */
+/** A group without members is considered stopped once its next commit is overdue by this factor. */
 const LATE_SHARE = 2
 const LATE_MS_MIN = 10_000
 
-/** `not-reached`: the group is consuming other partitions. A consumer with a large backlog processes them one at a time. */
+/**
+ * Returns the verdict for one partition. `not-reached` means that the group is busy with other partitions, because a consumer with a large
+ * backlog processes one partition at a time.
+ */
 export function verdictOf(progress: PartitionProgress): Verdict | 'not-reached' {
   const { nowMs, lag, waitingMs, groupCommitMs = null, hasMembers = true } = progress
   const commits = sinceLastMove(progress.commits)
@@ -53,7 +56,10 @@ export function verdictOf(progress: PartitionProgress): Verdict | 'not-reached' 
   return lag > first.lag ? 'behind' : 'catching-up'
 }
 
-/** An offset that moved backwards was reset manually. Earlier commits say nothing about the lag since then. */
+/**
+ * Returns the commits since the last offset reset, which shows as an offset that moved backwards. Earlier commits are irrelevant to the
+ * current lag.
+ */
 function sinceLastMove(commits: readonly PastCommit[]): readonly PastCommit[] {
   const at = commits.findLastIndex((commit, i) => i > 0 && commit.offset < commits[i - 1]!.offset)
   return at < 0 ? commits : commits.slice(at)
@@ -74,15 +80,15 @@ function isReadWithoutMembers(commits: readonly PastCommit[], nowMs: number): bo
 const WORST: readonly Verdict[] = ['ahead', 'stopped', 'stuck', 'behind', 'catching-up', 'fine']
 
 /**
- * Returns the verdict of a group from those of its partitions. Partitions that it has not reached are judged by whether its total lag
- * decreases.
+ * Derives the verdict of a group from the verdicts of its partitions. Partitions that the group has not reached are judged by whether its
+ * total lag is decreasing.
  */
 export function groupVerdict(verdicts: readonly (Verdict | 'not-reached')[], shrinking: number | null): Verdict | null {
   const left = shrinking !== null && shrinking > 0 ? 'catching-up' : 'behind'
   return worstOf(verdicts.map((verdict) => (verdict === 'not-reached' ? left : verdict)))
 }
 
-/** Null if there is none. */
+/** Returns the worst verdict, or null if the list is empty. */
 export function worstOf(verdicts: readonly Verdict[]): Verdict | null {
   return WORST.find((verdict) => verdicts.includes(verdict)) ?? null
 }

@@ -30,14 +30,14 @@ export interface LiveOptions {
   readonly signal: AbortSignal
 }
 
-/** An error after the first line is reported in the last line. */
+/** Yields the lines of a live view. An error that occurs after the first line is reported in the last line. */
 export async function* liveLines(client: Client, options: LiveOptions): AsyncGenerator<RecordLine, void, void> {
   const { topic, partitions, signal } = options
   const assignments = partitions.map((partition) => ({ topic, partition, from: 'end' as const }))
   const settings = { assignments, onOutOfRange: 'end', fetchWaitMs: FETCH_WAIT_MS } as const
   await using consumer = await AssignedConsumer.open(client, settings, { signal })
   const counts = { read: 0, found: 0, bytes: 0, skipped: 0 }
-  // The page learns immediately that the view is running.
+  // An initial progress line lets the page show immediately that the view is running.
   yield { type: 'progress', share: 0, ...counts }
   try {
     yield* arriving(consumer, { ...options, counts, share: new EventLoopShare(client.ports) })

@@ -1,13 +1,12 @@
 /**
- * Masks the values of fields that the operator has configured, before any other processing, so that they appear in no response and match no
- * search. The rest of the text is unchanged.
+ * Masks the values of the fields that the operator has configured. Masking precedes all other processing, so these values appear in no
+ * response and match no search. The rest of the text is unchanged.
  *
- * Content without fields, such as plain text, is treated as one field named `key`, `value`, or after its header. If the fields cannot be
- * identified, everything is masked: in bytes without a schema, and in text that contains a masked name and more. There are too many
- * name-value syntaxes to recognize them all.
+ * Content without fields, such as plain text, is treated as a single field that is named `key`, `value`, or after its header. If the fields
+ * cannot be identified, the whole content is masked. That applies to binary data without a schema, and to text that contains a masked name
+ * along with other content, because there are too many name-value syntaxes to recognize them all.
  *
- * JSON may contain the name of a field as a sibling of its value: `{"name":"password","value":"x"}`. All siblings of the name are then
- * masked.
+ * JSON may contain a field's name as a sibling of its value: `{"name":"password","value":"x"}`. All siblings of the name are then masked.
  */
 import { getOrInsert, matchesWildcards } from '@ottla/base'
 
@@ -18,7 +17,10 @@ export interface MaskRules {
   readonly shown: readonly string[]
 }
 
-/** In a properties file a `#` after a value is part of it. As part of a name it would leave the last field unmasked. */
+/**
+ * Reads a list of field names from a setting. In a properties file, a trailing `#` comment is part of the value, and would leave the last
+ * field unmasked if it became part of that field's name.
+ */
 export function fieldsIn(settings: { text(name: string): string | null }, name: string): string[] {
   const text = (settings.text(name) ?? '').replace(/(?<=[^,\s])\s+#.*$/s, '')
   return text.trim() === '' ? [] : text.split(',').map((field) => field.trim())
@@ -32,7 +34,7 @@ const TOKEN = /\s*(?:("[^"\\]*(?:\\.[^"\\]*)*")|([{}[\],:])|([^\s{}[\],:"]+))/y
 /** A JSON string without escapes. */
 const PLAIN_TEXT = /^\s*"([^"\\\p{Cc}]*)"$/u
 const SIGNS = '{}[],:'
-/** Replaces a masked value. */
+/** The tokens that cannot begin a value. */
 const NO_VALUE = [']', '}', ',', ':']
 /** The token limit for a text, including embedded JSON. A longer text is masked entirely, because scanning it blocks other requests. */
 const TOKENS_MAX = 200_000
@@ -43,15 +45,15 @@ const PAIR = /[\w"']\s*[:=]/
 
 /** A name in a text, without the surrounding punctuation, as in `$name`, `--name` and `<name>`. */
 const WORD = /[\p{L}\p{M}\p{N}_](?:[\p{L}\p{M}\p{N}_-]*[\p{L}\p{M}\p{N}_])?/gu
-/** The punctuation around a standalone name. */
+/** The maximum number of punctuation characters around a standalone name. */
 const SIGNS_MAX = 10
 /** Percent-encoded characters in a URL or form, and escaped line breaks in text that was serialized as code. */
 const ESCAPED = /%[2-7][0-9a-f]|\\[nrt]/gi
 /** A field name that appears in JSON as a value. */
 const NAME = /^[^\s"]{1,200}$/
-/** As in command-line arguments: `["--password","x"]`. */
+/** Matches the punctuation around a name, as in the command-line arguments `["--password","x"]`. */
 const AROUND_NAME = /^[^\p{L}\p{M}\p{N}_]+|[^\p{L}\p{M}\p{N}_]+$/gu
-/** The maximum length of such a name, even if each of its characters is escaped. */
+/** The maximum token length of a field name that appears as a value, even if each of its characters is escaped. */
 const TOKEN_LENGTH_MAX = 1_202
 
 type Path = readonly string[]
@@ -59,7 +61,7 @@ type Pattern = (path: Path) => boolean
 
 /** The position of a value. The rules are evaluated once for all values with the same path. */
 class Place {
-  /** The last names of the value's path, as many as the longest rule has; initially the name of the root. */
+  /** The last segments of the value's path, as many as the longest rule has. For the root, this is the root's name. */
   readonly path: Path
   readonly isRoot: boolean
   /** Whether an enclosing field is shown with all its contents. */
@@ -76,7 +78,7 @@ class Place {
     this.isShown = isShown
   }
 
-  /** `name` is that of a field, or null for an array element, which has the path of the array. */
+  /** Returns the position of a child. `name` is the field name, or null for an array element, which has the same path as its array. */
   within(name: string | null, { isShown, namesMax }: { isShown: boolean; namesMax: number }): Place {
     const make = (path: Path): Place => new Place(path, { isRoot: false, isShown })
     if (name === null) {
@@ -87,13 +89,19 @@ class Place {
   }
 }
 
-/** Which values in an object or array are the name of a masked field, or an array of such names, such as a table header. */
+/**
+ * Marks the values of an object or array that are the name of a masked field (`one`), or an array with such names, like a table header
+ * (`some`).
+ */
 type Named = Map<number, 'one' | 'some'>
 
 export class Masks {
   readonly #hidden: readonly Pattern[]
   readonly #shown: readonly Pattern[]
-  /** The last words of masked paths, because non-JSON text may not show which object a field belongs to. */
+  /**
+   * The last segment of each masked path. Only this segment is matched in non-JSON text, which may not show the object that a field belongs
+   * to.
+   */
   readonly #hiddenWords: readonly HiddenWord[]
   /** The number of names in the longest rule. */
   readonly #namesMax: number
@@ -113,7 +121,7 @@ export class Masks {
     return rules === undefined || rules.hidden.length + rules.shown.length === 0 ? null : new Masks(rules)
   }
 
-  /** `text` is null for binary data, and `name` is the field name to use if the content has no fields. */
+  /** Applies the masks. `text` is null for binary data, and `name` is the field name to use if the content has no fields. */
   applied(text: string | null, name: string): { readonly text: string; readonly masked: boolean } {
     const hidden = { text: MASK_TEXT, masked: true }
     if (text === null) return hidden
@@ -134,12 +142,14 @@ export class Masks {
     return { text: shown, masked: shown !== text }
   }
 
-  /** Whether a key or header name identifies its value as a masked field. A key that has fields itself never does. */
+  /**
+   * Whether a record key or header name identifies its value as a masked field. This is never the case for a key that itself has fields.
+   */
   names(label: string): boolean {
     return !LIKE_JSON.test(label) && this.#hiddenWordIn(label) !== null
   }
 
-  /** Applications embed JSON in strings, and after other text, as in a log line. */
+  /** Masks non-JSON text, including any JSON in it, because applications embed JSON in strings and after other text, as in a log line. */
   #inText(text: string, name: string): string {
     if (LIKE_JSON.test(text)) return this.json(text, name) ?? MASK_TEXT
     const at = text.indexOf('{')
@@ -151,7 +161,7 @@ export class Masks {
     return json === null || this.#hiddenWordIn(text.slice(0, at)) !== null ? MASK_TEXT : `${text.slice(0, at)}${json}`
   }
 
-  /** Null if there is none. */
+  /** Returns a masked name that occurs in the text, or null if there is none. */
   #hiddenWordIn(written: string): string | null {
     const lower = written.toLowerCase()
     // Few texts contain a fragment of a rule, and only those are tokenized.
@@ -163,7 +173,7 @@ export class Masks {
     )
   }
 
-  /** Returns null if the text is not JSON. */
+  /** Masks a JSON text. Returns null if the text is not JSON. */
   json(text: string, name = ''): string | null {
     try {
       const tokens = new Tokens(text, this.#budget)
@@ -217,7 +227,7 @@ export class Masks {
     const before = tokens.shown
     const inside = this.#inside(tokens, place, { isShown, isObject: plain === '{' })
     if (inside === null) return null
-    // Names can be as sensitive as values. They are shown only if something below them is shown.
+    // Field names can be as sensitive as values, so they are shown only if a value below them is shown.
     const isEmpty = this.#shown.length > 0 && !isShown && tokens.shown === before
     return !place.isRoot && (this.#isNamed(place.path) || isEmpty) ? `${space}${MASK}` : `${token}${inside}`
   }
@@ -246,7 +256,7 @@ export class Masks {
       const token = isObject ? (tokens.next() ?? '') : ''
       const colon = isObject ? tokens.next() : ''
       const name = isObject ? textOf(token) : null
-      // No rule could match a name in other quotes, as Python writes it.
+      // The text is not treated as JSON if a name is not double-quoted, as in Python's output, because no rule could match such a name.
       if (isObject && (name === null || colon?.trim() !== ':')) return null
       tokens.namesSome = false
       const own = place.within(name, { isShown, namesMax: this.#namesMax })
@@ -288,7 +298,7 @@ class TooManyTokens extends Error {}
 
 class Tokens {
   readonly #text: string
-  /** The expression is stateful, so each text needs its own. */
+  /** The regular expression is stateful, so each text needs its own copy. */
   readonly #token = new RegExp(TOKEN)
   #at = 0
   readonly #budget: { tokens: number }
@@ -325,7 +335,7 @@ class Tokens {
 
   #read(): string | null {
     const first = this.#text[this.#at]
-    // Half of all tokens are such punctuation, usually without leading whitespace.
+    // This fast path handles punctuation without leading whitespace, which makes up about half of all tokens.
     if (first !== undefined && SIGNS.includes(first)) return first
     this.#token.lastIndex = this.#at
     return this.#token.exec(this.#text)?.[0] ?? null
@@ -344,7 +354,7 @@ function textOf(token: string): string | null {
   }
 }
 
-/** `Password:` is only a name. */
+/** Whether the text consists only of this word and punctuation, such as `Password:`, and therefore contains no value. */
 function isAlone(word: string, text: string): boolean {
   return text.length < word.length + SIGNS_MAX && !/[\p{L}\p{N}]/u.test(text.toLowerCase().replace(word, ''))
 }
@@ -354,8 +364,8 @@ function unescaped(code: string): string {
 }
 
 /**
- * Other applications write a path as `$.users[*].ssn`, `users.0.ssn` or `/users/0/ssn`. Array elements have no name here, so these become
- * `users.ssn`. The unmodified text is matched too.
+ * Returns the normalized forms of a path. Other applications write paths as `$.users[*].ssn`, `users.0.ssn` or `/users/0/ssn`. Array
+ * elements have no name here, so all of these become `users.ssn`. The unmodified text is also returned.
  */
 function formsOf(text: string): string[] {
   const plain = text.split(';').map((path) =>

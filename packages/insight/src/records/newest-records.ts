@@ -28,13 +28,13 @@ export class NewestRecords {
     this.#topic = topic
   }
 
-  /** The newest first. */
+  /** Returns the records, newest first. */
   async read({ partitions, limit, signal }: Wanted): Promise<readonly RecordRow[]> {
     const plan = await planOf(this.#client, this.#topic, { partitions, from: 'newest' })
     const place = JSON.stringify([limit, plan])
     if (place === this.#place) return this.#rows
     const wanted = { topic: this.#topic, plan, filter: new RecordFilter({}), limit }
-    // The console's settings belong to its broker. This code reads as an ordinary client.
+    // No schemas or masks are used, because the console's settings belong to its broker, and this code reads as an ordinary client.
     const options = { ...wanted, reader: new RecordReader(new Schemas(null), null), timeMsMax: TIME_MS_MAX, signal }
     const rows: RecordRow[] = []
     for await (const line of new Search(this.#client, options).lines()) if (line.type === 'record') rows.push(line)

@@ -1,12 +1,13 @@
 /**
- * The state of one partition in a search: the unread offsets, and the matches that were not emitted yet. Pure.
+ * The state of one partition in a search: the unread offsets, and the matches that have not been emitted yet. This module has no side
+ * effects.
  *
  * Records are read in windows, forwards within each window. A newest-first search reads the last window first. A window is extended to
  * batch boundaries, so that no batch is read twice.
  *
- * Partitions are merged by arrival time. Producers set the timestamps, so a record may be older than earlier ones although it arrived after
- * them. Its *rank* is therefore the highest timestamp up to its offset. Timestamps in the future are invalid, and are ignored. The
- * *frontier* is the rank that was reached: no unread record precedes it in the order of the search.
+ * Partitions are merged by arrival time. Producers set the timestamps, so a record may have an older timestamp than records that arrived
+ * before it. Records are therefore sorted by *rank*, the highest timestamp up to their offset. Timestamps in the future are invalid, and
+ * are ignored. The *frontier* is the rank that the scan has reached: no unread record precedes it in the search order.
  */
 
 import type { RecordRow } from '../views.ts'
@@ -44,7 +45,7 @@ interface ScanOptions {
   readonly newestFirst: boolean
   readonly foundMax: number
   readonly nowMs: number
-  /** No window crosses the last stable offset. */
+  /** The last stable offset. No window spans this offset. */
   readonly stable: number
 }
 
@@ -60,7 +61,7 @@ export class PartitionScan {
   /** The bounds of the current window. */
   #windowStart = 0
   #windowEnd = 0
-  /** Offsets of the window that were read. */
+  /** The number of offsets in the window that have been read. */
   #passed = 0
   /** The matches of the current window, in offset order. */
   #inWindow: Found[] = []
@@ -107,7 +108,7 @@ export class PartitionScan {
     return this.#sign === 1 ? { ...range, end: next + 1 } : { ...range, start: next }
   }
 
-  /** The number of offsets, including those without a record. */
+  /** The number of unread offsets, including offsets without a record. */
   get unread(): number {
     return Math.max(0, this.#end - this.#start - this.#passed)
   }
@@ -126,7 +127,7 @@ export class PartitionScan {
     return { partition: this.partition, start: this.#windowStart, end: this.#windowEnd }
   }
 
-  /** The remaining range on the nearer side of the last stable offset. */
+  /** Returns the part of the remaining range that is read next, which lies entirely on one side of the last stable offset. */
   #sidePart(): readonly [start: number, end: number] {
     const isBetween = this.#start < this.stable && this.stable < this.#end
     if (!isBetween) return [this.#start, this.#end]
@@ -157,13 +158,13 @@ export class PartitionScan {
     this.#reachedMs = Math.max(this.#reachedMs, this.#counted(record.timestampMs))
     this.#inWindow.push({ record, reachedMs: this.#reachedMs })
     if (this.#sign === -1 || this.#inWindow.length < 2 * this.#foundMax) return
-    // The last matches of the window are emitted first.
+    // The oldest matches are dropped, because a newest-first search emits the last matches of the window first.
     const dropped = this.#inWindow.splice(0, this.#foundMax)
     this.#droppedBelow = dropped.at(-1)!.record.offset + 1
     this.#firstMs = this.#inWindow[0]!.record.timestampMs
   }
 
-  /** For newest first: the range that is still unread when this window ends. Null if there is none, or if the window was empty. */
+  /** For a newest-first search, the range that remains unread after this window. Null if nothing remains, or if the window was empty. */
   get rest(): Unread | null {
     const end = Math.max(this.#windowStart, this.#droppedBelow)
     if (this.#sign === -1 || this.#firstMs === null || end <= this.#start) return null
@@ -172,7 +173,7 @@ export class PartitionScan {
     return { partition: this.partition, end, lowMs, highMs }
   }
 
-  /** Called when the window has been read. `newestUnreadMs` is the highest timestamp of the unread records, if `behind` was not null. */
+  /** Called when the window has been read. `newestUnreadMs` is the highest timestamp of the unread records, if `rest` was not null. */
   endWindow(newestUnreadMs = Number.NEGATIVE_INFINITY): void {
     if (this.#sign === 1) this.#endBackwards(newestUnreadMs)
     else this.#endForwards()

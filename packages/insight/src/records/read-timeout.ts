@@ -1,12 +1,12 @@
 /**
- * Reads with an idle timeout. A consumer waits indefinitely for a partition that has lost its leader, or whose last records were lost with
- * it. A user, and a page whose result other requests share, cannot wait that long.
+ * Reads with an idle timeout. A consumer would wait indefinitely for a partition that has lost its leader, or whose last records were lost
+ * in a leader change. That is too long for a user, and for a page whose result other requests share.
  */
 import { systemTimers, type Timers } from '@ottla/base/time'
 import type { AssignedConsumer, FetchedBatch } from '@ottla/client/consumer'
 import { RequestTimeoutError } from '@ottla/client/errors'
 
-/** Long enough for a leader failover. */
+/** The idle timeout, which is long enough for a leader failover. */
 const SILENCE_MS_MAX = 30_000
 
 interface Bounds {

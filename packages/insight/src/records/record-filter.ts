@@ -8,21 +8,21 @@ import type { ConsumerRecord } from '@ottla/client/consumer'
 import type { RecordCursor } from '@ottla/protocol/records'
 import { SoughtText } from './sought-text.ts'
 
-/** JSON contains characters literally, unless there is a backslash. */
+/** JSON without a backslash has no escapes, so it contains all its characters literally. */
 const ESCAPED = '\\'
 
 /** The parts of a record that a filter examines. A cursor materializes the headers only when they are needed. */
 export type FilteredRecord = Pick<RecordCursor, 'key' | 'value' | 'headerCount' | 'headers'>
 
 export interface FilterTexts {
-  /** In the key, the value or a header. */
+  /** The text to find in the key, the value or a header. */
   readonly search?: string | undefined
   readonly key?: string | undefined
   readonly value?: string | undefined
   readonly header?: string | undefined
-  /** The whole key. */
+  /** The text that must equal the whole key. */
   readonly exactKey?: string | undefined
-  /** For example `customer.id=17`. */
+  /** Filters on JSON fields, for example `customer.id=17`. */
   readonly fields?: readonly string[]
 }
 
@@ -91,8 +91,8 @@ function fieldOf(text: string): Field {
 }
 
 /**
- * Splits the path of a JSON field. Each name may itself contain dots, so a long path has many interpretations, and would block other
- * requests.
+ * Splits the path of a JSON field. The length is limited because each name may itself contain dots, so a long path has many
+ * interpretations, and evaluating them would block other requests.
  */
 export function pathOf(text: string): string[] {
   const names = text.split('.')
@@ -138,13 +138,13 @@ function parsed(text: string): unknown {
   }
 }
 
-/** Each number is replaced by its source text. */
+/** Parses JSON, and replaces each number with its source text. */
 function withSources(text: string): unknown {
   const keepSource: Reviver = (_, value, { source }) => (typeof value === 'number' ? source : value)
   return JSON.parse(text, keepSource as Parameters<typeof JSON.parse>[1])
 }
 
-/** A name may itself contain dots, as in `{"customer.id":17}`. */
+/** Returns the value at the path. A name may itself contain dots, as in `{"customer.id":17}`. */
 function valueAt(value: unknown, path: readonly string[]): unknown {
   if (path.length === 0) return value
   if (typeof value !== 'object' || value === null) return undefined

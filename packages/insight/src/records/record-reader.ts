@@ -16,15 +16,15 @@ import type { ReadRecord } from './transactions.ts'
 /** The limit for each key, value and header in a list. An opened record is not truncated. */
 const LIST_BYTES_MAX = 2_048
 /**
- * A compressed record of a few kilobytes may have millions of headers, which would take gigabytes. The first limit is for a list, the
- * second for an opened record.
+ * The maximum number of headers shown in a list, and in an opened record. A compressed record of a few kilobytes may have millions of
+ * headers, which would take gigabytes.
  */
 const HEADERS_MAX = [100, 100_000] as const
 /** The limit for the total length of header names in a list. */
 const HEADER_NAMES_LENGTH_MAX = 16_384
 /** Serializers that use a registry begin with a zero byte and the schema's id in four bytes. Ids begin at 1. */
 const SCHEMA_HEADER_BYTES = 5
-/** Java serializes a long without a schema, and large ones begin like a schema id. */
+/** The size of a serialized Java long, which has no schema. A large long begins with bytes that look like a schema id. */
 const LONG_BYTES = 8
 /** The fields of a longer value are not extracted for a list, because that would block other requests. */
 const COLUMN_TEXT_MAX = 4 * 1024 * 1024
@@ -42,18 +42,18 @@ type Headers = Readonly<ReturnType<FilteredRecord['headers']>>
 interface Shown {
   readonly part: Part
   readonly headers: Headers
-  /** Its key or header name identifies it as a masked field. */
+  /** Whether the record key or header name identifies this content as a masked field. */
   readonly isNamed?: boolean
 }
 
 /** The schema of a key or value, and the position of its payload. */
 interface SchemaMark {
-  /** As `readSchema` returns it. */
+  /** The schema's path in the registry, as `readSchema` returns it. */
   readonly path: string
   /** Absent if the record specifies a GUID. */
   readonly schemaId?: number
   readonly payload: Buffer
-  /** What follows the id in a header. */
+  /** If the schema id is in a header, the bytes of that header after the id. */
   readonly head?: Buffer
 }
 
@@ -74,7 +74,10 @@ export class RecordReader {
     this.#masks = masks
   }
 
-  /** `columns` are paths of JSON fields. A page extracts them itself from a value that is not truncated. */
+  /**
+   * Renders a record as a row. `columns` are paths of JSON fields. They are extracted here only from a truncated value, because the page
+   * extracts them itself otherwise.
+   */
   async rowOf(
     record: ReadRecord,
     { isWhole = false, columns = [] }: { isWhole?: boolean; columns?: readonly string[] } = {},
@@ -101,14 +104,17 @@ export class RecordReader {
     }
   }
 
-  /** Configuration topics use the name of a field as the key, and its content as the value. */
+  /** Whether the key names a masked field. Configuration topics store a field's name as the key, and its content as the value. */
   #isNamedBy(key: Buffer | null, headers: Headers): boolean {
     if (key === null || this.#masks === null) return false
     const decoded = this.#decoded(key, 'key', headers)
     return this.#masks.names((decoded !== null && 'text' in decoded ? decoded.text : plainText(key)) ?? '')
   }
 
-  /** Not for a value that is masked because of its key: it is masked entirely, so nothing is truncated. */
+  /**
+   * Extracts the requested JSON fields. This is not called for a value that is masked because of its key, which is masked entirely and thus
+   * never truncated.
+   */
   #columns(value: Buffer | null, headers: Headers, paths: readonly string[]): Record<string, string | null> {
     const { text } = this.#content(value, { part: 'value', bytesMax: Number.POSITIVE_INFINITY, headers })
     const json = text.length > COLUMN_TEXT_MAX ? null : readJson(text)
@@ -117,7 +123,7 @@ export class RecordReader {
     return Object.fromEntries(paths.map((path) => [path, textOf(path)]))
   }
 
-  /** Null if nothing has to be loaded before the key and the value can be read. */
+  /** Loads the schemas that are needed to read the key and value. Returns null if nothing has to be loaded. */
   loading(record: FilteredRecord): Promise<unknown> | null {
     const headers = schemaHeaders(record)
     const paths = [...this.#unknown(record.key(), 'key', headers), ...this.#unknown(record.value(), 'value', headers)]
@@ -205,7 +211,7 @@ export class RecordReader {
     return { as: 'text', text, ...size, ...schema, masked, ...why }
   }
 
-  /** Null if the bytes are shown undecoded. */
+  /** Decodes the bytes. Returns null if they are shown without decoding. */
   #decoded(bytes: Buffer, part: Part, headers: Headers): Decoded | Undecoded | null {
     const mark = markOf(bytes, part, headers)
     if (mark === null) {
@@ -248,7 +254,7 @@ function schemaHeaders(record: FilteredRecord): Headers {
   return record.headerCount === 0 ? [] : record.headers().filter(({ key }) => key.endsWith(SCHEMA_HEADER))
 }
 
-/** Null if the record specifies no schema. */
+/** Returns the schema reference of a key or value, or null if the record specifies no schema. */
 function markOf(bytes: Buffer, part: Part, headers: Headers): SchemaMark | null {
   const header = headers.length === 0 ? null : headers.findLast(({ key }) => key === schemaHeader(part))?.value
   if (header != null) {
@@ -256,7 +262,7 @@ function markOf(bytes: Buffer, part: Part, headers: Headers): SchemaMark | null 
       const head = new ByteReader(header)
       return { path: readSchema(head), payload: bytes, head: head.take(head.left) }
     } catch (error) {
-      // Another application uses this header name for something else.
+      // A FormatError means that another application uses this header name for a different purpose.
       if (!(error instanceof FormatError)) throw error
     }
   }
@@ -265,7 +271,10 @@ function markOf(bytes: Buffer, part: Part, headers: Headers): SchemaMark | null 
   return { path: `ids/${schemaId}`, schemaId, payload: bytes.subarray(SCHEMA_HEADER_BYTES) }
 }
 
-/** Eight bytes without a schema in the registry are a number. While the registry is unavailable, this is undecided. */
+/**
+ * Whether eight bytes are shown as a long, because the registry has no such schema. This cannot be decided while the registry is
+ * unavailable.
+ */
 function isLong(reasonCode: ReasonCode): boolean {
   return reasonCode === 'schema-unknown' || reasonCode === 'other-schema'
 }
@@ -279,7 +288,7 @@ function isObject(payload: Buffer): boolean {
   return (payload[0] === 0x7b || payload[0] === 0x5b) && isJson(payload, payload.toString())
 }
 
-/** Do not split a surrogate pair. */
+/** Truncates the text without splitting a surrogate pair. */
 function cutTo(content: Content, lengthMax: number): Content {
   const { text } = content
   if (text.length <= lengthMax) return content
@@ -299,7 +308,7 @@ export function contentOf(all: Buffer | null, bytesMax: number = Number.POSITIVE
   return { as: 'hex', text: hex, ...size, ...numberOf(all) }
 }
 
-/** As Java's serializers write an int and a long. */
+/** Interprets the bytes as an int or a long, as Java's serializers write them. */
 function numberOf(bytes: Buffer): Pick<Content, 'number'> {
   if (bytes.length === 4) return { number: String(bytes.readInt32BE()) }
   return bytes.length === 8 ? { number: String(bytes.readBigInt64BE()) } : {}
@@ -312,7 +321,10 @@ function characterStart(bytes: Buffer, at: number): number {
   return start
 }
 
-/** Only objects and arrays count, because a number or a word could be plain text. `shown` is the text or a prefix of it. */
+/**
+ * Whether the content is a JSON object or array. Other JSON values do not count, because a number or a word could be plain text. `shown` is
+ * the text or a prefix of it.
+ */
 function isJson(all: Buffer, shown: string): boolean {
   const first = /^\s*([{[])/.exec(shown)?.[1]
   if (first === undefined) return false

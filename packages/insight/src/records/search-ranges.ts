@@ -67,7 +67,7 @@ function base36(value: number): string {
 
 export type From = 'newest' | 'oldest' | { readonly timeMs: number } | { readonly offset: number }
 
-/** `newest`, `oldest`, `time:MS` or `offset:N`. Throws RangeError. */
+/** Parses a start position: `newest`, `oldest`, `time:MS` or `offset:N`. Throws RangeError. */
 export function fromOf(text: string): From {
   if (text === 'newest' || text === 'oldest') return text
   const [, kind, number] = /^(time|offset):(\d{1,16})$/.exec(text) ?? []

@@ -28,7 +28,7 @@ export interface SearchOptions {
   /** Paths of JSON fields to include in each row. */
   readonly columns?: readonly string[]
   readonly timeMsMax?: number
-  /** Aborts when the caller no longer wants the rest. */
+  /** Aborts when the caller no longer needs the remaining results. */
   readonly signal: AbortSignal
 }
 
@@ -43,15 +43,15 @@ const BYTES_PER_SECOND_MAX = 256 * 1024 * 1024
 const PROGRESS_INTERVAL_MS = 250
 /** After this time the search yields to other requests of the console. */
 const TURN_MS_MAX = 20
-/** The total for all partitions, in the first and in the largest round. */
+/** The total window size for all partitions in the first round, and its upper limit in later rounds. */
 const WINDOW_BYTES_FIRST = 64 * 1024
 const WINDOW_BYTES_MAX = 64 * 1024 * 1024
 const WINDOW_GROWTH = 4
-/** A broker serves a small fetch without blocking other requests. */
+/** Fetches are kept small so that a broker can serve them without blocking other requests. */
 const FETCH_BYTES_MAX = 2 * 1024 * 1024
 const PARTITION_BYTES_MAX = 1024 * 1024
 const PARTITION_BYTES_MIN = 16 * 1024
-/** An estimate, until the first batch shows how large records are. */
+/** The assumed record size until the first batch shows the actual size. */
 const RECORD_BYTES_GUESS = 200
 
 /** The size limit for a pending match that is buffered with all its bytes. */
@@ -60,7 +60,7 @@ const WHOLE_BYTES_MAX = 4 * 1024
 /** The memory overhead of a buffered header, in addition to its value. */
 const HEADER_BYTES = 100
 
-/** A single partition is already ordered, whatever the timestamps of its records. */
+/** The minimum number of partitions that require merging. A single partition is already in arrival order, whatever its timestamps. */
 const MERGED_MIN = 2
 
 export class Search {
@@ -94,7 +94,7 @@ export class Search {
     this.#total = this.#unread()
   }
 
-  /** The last line is an `end` line. */
+  /** Yields the result lines. The last line has the type `end`. */
   async *lines(): AsyncGenerator<RecordLine, void, void> {
     const { signal, limit, timeMsMax = TIME_MS_MAX } = this.#options
     await this.#begin()
@@ -159,7 +159,7 @@ export class Search {
         assignments: windows.map(({ range: { partition, start, end } }) => {
           return { topic, partition, from: start, until: end }
         }),
-        // Records that are deleted meanwhile are not an error.
+        // Records may be deleted during the search, which is not an error.
         onOutOfRange: 'beginning',
         fetchBytesMax: FETCH_BYTES_MAX,
         partitionBytesMax: Math.min(PARTITION_BYTES_MAX, Math.ceil(bytesEach * 1.25)),
@@ -202,7 +202,7 @@ export class Search {
     const transaction = transactionOf({ isAborted: batch.isAborted, header }, scan.stable)
     const cursor = new RecordCursor(section, 0, section.length)
     while (cursor.next() && !scan.isFull) {
-      // A compressed batch may have a hundred thousand records.
+      // The loop yields to the event loop, because a compressed batch may have a hundred thousand records.
       const turn = this.#share.next()
       if (turn !== null) await turn
       const offset = baseOffset + cursor.offsetDelta

@@ -11,19 +11,19 @@ const ESCAPED = /\\(?:u([0-9a-fA-F]{4})|(.))/gs
 const CONTROL: Readonly<Record<string, string>> = { b: '\b', f: '\f', n: '\n', r: '\r', t: '\t' }
 /** JSON may be embedded in a JSON string, at several levels. */
 const LEVELS_MAX = 5
-/** V8 rejects the pattern for a text with thousands of characters. */
+/** The pattern covers at most this many characters, because V8 rejects a pattern that is built from thousands of characters. */
 const PATTERN_LENGTH_MAX = 100
-/** Shorter hex strings match too much by chance, unless they have the prefix `0x`. */
+/** Matches a hex search term. Without the prefix `0x`, it needs at least four bytes, because shorter terms match too often by chance. */
 const HEX = /^(?:0x(?:[0-9a-f]{2})+|(?:[0-9a-f]{2}){4,})$/i
 const UUID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i
 
 export class SoughtText {
-  /** Null if no serializer writes the text with escapes. */
+  /** The matcher for escaped forms of the term, or null if no serializer would escape it. */
   readonly #escaped: EscapedText | null
   readonly #bytes: Buffer
   /** Byte sequences to find in binary data. */
   readonly #hex: Buffer | null
-  /** Whole keys and values, as Java's serializers write numbers. */
+  /** The term encoded as Java's serializers write numbers. These bytes must match a whole key or value. */
   readonly #numbers: readonly Buffer[]
 
   constructor(text: string) {
@@ -104,7 +104,7 @@ class EscapedText {
   }
 }
 
-/** The text must have no backslashes: each one would double the number of ways to match. */
+/** Builds the pattern. The text must not contain backslashes, because each backslash would double the number of ways to match. */
 function patternOf(text: string): RegExp {
   const forms = text.split('').map((character) => {
     const code = character.charCodeAt(0).toString(16).padStart(4, '0')

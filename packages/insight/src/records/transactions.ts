@@ -15,7 +15,7 @@ export interface ReadRecord extends ConsumerRecord {
 export const BEFORE_STABLE = { isolation: 'read_committed', marksAborted: true } as const
 export const BEHIND_STABLE = { isolation: 'read_uncommitted' } as const
 
-/** The last stable offset of each partition. */
+/** Returns the last stable offset of each partition. */
 export async function stableOffsets(
   client: Client,
   topic: string,
@@ -26,7 +26,10 @@ export async function stableOffsets(
   return new Map(found.map(({ partition, offset }) => [partition, offset]))
 }
 
-/** Empty for a committed or non-transactional record. `stable` is the last stable offset of the partition. */
+/**
+ * Returns the transaction state of a record, which is empty if the record is committed or non-transactional. `stable` is the partition's
+ * last stable offset.
+ */
 export function transactionOf(
   { isAborted, header }: Pick<FetchedBatch, 'isAborted' | 'header'>,
   stable: number,

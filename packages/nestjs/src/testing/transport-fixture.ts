@@ -1,6 +1,6 @@
 /**
- * A NestJS application for tests: a controller with handlers for events and requests, and a client that calls them. Node runs
- * TypeScript without decorators, so they are called as the functions that they are.
+ * A NestJS application for tests: a controller with handlers for events and requests, and a client that calls them. Node cannot run
+ * TypeScript decorators, so the decorators are called as plain functions.
  */
 import 'reflect-metadata'
 import { Controller, type DynamicModule, type INestMicroservice, Module } from '@nestjs/common'
@@ -22,7 +22,7 @@ export type Library = 'ottla' | 'kafkajs'
 export type Handler = (data: never, context: KafkaContext) => unknown
 
 export interface Handlers {
-  /** By topic. */
+  /** The event handlers, by topic. */
   readonly events?: Readonly<Record<string, Handler>>
   readonly requests?: Readonly<Record<string, Handler>>
 }
