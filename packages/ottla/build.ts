@@ -151,7 +151,8 @@ const importsOnce: Rolldown.Plugin = {
   },
   generateBundle(_options, bundle) {
     const visit = (name: string, way: readonly string[]): void => {
-      if (way.includes(name)) throw new Error(`Files of the package import each other: ${[...way, name].join(' → ')}`)
+      if (way.includes(name))
+        throw new Error(`Circular import between files of the package: ${[...way, name].join(' → ')}`)
       const file = bundle[name]
       if (file?.type === 'chunk') for (const next of file.imports) visit(next, [...way, name])
     }

@@ -50,7 +50,7 @@ export class ApiVersionTable {
     const ours = `${Math.max(api.versions[0], bounds.versionMin ?? 0)} to ${Math.min(ourMax, bounds.versionMax ?? ourMax)}`
     const theirs = `${range[0]} to ${range[1]}`
     throw new UnsupportedVersionError(
-      `Cannot agree on a version of ${api.name} with ${bounds.address}: it speaks ${theirs}, this client needs ${ours}`,
+      `No common version of ${api.name} with ${bounds.address}: the broker supports ${theirs}, this client needs ${ours}`,
     )
   }
 }

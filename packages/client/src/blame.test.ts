@@ -12,7 +12,7 @@ test('each client error is classified by its cause, and only one error is attrib
   )
 })
 
-test("a broker error is attributed to the record only if the error concerns the record", () => {
+test('a broker error is attributed to the record only if the error concerns the record', () => {
   const names = [
     'MESSAGE_TOO_LARGE',
     'ILLEGAL_GENERATION',
@@ -30,7 +30,7 @@ test('an admin call with wrong arguments is not retried forever', () => {
     assert.equal(blameOf(new ProtocolError(name)), 'record')
 })
 
-test("an application error is classified like its cause, unless it has a classification of its own", () => {
+test('an application error is classified like its cause, unless it has a classification of its own', () => {
   const cause = new errors.ProducerFencedError('fenced')
   assert.equal(blameOf(new Error('cannot bill', { cause: new AggregateError([cause]) })), 'fatal')
   assert.equal(blameOf(Object.assign(new Error('cannot bill', { cause }), { blame: 'transient' })), 'transient')

@@ -23,7 +23,8 @@ export function parseBootstrap(list: string): Address[] {
   if (typeof list !== 'string') throw new AddressError("The bootstrap list must be a string: 'HOST:PORT,HOST:PORT'")
   const texts = list.split(',').map((text) => text.trim())
   const addresses = texts.filter((text) => text.length > 0).map(parseAddress)
-  if (addresses.length === 0) throw new AddressError(`"${list}" names no broker: give HOST:PORT[,HOST:PORT…]`)
+  if (addresses.length === 0)
+    throw new AddressError(`"${list}" contains no broker address: expected HOST:PORT[,HOST:PORT…]`)
   if (addresses.length > BOOTSTRAP_ADDRESSES_MAX)
     throw new AddressError(`The bootstrap list has more than ${BOOTSTRAP_ADDRESSES_MAX} addresses`)
   return addresses
@@ -39,7 +40,7 @@ function parseAddress(text: string): Address {
   const port = match?.[3] === undefined ? DEFAULT_PORT : Number(match[3])
   if (host === undefined || port < 1 || port > 65535) {
     throw new AddressError(
-      `"${text}" is not a broker address: give HOST:PORT, an IPv6 host in brackets as in [::1]:9092`,
+      `"${text}" is not a broker address: expected HOST:PORT, with an IPv6 host in brackets as in [::1]:9092`,
     )
   }
   return { host, port }

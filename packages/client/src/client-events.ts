@@ -218,7 +218,7 @@ function messageOf(data: ClientEventData): string {
     case 'revoked':
       return `Group "${data.group}": revoking ${listOf(data.partitions)} from this member`
     case 'lost':
-      return `Group "${data.group}": this member has lost ${listOf(data.partitions)}; others may read the same records`
+      return `Group "${data.group}": this member has lost ${listOf(data.partitions)}; other members may read the same records`
     case 'commit-failed': {
       const { group, error, records: [first, ...more] = [] } = data
       if (first === undefined) return `Group "${group}": offsets were not committed: ${error.message}`

@@ -174,7 +174,7 @@ test('times out after connectTimeoutMs if a broker accepts the connection but do
   await failure
 })
 
-test("the connection fails with a descriptive error if the server does not speak the Kafka protocol", async () => {
+test('the connection fails with a descriptive error if the server does not speak the Kafka protocol', async () => {
   const { time, network, open } = await fixture()
   await network.join('web').listen({
     host: '',

@@ -25,7 +25,7 @@ async function grownTopic() {
   return { time, client }
 }
 
-test('finds the offsets of a partition that was added after the topic\'s metadata was cached', async () => {
+test("finds the offsets of a partition that was added after the topic's metadata was cached", async () => {
   const { time, client } = await grownTopic()
   const [found] = await settled(time, listOffsets(client, [{ topic: 't', partition: 1, at: 'end' }]), 1000)
   assert.equal(found?.offset, 5)

@@ -84,7 +84,8 @@ export class PendingRequests {
   /** Registers a request that is being sent. */
   send(pending: Pending): void {
     if (this.#underWayCount === 0) this.#heardMs = this.#nowMs
-    if (pending.expectsAnswer) assert(this.#inFlight.push(pending), 'A request must not be sent above the in-flight limit')
+    if (pending.expectsAnswer)
+      assert(this.#inFlight.push(pending), 'A request must not be sent above the in-flight limit')
     else this.#leaving.add(pending)
   }
 

@@ -50,7 +50,7 @@ test('an option that does not exist is rejected with the option that was probabl
     [{ linger: 5 }, /Producer has no option "linger": did you mean "lingerMs"/],
     [{ compresion: 'gzip' }, /did you mean "compression"/],
     [{ 'linger.ms': 5 }, /did you mean "lingerMs"/],
-    [{ compression: 'brotli' }, /no compression "brotli": choose none, gzip/],
+    [{ compression: 'brotli' }, /Unknown compression codec "brotli": choose none, gzip/],
     [{ compression: 'gzip', compressionLevel: 99 }, /Cannot compress with gzip at compressionLevel 99: .*<= 9/],
     [{ idempotent: true }, /idempotent with acks 'all', the default/],
   ]

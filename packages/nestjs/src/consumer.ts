@@ -244,7 +244,7 @@ export class KafkajsConsumer {
     } catch (error) {
       const reason = error instanceof Error ? (error.stack ?? error.message) : messageOf(error)
       this.#connection.log.error(
-        `The handler of ${topic}-${partition} has failed with the message at offset ${offset}: ${reason}`,
+        `The handler failed for the message at offset ${offset} of ${topic}-${partition}: ${reason}`,
       )
       throw asError(error)
     }

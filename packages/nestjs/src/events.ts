@@ -30,7 +30,7 @@ export class Events {
   /** Adds a listener, and returns a function that removes it. Throws RangeError for an event that this object never emits. */
   on(name: string, listener: Listener): () => void {
     if (!this.#names.includes(name))
-      throw new RangeError(`There is no event "${name}": the events are ${this.#names.join(', ')}`)
+      throw new RangeError(`Unknown event "${name}": the events are ${this.#names.join(', ')}`)
     const entry = { name, listener }
     this.#listeners.push(entry)
     return () => {

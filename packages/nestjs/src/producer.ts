@@ -90,9 +90,8 @@ export class KafkajsProducer {
     const kafka = this.#kafka
     if (kafka === null) throw new Error('The producer is disconnected')
     const codec = codecOf(compression)
-    if (codec === undefined) throw new RangeError(`There is no compression ${compression}`)
-    if (acks !== -1 && acks !== 0 && acks !== 1)
-      throw new RangeError(`Cannot wait for ${acks} acknowledgements: give -1, 0 or 1`)
+    if (codec === undefined) throw new RangeError(`Unknown compression codec ${compression}`)
+    if (acks !== -1 && acks !== 0 && acks !== 1) throw new RangeError(`Invalid acks ${acks}: it must be -1, 0 or 1`)
     return await getOrInsert(this.#producers, `${acks} ${codec}`, async () => {
       return await kafka.producer({ acks: acks === -1 ? 'all' : acks, compression: codec, ...this.#options })
     })

@@ -127,6 +127,6 @@ interface Reading {
  */
 async function placeFor(client: Client, topic: string): Promise<Place> {
   const found = await createdTopic(client, topic, TOPIC_TIMEOUT_MS)
-  if (found === null) throw new Error(`There is no topic "${topic}" for replies: create it`)
+  if (found === null) throw new Error(`The reply topic "${topic}" does not exist: create it`)
   return { topic, partition: client.ports.random.below(found.partitionCount) }
 }

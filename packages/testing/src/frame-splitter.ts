@@ -33,7 +33,7 @@ export class FrameSplitter {
 
   #sizeOf(frame: Buffer): number {
     const size = frame.readInt32BE(0)
-    if (size < 0 || size > this.#frameBytesMax) throw new RangeError(`A frame cannot have ${size} bytes`)
+    if (size < 0 || size > this.#frameBytesMax) throw new RangeError(`Invalid frame size: ${size} bytes`)
     return size
   }
 }

@@ -24,7 +24,9 @@ export function settingsFor(options: TestClusterOptions): Readonly<Record<string
   checkNames('TestCluster.start', options, ['brokers', 'topics', 'settings'])
   const { brokers = 1, settings = {} } = options
   if (!Number.isInteger(brokers) || brokers < 1 || brokers > BROKERS_MAX) {
-    throw new ConfigError([`Cannot start a test cluster of ${brokers} brokers: 1 to ${BROKERS_MAX} are possible`])
+    throw new ConfigError([
+      `Cannot start a test cluster of ${brokers} brokers: the number must be from 1 to ${BROKERS_MAX}`,
+    ])
   }
   const own = Object.keys(settings).filter((name) => OWN_SETTINGS.test(name))
   if (own.length > 0)

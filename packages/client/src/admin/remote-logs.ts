@@ -29,7 +29,7 @@ export async function describeRemoteLogs(
       try {
         const call = { api: DescribeRemoteLogs, request: { topic }, reads: true, nodeId } as const
         const { errorCode, partitions } = await ask(client, call, options)
-        const error = errorOf('describe what the object store has', errorCode)
+        const error = errorOf('describe the remote logs', errorCode)
         if (error !== null) throw error
         return partitions
       } catch (error) {

@@ -121,7 +121,7 @@ export class AssignedConsumer {
   }
 
   async *#batches(options: { signal?: AbortSignal }): AsyncGenerator<FetchedBatch, void, void> {
-    assert(!this.#isIterated, 'A consumer has one reader at a time')
+    assert(!this.#isIterated, 'A consumer supports only one reader at a time')
     this.#isIterated = true
     const wasOpen = !this.#disposing.signal.aborted && !this.#clientDisposed.aborted
     try {

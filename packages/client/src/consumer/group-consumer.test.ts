@@ -191,7 +191,7 @@ test('a commit waits for a rebalance to end, and is rejected if the member was r
   assert.ok(!it.happened().some((event) => event.includes('@6')), 'nothing is committed without an explicit commit')
 })
 
-test('a partition is not released while its commit is retried, so the next owner\'s commits are not overwritten', async () => {
+test("a partition is not released while its commit is retried, so the next owner's commits are not overwritten", async () => {
   const it = await nextFixture()
   it.script.assigned = places(0, 1)
   const consumer = await it.join({ autoCommit: false })
@@ -210,7 +210,7 @@ test('a partition is not released while its commit is retried, so the next owner
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test("a partition is not released while a manual commit is queued behind an automatic commit", async () => {
+test('a partition is not released while a manual commit is queued behind an automatic commit', async () => {
   const it = await nextFixture()
   it.script.assigned = places(0, 1)
   const consumer = await it.join({ autoCommit: { everyMs: 1e6 } })

@@ -67,7 +67,7 @@ export class GroupConsumer {
   ): Promise<GroupConsumer> {
     checkOptions('GroupConsumer.join', options)
     const { group, topics, pattern } = options
-    if ((topics !== undefined) === (pattern !== undefined)) throw new RangeError('Give either topics or a pattern')
+    if ((topics !== undefined) === (pattern !== undefined)) throw new RangeError('Specify either topics or a pattern')
     if (typeof group !== 'string' || !Array.isArray(topics ?? []))
       throw new TypeError("Cannot join a group: it needs group: 'NAME' and topics: ['NAME', …]")
     const coordinator = new Coordinator(client, options.group)
@@ -206,7 +206,7 @@ export class GroupConsumer {
     const { pattern, group } = this.#joining.options
     if (pattern !== undefined)
       throw new RangeError(`Cannot subscribe to topics in group "${group}": the consumer has joined with a pattern`)
-    if (!Array.isArray(topics)) throw new TypeError("Cannot subscribe: give the topics as ['NAME', …]")
+    if (!Array.isArray(topics)) throw new TypeError("Cannot subscribe: topics must be an array such as ['NAME', …]")
     const wanted = [...topics]
     const subscribing = this.#subscribing.then(() => this.#subscribe(wanted))
     this.#subscribing = subscribing.catch(() => {})
@@ -244,7 +244,7 @@ export class GroupConsumer {
    */
   async seek(to: SeekTarget, partitions?: readonly GroupPartition[]): Promise<void> {
     if (typeof to === 'number' && (!Number.isSafeInteger(to) || to < 0))
-      throw new RangeError(`Cannot seek to offset ${to}: give a non-negative integer`)
+      throw new RangeError(`Cannot seek to offset ${to}: the offset must be a non-negative integer`)
     const member = this.#member
     if (partitions !== undefined) return await member.partitions.seek(this.#owned(partitions, 'seek in'), to)
     if (!member.partitions.areAssigned && !this.#isClosed && !member.mayWaitForCaller)
@@ -403,7 +403,7 @@ function keysOf({ concurrency }: ForEachOptions): number | null {
 
 function checkedCount(count: number): number {
   if (Number.isSafeInteger(count) && count >= 1) return count
-  throw new RangeError(`Cannot handle records with concurrency ${count}: give a positive integer`)
+  throw new RangeError(`Invalid concurrency ${count}: it must be a positive integer`)
 }
 
 /**

@@ -81,7 +81,7 @@ test('the context of a failed handler call does not commit the failed record', a
   await settled(it.time, it.consumer.leave(), 1000)
 })
 
-test('a revocation aborts the handler\'s signal, without using up an attempt or producing a dead letter', async () => {
+test("a revocation aborts the handler's signal, without using up an attempt or producing a dead letter", async () => {
   const it = await nextFixture()
   const consumer = await it.join()
   const deadLetters = { topic: 'dead', producer: { send: async () => assert.fail() } }
@@ -176,7 +176,7 @@ async function longRun() {
   return { it, consumer }
 }
 
-test('with a shared async context, leave called from an earlier handler\'s timer waits for the running handler', async () => {
+test("with a shared async context, leave called from an earlier handler's timer waits for the running handler", async () => {
   const { it, consumer } = await longRun()
   const reading = consumer.forEach(async ({ offset }) => {
     if (offset === 10_003) void it.time.sleep(150).then(async () => await consumer.leave())
@@ -198,7 +198,7 @@ test('with a shared async context, the first commit skips no record in progress;
   await settled(it.time, Promise.all([consumer.leave(), reading]), 1000)
 })
 
-test('with concurrency by key, leave in a handler waits for the partition\'s other handlers and commits them', async () => {
+test("with concurrency by key, leave in a handler waits for the partition's other handlers and commits them", async () => {
   const it = await classicFixture()
   it.script.assigned = places(0)
   const consumer = await it.join()

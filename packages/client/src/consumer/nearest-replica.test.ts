@@ -125,7 +125,7 @@ for (const error of [
   })
 }
 
-test('a replica that has lost records does not rewind the consumer\'s position', async () => {
+test("a replica that has lost records does not rewind the consumer's position", async () => {
   const w = await fixture()
   w.state.end = 2
   const reader = w.read('b')

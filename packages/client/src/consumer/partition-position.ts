@@ -45,7 +45,7 @@ export class CorruptBatchError extends Error {
   /** Always `environment`. */
   readonly blame?: Blame = 'environment'
 
-  constructor(where: string, reason: string, advice = "the broker's log or the network is damaged") {
+  constructor(where: string, reason: string, advice = "the data was corrupted in the broker's log or on the network") {
     super(`Cannot read ${where}: ${reason}; ${advice}`)
     this.name = 'CorruptBatchError'
   }
@@ -211,7 +211,7 @@ export class PartitionPosition {
         'formats before Kafka 0.11 are not supported',
       )
     }
-    return new CorruptBatchError(where, isBatch ? 'its checksum is wrong' : 'it is not a batch of format 2')
+    return new CorruptBatchError(where, isBatch ? 'its checksum is wrong' : 'it is not a v2 record batch')
   }
 }
 

@@ -172,7 +172,7 @@ test('a member requests one record per idle handler, from all partitions of its 
   assert.deepEqual([asked[0], it.consumer.assignment.length], [[3, 1, [0, 1]], 1])
 })
 
-test('a lost lock aborts the record\'s handler, and the record is no longer acknowledged or renewed', async () => {
+test("a lost lock aborts the record's handler, and the record is no longer acknowledged or renewed", async () => {
   await using it = await fixture()
   const [lost, settledOne] = [await it.next(), await it.next()]
   settledOne.accept()
@@ -215,7 +215,7 @@ test('disposing the client ends a consumer that is reading', async () => {
   assert.equal(it.client.parts.size, 0)
 })
 
-test("a topic authorization failure is reported once, and is fatal only for a queue worker", async () => {
+test('a topic authorization failure is reported once, and is fatal only for a queue worker', async () => {
   await using it = await fixture()
   const denied = { errorCode: errorCode('TOPIC_AUTHORIZATION_FAILED'), acknowledgeErrorCode: 0 }
   const row = { ...denied, partitionIndex: 0, currentLeader: NO_LEADER, records: Buffer.alloc(0), acquiredRecords: [] }

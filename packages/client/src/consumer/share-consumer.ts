@@ -84,7 +84,7 @@ export class ShareConsumer {
     if (typeof group !== 'string' || !Array.isArray(topics) || topics.length === 0)
       throw new TypeError("Cannot join a share group: it needs group: 'NAME' and topics: ['NAME', …]")
     if (!Number.isSafeInteger(recordsMax) || recordsMax < 1)
-      throw new RangeError(`Cannot take ${recordsMax} records at a time: give a positive integer`)
+      throw new RangeError(`Invalid recordsMax ${recordsMax}: it must be a positive integer`)
     return new ShareConsumer(client, options, { isWorker: false })
   }
 
@@ -156,7 +156,7 @@ export class ShareConsumer {
     checkOptions('ShareConsumer.forEach', options)
     const { signal = new AbortController().signal, concurrency = 1, backoffMs = doublingBackoffMs } = options
     if (!Number.isSafeInteger(concurrency) || concurrency < 1)
-      throw new RangeError(`Cannot handle records with concurrency ${concurrency}: give a positive integer`)
+      throw new RangeError(`Invalid concurrency ${concurrency}: it must be a positive integer`)
     if (typeof backoffMs !== 'function')
       throw new TypeError('backoffMs must be a function of the delivery count, such as () => 1000')
     const wasLeaving = this.#leaving !== null

@@ -141,7 +141,7 @@ test('during leave, onRevoked commits no records that onLost has discarded', asy
   assert.deepEqual([id.committed, Object.fromEntries(id.offsets)], [[], {}])
 })
 
-test("onRevoked does not commit the record that the loop body is still processing", async () => {
+test('onRevoked does not commit the record that the loop body is still processing', async () => {
   const { time, script, consumer, collected, id } = await collecting()
   consumer.pause(places(1))
   const reading = (async () => {

@@ -59,7 +59,7 @@ for (const protocol of ['classic', 'consumer'] as const) {
   })
 }
 
-test('a handler\'s transaction does not commit a record that another handler is still processing', async () => {
+test("a handler's transaction does not commit a record that another handler is still processing", async () => {
   const { time, join, producer, id, served, script } = await fixture('classic')
   script.assigned = places(0, 1, 2)
   const consumer = await join({ autoCommit: false })

@@ -73,7 +73,10 @@ export class PartitionQueue {
   failures = 0
 
   constructor(options: PartitionQueueOptions) {
-    assert(options.pendingMax >= 1 && options.pendingMax <= PENDING_MAX, 'pendingMax must be from 1 to 5, because brokers deduplicate only five batches')
+    assert(
+      options.pendingMax >= 1 && options.pendingMax <= PENDING_MAX,
+      'pendingMax must be from 1 to 5, because brokers deduplicate only five batches',
+    )
     this.topic = options.topic
     this.partition = options.partition
     this.#options = options

@@ -73,7 +73,7 @@ export const PRODUCER_DEFAULTS: ProducerSettings = {
  */
 export function checkCompression({ compression, compressionLevel }: ProducerSettings): void {
   if (!CODECS.includes(compression)) {
-    throw new RangeError(`There is no compression "${compression}": choose ${CODECS.join(', ')}`)
+    throw new RangeError(`Unknown compression codec "${compression}": choose ${CODECS.join(', ')}`)
   }
   try {
     compress(compression, Buffer.alloc(1), compressionLevel)

@@ -47,7 +47,7 @@ export function checkTypes(topic: string, { key = null, value, headers }: Produc
   if (headers !== undefined) checkHeaders(topic, headers)
   if (isTextOrBytes(key) && isTextOrBytes(value)) return
   const what = value === undefined ? 'a record without a value' : `${typeof (isTextOrBytes(key) ? value : key)}s`
-  const advice = 'keys and values are text, bytes or null; JSON.stringify makes text of an object'
+  const advice = 'keys and values are text, bytes or null; use JSON.stringify to convert an object to text'
   throw new TypeError(`Cannot send ${what} to "${topic}": ${advice}`)
 }
 

@@ -295,7 +295,7 @@ test('a record that exceeds the regular request size is sent in a request of its
     logs.flatMap(({ values: stored }) => stored.map(({ length }) => length)),
     sizes,
   )
-  await assert.rejects(settled(time, producer.send('t', { value: Buffer.alloc(5000) })), /at most 5000/)
+  await assert.rejects(settled(time, producer.send('t', { value: Buffer.alloc(5000) })), /the limit is 5000/)
 })
 
 test('a fractional timestamp is rejected, and the adjacent records are stored', async () => {

@@ -113,7 +113,10 @@ export class Producer {
     const { waitingSendsMax } = this.#options
     const isFull = this.#coming.size >= waitingSendsMax
     const outcome = coming.then((record) => {
-      if (isFull) throw new OverloadError(`Cannot send to "${topic}": ${waitingSendsMax} records wait to be encoded`)
+      if (isFull)
+        throw new OverloadError(
+          `Cannot send to "${topic}": ${waitingSendsMax} records are already waiting to be encoded`,
+        )
       return this.#deliver(topic, [record], new RecordReport(), this.#disposing.signal)
     })
     if (isFull) return outcome

@@ -209,7 +209,7 @@ export class RecordAccumulator {
     if (size <= recordBytesMax) return null
     const advice = "raise recordBytesMax and the topic's max.message.bytes, or send a smaller record"
     return new RecordTooLargeError(
-      `Cannot send a record of ${size} bytes to "${topic}": at most ${recordBytesMax}; ${advice}`,
+      `Cannot send a record of ${size} bytes to "${topic}": the limit is ${recordBytesMax}; ${advice}`,
     )
   }
 

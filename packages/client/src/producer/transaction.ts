@@ -176,7 +176,7 @@ export class Transaction {
       if (this.#isAbandoned) pending.aborted()
       else this.#committing.push(pending)
     } else if ('offsets' in from) await send({ ...from, offsets: copied(from.offsets) })
-    else throw new UsageError("Cannot send offsets: give a handler's context itself, a consumer, or { group, offsets }")
+    else throw new UsageError("Cannot send offsets: pass a handler's context object, a consumer, or { group, offsets }")
   }
 
   #arrived(): void {
@@ -205,7 +205,7 @@ function refusal(error: unknown): Promise<never> {
 }
 
 function refusedAfterEnd(): Promise<never> {
-  const text = 'Cannot add to a transaction that has ended: await the call inside of the function'
+  const text = 'Cannot add to a transaction that has ended: await the call inside the transaction callback'
   return Promise.reject(new UsageError(text))
 }
 

@@ -94,7 +94,7 @@ test('the first record of a topic fails if no broker recovers within deliveryTim
   await assert.rejects(settled(time, producer.send('t', { value: 'a' }), 4000), /Cannot reach any broker/)
 })
 
-test('a record fails with the topic\'s last known state if no metadata arrives within deliveryTimeoutMs', async () => {
+test("a record fails with the topic's last known state if no metadata arrives within deliveryTimeoutMs", async () => {
   const { time, producer, state, broker } = await fixture({ deliveryTimeoutMs: 3000 })
   state.partitions = 0
   const failure = { name: 'DeliveryTimeoutError', message: /"t" in 3000 ms: Topic "t" does not exist: create it/ }

@@ -47,7 +47,7 @@ export async function retryDeadJobs(
   checkOptions('Queue.retryDead', options)
   const { countMax = Number.MAX_SAFE_INTEGER } = options
   if (!Number.isSafeInteger(countMax) || countMax < 1)
-    throw new RangeError(`Cannot retry ${countMax} dead jobs: give a positive integer`)
+    throw new RangeError(`Cannot retry ${countMax} dead jobs: countMax must be a positive integer`)
   const abort = abortOf(options)
   const { deadTopic, copiesRecords } = await groupSettings(client, queue, abort)
   if (deadTopic === null || !copiesRecords) {

@@ -78,14 +78,14 @@ export function checkWorkOptions(options: WorkOptions): void {
   const { concurrency = 1, attempts = 1, backoff = BACKOFF, timeoutMs = 1 } = options
   for (const [name, count] of Object.entries({ concurrency, attempts })) {
     if (!Number.isSafeInteger(count) || count < 1)
-      throw new RangeError(`Cannot work with ${name} ${count}: give a positive integer`)
+      throw new RangeError(`Invalid ${name} ${count}: it must be a positive integer`)
   }
   // The limit is half the maximum timer delay, because jitter can make a backoff longer than `maxMs`.
   const isPause = (ms: number): boolean => Number.isFinite(ms) && ms >= 0 && ms <= TIMER_MS_MAX / 2
   if (!isPause(backoff?.firstMs) || !isPause(backoff.maxMs))
-    throw new RangeError('Cannot work with this backoff: give { firstMs, maxMs }, each from 0 ms to 12 days')
+    throw new RangeError('Invalid backoff: expected { firstMs, maxMs }, each from 0 ms to 12 days')
   if (!Number.isFinite(timeoutMs) || timeoutMs <= 0 || timeoutMs > TIMER_MS_MAX)
-    throw new RangeError(`Cannot work with timeoutMs ${timeoutMs}: give a number from 1 to ${TIMER_MS_MAX}`)
+    throw new RangeError(`Invalid timeoutMs ${timeoutMs}: it must be a number from 1 to ${TIMER_MS_MAX}`)
 }
 
 export class Worker<Value> {

@@ -75,7 +75,7 @@ export class RegistryConnection {
   async #askOne(base: string, { path, body, method }: Question, address: RegistryAddress): Promise<unknown> {
     const text = `${base.replace(/\/+$/, '')}${path}`
     if (!/^https?:/i.test(text) || !URL.canParse(text))
-      throw new SchemaRegistryError('Its address is not a URL', 'refused')
+      throw new SchemaRegistryError('The registry address is not a URL', 'refused')
     const { tls } = address
     const request = {
       url: new URL(text),
@@ -98,7 +98,7 @@ export class RegistryConnection {
  */
 export function subjectSegment(subject: string): string {
   if (/^\.{0,2}$/.test(subject) || !subject.isWellFormed())
-    throw new SchemaRegistryError(`${JSON.stringify(subject)} is not a valid name of a subject`, 'invalid')
+    throw new SchemaRegistryError(`${JSON.stringify(subject)} is not a valid subject name`, 'invalid')
   return encodeURIComponent(subject)
 }
 

@@ -218,7 +218,7 @@ export class RegistryFormat implements AsyncFormat<unknown> {
     if (subject === 'topic') return `${of.topic}-${of.part}`
     if (of.recordName !== null) return subject === 'record' ? of.recordName : `${of.topic}-${of.recordName}`
     throw new FormatError(
-      `the subject "${subject}" needs a schema with a name: give the schema, or a function as subject`,
+      `the subject "${subject}" needs a schema with a name: pass the schema, or a function as subject`,
     )
   }
 }

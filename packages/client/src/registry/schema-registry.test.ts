@@ -329,7 +329,7 @@ test('fails immediately if the server is not a registry, or requires credentials
   }
 })
 
-test("an application error does not cause records to be reported as invalid", async () => {
+test('an application error does not cause records to be reported as invalid', async () => {
   const { registry, ports } = open({ timeoutMs: 0 })
   const record = received({ value: Buffer.from('000000000102', 'hex') })
   const auth = { token: () => Promise.reject(new Error('No identity provider')) }

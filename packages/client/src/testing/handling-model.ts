@@ -130,7 +130,10 @@ export class HandlingModel {
       onRevoked: (some) => {
         this.#note(`revoked ${some.map(({ partition }) => partition)}`)
         for (const { partition } of some)
-          this.#expect((this.#stays.get(partition)?.handlers ?? 0) === 0, `partition ${partition} was revoked while its handler was running`)
+          this.#expect(
+            (this.#stays.get(partition)?.handlers ?? 0) === 0,
+            `partition ${partition} was revoked while its handler was running`,
+          )
         gone(some)
       },
       onLost: (some) => {
@@ -283,7 +286,10 @@ export class HandlingModel {
     )) {
       this.#note(`commit ${partition}:${committedOffset}`)
       for (let offset = 0; offset < committedOffset; offset++)
-        this.#expect(this.#processed[partition]!.has(offset), `${partition}:${offset} was committed before it was processed`)
+        this.#expect(
+          this.#processed[partition]!.has(offset),
+          `${partition}:${offset} was committed before it was processed`,
+        )
     }
     return this.#strikes(10) ? 'COORDINATOR_LOAD_IN_PROGRESS' : 'NONE'
   }

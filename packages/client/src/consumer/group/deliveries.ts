@@ -97,7 +97,7 @@ export class Deliveries {
   }
 
   beginReading(reader: Reader): void {
-    assert(!this.areRead, 'A consumer has one reader at a time')
+    assert(!this.areRead, 'A consumer supports only one reader at a time')
     this.#reader = reader
     this.#fetcher.readSideBySide(reader.concurrency)
   }

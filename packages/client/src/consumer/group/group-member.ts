@@ -310,7 +310,7 @@ export class GroupMember implements CallHost {
     void this.#end(
       new ProcessingTimeoutError(
         `Left group "${this.#options.group}": the application requested no records in ${timeoutMs} ms; ` +
-          'do less between two batches, or raise processingTimeoutMs',
+          'reduce the processing time per batch, or raise processingTimeoutMs',
       ),
     )
   }

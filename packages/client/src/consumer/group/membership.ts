@@ -66,17 +66,17 @@ export interface Membership {
 
 /** Errors that are fatal to the member, and what to do about them. */
 const ADVICE: Partial<Record<ErrorName, string>> = {
-  FENCED_INSTANCE_ID: 'another member has taken over this group.instance.id: give each member one of its own',
+  FENCED_INSTANCE_ID: 'another member has taken over this group.instance.id: give each member a unique id',
   UNRELEASED_INSTANCE_ID:
-    'a live member holds this group.instance.id: stop it, wait for its session to end, or give each member one of its own',
+    'a live member holds this group.instance.id: stop it, wait for its session to expire, or give each member a unique id',
   GROUP_MAX_SIZE_REACHED: "the group has reached the broker's maximum group size",
   INCONSISTENT_GROUP_PROTOCOL:
     "the group's other members share no assignor with this one, or use another protocol type",
-  INVALID_SESSION_TIMEOUT: "sessionTimeoutMs lies outside the broker's group.min/max.session.timeout.ms",
+  INVALID_SESSION_TIMEOUT: "sessionTimeoutMs is outside the broker's group.min/max.session.timeout.ms",
   UNSUPPORTED_ASSIGNOR: "the broker's group.consumer.assignors does not list the assignor",
   GROUP_ID_NOT_FOUND:
-    'the id belongs to a group of another kind with members in it: use the classic protocol, or another id',
-  UNSUPPORTED_VERSION: 'the broker does not serve this group protocol: use the classic protocol',
+    'the id belongs to a non-empty group of another type: use the classic protocol, or another group id',
+  UNSUPPORTED_VERSION: 'the broker does not support this group protocol: use the classic protocol',
 }
 
 export function groupError(what: string, error: ErrorName, message: string | null = null): ProtocolError {

@@ -118,7 +118,7 @@ export class OffsetCommits {
   #error(error: ErrorName): ProtocolError {
     const what = `commit offsets of group "${this.#options.coordinator.key}"`
     if (!THROWN_OUT.includes(error)) return groupError(what, error)
-    return groupError(what, error, 'the group has removed the member, and other members have its partitions')
+    return groupError(what, error, 'the group has removed the member, and has reassigned its partitions')
   }
 }
 

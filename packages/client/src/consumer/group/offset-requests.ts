@@ -91,7 +91,7 @@ export function checkOffsets(offsets: readonly NewOffset[], group: string): void
   const wrong = offsets.find(({ offset }) => !Number.isSafeInteger(offset) || offset < 0)
   if (wrong === undefined) return
   const where = `"${wrong.topic}-${wrong.partition}" in group "${group}"`
-  throw new RangeError(`Cannot commit offset ${wrong.offset} of ${where}: give a non-negative integer`)
+  throw new RangeError(`Cannot commit offset ${wrong.offset} of ${where}: the offset must be a non-negative integer`)
 }
 
 /** Converts offsets to the form of OffsetCommit and TxnOffsetCommit, whose newer versions identify topics by id. */

@@ -101,7 +101,7 @@ export class OwnedPartition implements GroupPartition {
     if (!this.progress.isReadable) return this.progress.seek(offset)
     if (this.position === null) return this.#fetcher.add([this.start(offset, undefined)])
     this.progress.seek(offset)
-    this.#cancel('the application has moved to another offset')
+    this.#cancel('the application has called seek')
     this.#fetcher.moveTo(this.position, offset)
   }
 

@@ -63,7 +63,7 @@ test('records that are processed out of order are committed without gaps, and ar
   assert.equal(progress.doneOffset, 9)
 })
 
-test('the offset after a transaction marker is committed with the marker\'s epoch, but not past a leased batch', () => {
+test("the offset after a transaction marker is committed with the marker's epoch, but not past a leased batch", () => {
   const progress = started()
   progress.drained({ offset: 6, leaderEpoch: 8 })
   assert.deepEqual(progress.uncommitted(), { offset: 6, leaderEpoch: 8 })

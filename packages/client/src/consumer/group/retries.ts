@@ -49,7 +49,7 @@ export class Retries {
   constructor(client: Client, { group, ...options }: RetryOptions & { readonly group: string }) {
     const { attempts = 1 } = options
     if (attempts !== Number.POSITIVE_INFINITY && (!Number.isSafeInteger(attempts) || attempts < 1))
-      throw new RangeError(`Cannot make ${attempts} attempts: give a positive integer, or Infinity`)
+      throw new RangeError(`Invalid attempts ${attempts}: it must be a positive integer or Infinity`)
     this.#client = client
     this.#group = group
     this.#options = options

@@ -110,8 +110,8 @@ export class TransactionOffsets {
     const what = `Cannot send offsets of group "${group}" to a transaction`
     if (isAutoCommitted) throw new UsageError(`${what}: join with autoCommit: false`)
     if (!isKeyed || given !== undefined) return
-    const reason = 'with concurrency { keys } records end out of order, which one offset cannot express'
-    throw new UsageError(`${what}: ${reason}; give concurrency a number of partitions`)
+    const reason = 'with concurrency { keys }, records complete out of order, which a single offset cannot represent'
+    throw new UsageError(`${what}: ${reason}; set concurrency to a number of partitions`)
   }
 
   /**
@@ -125,7 +125,7 @@ export class TransactionOffsets {
     if (isInCallback() || signal.aborted || !deliveries.handled.some(({ isBusy }) => isBusy)) return
     throw new UsageError(
       `Cannot send offsets of group "${group}" to a transaction from outside of the running handler: ` +
-        "it is unknown whether the transaction includes its record; give the handler's context, or the offsets",
+        "it is unknown whether the transaction includes the handler's record; pass the handler's context, or the offsets",
     )
   }
 

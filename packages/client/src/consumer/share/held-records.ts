@@ -144,5 +144,5 @@ export class HeldRecords {
 }
 
 function lockLost(reason: string): ProtocolError {
-  return new ProtocolError('INVALID_RECORD_STATE', `The lock of the record is lost: ${reason}`)
+  return new ProtocolError('INVALID_RECORD_STATE', `The record's acquisition lock was lost: ${reason}`)
 }
