@@ -84,7 +84,7 @@ test('ACLs deny over HTTP exactly what they deny over Kafka’s protocol', async
   )
   await gateway.ask('/queues/t/take', { method: 'POST', user: 'admin' })
   await gateway.postLines(URL, Array(10).fill({ value: 'v' }), { user: 'admin' })
-  // The records are in the cache of another user.
+  // At this point, the records are already cached for another user.
   await (await gateway.follow(`${URL}?from=beginning`, { user: 'admin' })).take(11)
   for (const [user, [, expected]] of Object.entries(TABLE)) {
     const allows = async (reply: Promise<{ status: number; text: string }>): Promise<boolean> => {
@@ -109,7 +109,7 @@ test('ACLs deny over HTTP exactly what they deny over Kafka’s protocol', async
   }
 })
 
-test('a revoked ACL ends its follower, and no other', async () => {
+test('revoking an ACL ends the event stream of the affected caller only', async () => {
   await using fixture = await gatewayFixture({ users: ['ada'] })
   const { gateway, admin } = fixture
   await fixture.create({ name: 't' })
@@ -123,7 +123,7 @@ test('a revoked ACL ends its follower, and no other', async () => {
   assert.equal((await other.take(2))[1]!.data.value, 'v')
 })
 
-test('a caller that is denied gets nothing from the cache of its own user', async () => {
+test('does not serve cached records to a denied caller, even if they were fetched for the same user', async () => {
   await using fixture = await gatewayFixture({ users: ['ada'] })
   const { gateway, admin } = fixture
   await fixture.create({ name: 't' })
@@ -134,7 +134,7 @@ test('a caller that is denied gets nothing from the cache of its own user', asyn
   assert.equal((await gateway.ask(URL, { user: 'ada' })).status, 403)
 })
 
-test('the restrictions of the console also close the gateway, until it has its own settings', async () => {
+test('applies the access restrictions of the console to the gateway unless the gateway has its own settings', async () => {
   const statusesWith = async (settings: Record<string, string>): Promise<number[]> => {
     await using fixture = await gatewayFixture({ settings })
     await fixture.create({ name: 't' })

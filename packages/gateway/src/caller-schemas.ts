@@ -25,10 +25,10 @@ export type Part = 'key' | 'value'
 /** Rejects if the text is not JSON, or does not match the schema. */
 export type Encode = (json: string) => Promise<Buffer>
 
-/** A new version of a schema is used after at most this time. */
+/** The maximum time until a newly registered schema version is used for encoding. */
 const LATEST_AGE_MS_MAX = 5_000
 const REGISTRY_TIMEOUT_MS = 5_000
-/** With these reasons, a later attempt may decode the record. */
+/** The reasons for a decoding failure that are transient, so that a retry may succeed. */
 const TEMPORARY: readonly (ReasonCode | undefined)[] = ['registry-slow', 'registry-away', 'registry-refuses']
 const STATUS: Readonly<Record<SchemaRegistryError['code'], number>> = {
   away: 503,
@@ -44,7 +44,7 @@ export class CallerSchemas {
   readonly #isMasked: boolean
   readonly #reader: RecordReader
   readonly #latest = new RecentResults<Encode>(systemClock, LATEST_AGE_MS_MAX)
-  /** By schema id. Compiling a schema is expensive, and a schema never changes. */
+  /** Compiled encoders by schema id. They are cached because compiling is expensive and a schema never changes. */
   readonly #formats = new RecentResults<JsonEncoder>(systemClock, Number.POSITIVE_INFINITY)
 
   constructor(access: RegistryAccess | null, masks: Masks | null) {
@@ -98,7 +98,7 @@ export class CallerSchemas {
   async #displayed(record: ConsumerRecord, decode: boolean): Promise<string> {
     const row = await this.#reader.rowOf(record, { isWhole: true })
     const undecoded = [row.key, row.value].find(({ reasonCode }) => reasonCode !== undefined)
-    // Masks hide all of a value that cannot be decoded, so the caller would move past the record without its content.
+    // Masking hides the whole value if it cannot be decoded. The read fails instead, so that the caller does not skip the record's content.
     const delayed = [row.key, row.value].find(({ reasonCode }) => TEMPORARY.includes(reasonCode))
     if (delayed !== undefined)
       throw new HttpError(
@@ -106,7 +106,7 @@ export class CallerSchemas {
         `Cannot decode offset ${record.offset} of partition ${record.partition}: ${delayed.reason}`,
       )
     const jsonOf = (content: Content, bytes: Buffer | null, isDecoded: boolean): string => {
-      // Line breaks in valid JSON are whitespace.
+      // Line breaks in valid JSON occur only as whitespace, so they can be replaced safely.
       if (isDecoded && isStructured(content)) return content.text.replace(/[\r\n]/g, ' ')
       // The stored bytes may contain more than the text that the masks have examined.
       const isText =
@@ -131,7 +131,7 @@ export class CallerSchemas {
   }
 }
 
-/** The reader classifies a large value by its first and last character, so this verifies that it can be embedded. */
+/** Whether the text can be embedded as JSON. The reader classifies a large value only by its first and last character. */
 function isStructured({ as, text }: Content): boolean {
   if (as === 'text' || as === 'hex' || !/^\s*[{[]/.test(text)) return false
   try {

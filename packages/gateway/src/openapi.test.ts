@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { Ajv2020 } from 'ajv/dist/2020.js'
 import { gatewayFixture, type Reply, type Sent } from './testing/gateway-fixture.ts'
 
-test('the document has exactly the routes of the gateway, and their responses match its schemas', async () => {
+test('the OpenAPI document lists exactly the routes of the gateway, and real responses match its schemas', async () => {
   await using fixture = await gatewayFixture()
   const { gateway } = fixture
   const document = (await gateway.ask('/openapi.json')).json

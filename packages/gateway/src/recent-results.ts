@@ -6,7 +6,7 @@ const ENTRIES_MAX = 1_000
 export class RecentResults<T> {
   readonly #clock: Pick<Clock, 'monotonicMs'>
   readonly #ageMsMax: number
-  /** Oldest first. */
+  /** The cached results in insertion order, oldest first. */
   readonly #entries = new Map<string, { readonly result: Promise<T>; readonly startMs: number }>()
 
   constructor(clock: Pick<Clock, 'monotonicMs'>, ageMsMax: number) {

@@ -44,7 +44,7 @@ export interface Call {
 export const JSON_TYPE = 'application/json'
 export const JSON_LINES = 'application/x-ndjson'
 
-/** The guard reads this parameter. */
+/** The query parameter with the access token, which the authentication guard reads. */
 const TOKEN = 'access_token'
 
 export function invalid(message: string): HttpError {
@@ -96,7 +96,7 @@ export class Query {
     throw invalid(`Invalid ${name}=${text}: expected one of ${allowed.join(', ')}`)
   }
 
-  /** The range is the one that the route declares. */
+  /** Parses an integer parameter, and checks it against the range that the route declares. */
   integer(name: string): number | null {
     const text = this.text(name)
     if (text === null) return null

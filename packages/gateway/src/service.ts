@@ -15,7 +15,7 @@ import { WriteRoute } from './write/write-route.ts'
 type Handler = (call: Call) => Promise<Response>
 
 const NAME = /^[\w.-]{1,249}$/
-/** `callService` ignores the host. */
+/** The host name is a placeholder, because `callService` ignores it. */
 const BUILT_IN_REGISTRY = 'http://listener/registry'
 
 export const service: Service = ({ routes, settings, metrics }) => {
@@ -74,7 +74,8 @@ function accessCheck(settings: ServiceSettings): (route: RouteDefinition, caller
   const isOwnReadOnly = settings.text('read.only') !== null
   const isReadOnly = settings.boolean(isOwnReadOnly ? 'read.only' : 'console.read.only')
   const isOpened = settings.text('token') !== null || settings.boolean('allow.anonymous')
-  // A proxy on this machine makes remote callers look local, and the console's token is the defense against that.
+  // A reverse proxy on the same machine makes remote callers appear local. The console's token protects against that, so the gateway must
+  // not bypass it.
   const lacksToken = settings.text('console.token') !== null && !isOpened
   return ({ method }, { user }) => {
     if (lacksToken && user === null)

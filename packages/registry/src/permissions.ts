@@ -19,9 +19,9 @@ const REQUEST = { timeoutMs: 10_000 }
 const TOPICS_PER_REQUEST_MAX = 1_000
 /** The first version of Metadata with authorized operations. */
 const OPERATIONS_VERSION_MIN = 8
-/** Kafka's protocol cannot carry every name. No subject can be registered with a longer one. */
+/** The Kafka protocol limits the length of a name. A subject with a longer name than this cannot be registered. */
 const RESOURCE_LENGTH_MAX = 8_000
-/** An authorizer can be enabled by a restart of the brokers, which a standalone registry outlives. */
+/** The probe result expires, because the brokers can be restarted with an authorizer while a standalone registry keeps running. */
 const PROBE_AGE_MS_MAX = 5_000
 const PROBE_MS_MAX = 2_000
 
@@ -100,7 +100,7 @@ export class Permissions {
 
   /** Rejects with FORBIDDEN unless the caller may read at least one of the subjects that have a schema. */
   async requireAnyReadable(versions: readonly { readonly subject: string }[]): Promise<void> {
-    // Thousands of subjects can share a schema.
+    // The subjects are checked in batches, because thousands of them can share a schema.
     for (let from = 0; from < versions.length; from += TOPICS_PER_REQUEST_MAX) {
       if ((await this.readable(versions.slice(from, from + TOPICS_PER_REQUEST_MAX))).length > 0) return
     }
@@ -137,7 +137,7 @@ function resourceOf(subject: string): string {
   return subject.replace(/(?<=.)-(?:key|value)$/, '')
 }
 
-/** The value for "not reported" has only the sign bit, so it allows nothing. */
+/** Kafka's sentinel for omitted authorized operations has only the sign bit set, so it allows no operation. */
 function allows(operations: number, operation: Operation): boolean {
   return (operations & (1 << ACL_OPERATIONS[operation])) !== 0
 }

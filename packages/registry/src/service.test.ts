@@ -22,7 +22,7 @@ test('reading an unused registry creates no topic', async () => {
   assert.deepEqual(await listTopics(registry.client), [])
 })
 
-test('a schema has one id in all subjects and spellings, and is found by id, GUID, version and text', async () => {
+test('assigns one id to equivalent schemas across subjects, and finds the schema by id, GUID, version and text', async () => {
   await using registry = await RegistryFixture.start()
   const spaced = { schema: JSON.stringify(JSON.parse(V1.schema), null, 2), references: [], unknown: 1, id: null }
   const ids = [await registry.register('a/b', spaced), await registry.register('a/b', V1)]
@@ -52,7 +52,7 @@ test('a schema has one id in all subjects and spellings, and is found by id, GUI
   await registry.fails(42202, 'GET /subjects/a%2Fb/versions/0')
 })
 
-test('a Protobuf file has one id as text and as a descriptor, and a subject keeps its type', async () => {
+test('assigns the same id to a Protobuf schema as text and as a descriptor, and rejects a change of schema type', async () => {
   await using registry = await RegistryFixture.start()
   const text = { schemaType: 'PROTOBUF', schema: 'syntax = "proto3"; package p; message A { B b = 1; } message B {}' }
   await registry.register('text', text)
@@ -67,7 +67,7 @@ test('a Protobuf file has one id as text and as a descriptor, and a subject keep
   assert.match(await registry.fails(40901, 'POST /subjects/text/versions', json), /from PROTOBUF to JSON/)
 })
 
-test('the policy LENIENT lets an open JSON object gain a property', async () => {
+test('the LENIENT policy allows adding a property to an open JSON Schema object', async () => {
   await using registry = await RegistryFixture.start()
   const objectWith = (properties: object) => ({
     schemaType: 'JSON',
@@ -136,7 +136,7 @@ test('a subject inherits each setting from its context, and a context from the g
   assert.equal((await registry.ok('GET /subjects/nickname/versions/1'))['subject'], 's')
 })
 
-test('a deletion is soft first, and a permanently deleted id is not assigned again', async () => {
+test('requires a soft delete before a permanent delete, and never reuses the id of a deleted schema', async () => {
   await using registry = await RegistryFixture.start()
   await registry.register('s', V1)
   await registry.register('s', V2)
@@ -181,7 +181,7 @@ test('a referenced version can be deleted only after the versions that refer to 
   await registry.ok('DELETE /subjects/other?permanent=true')
 })
 
-test('IMPORT keeps ids and versions, and READONLY accepts only known schemas', async () => {
+test('IMPORT mode preserves ids and versions, and READONLY mode accepts only schemas that are already registered', async () => {
   await using registry = await RegistryFixture.start()
   await registry.fails(42205, 'POST /subjects/s/versions', { ...V1, id: 7 })
   await registry.fails(42204, 'PUT /mode', { mode: 'OTHER' })
@@ -201,7 +201,7 @@ test('IMPORT keeps ids and versions, and READONLY accepts only known schemas', a
   assert.equal(await registry.register('t', V2), 71)
 })
 
-test('each context counts its own ids, and a plain subject finds an id in another context', async () => {
+test('assigns ids per context, and finds an id in another context through an unqualified subject name', async () => {
   await using registry = await RegistryFixture.start()
   assert.deepEqual([await registry.register('s', V1), await registry.register(':.eu:t', OTHER)], [1, 1])
   assert.deepEqual(await registry.ok('GET /contexts'), ['.', '.eu'])
@@ -234,7 +234,7 @@ test('metadata and rules are stored, inherited and merged with the config', asyn
   await registry.fails(42210, 'POST /subjects/s/versions', { ...V1, ruleSet: { domainRules: [{}] } })
 })
 
-test('bad input gets an error that names its place, and text in UTF-16 is accepted', async () => {
+test('reports the location of the error in an invalid request, and accepts a request body in UTF-16', async () => {
   await using registry = await RegistryFixture.start()
   const post = 'POST /subjects/s/versions'
   await registry.fails(400, post, Buffer.from('{'))
@@ -250,7 +250,7 @@ test('bad input gets an error that names its place, and text in UTF-16 is accept
   assert.equal((await registry.ok(post, Buffer.from(`\ufeff${JSON.stringify(V1)}`, 'utf16le')))['id'], 1)
 })
 
-test('the topic cannot be deleted or given a retention while it is protected', async () => {
+test('rejects deleting the schemas topic or enabling retention on it while it is protected', async () => {
   await using registry = await RegistryFixture.start()
   await registry.register('s', V1)
   const set = async (name: string, value: string) => {
@@ -267,7 +267,7 @@ test('the topic cannot be deleted or given a retention while it is protected', a
   assert.equal((await deleteTopics(registry.client, ['_schemas']))[0]!.error, null)
 })
 
-test('the topic of another registry is served read-only until it is taken over', async () => {
+test('serves a schemas topic written by another registry as read-only until a takeover', async () => {
   await using registry = await RegistryFixture.start()
   await createTopics(registry.client, [{ name: '_schemas', configs: { 'cleanup.policy': 'compact' } }])
   await using producer = new Producer(registry.client)
@@ -288,7 +288,7 @@ test('the topic of another registry is served read-only until it is taken over',
   await registry.fails(42205, 'DELETE /subjects/s')
 })
 
-test('an empty topic is not claimed while the group of another registry has members', async () => {
+test('does not write to an empty schemas topic while the group of another registry has members', async () => {
   await using registry = await RegistryFixture.start()
   await createTopics(registry.client, [{ name: '_schemas', configs: { 'cleanup.policy': 'compact' } }])
   await using member = await GroupConsumer.join(registry.client, { group: 'schema-registry', topics: ['_schemas'] })
@@ -299,7 +299,7 @@ test('an empty topic is not claimed while the group of another registry has memb
   assert.equal(await registry.register('s', V1), 1)
 })
 
-test('a known id is served while the brokers are unavailable', async () => {
+test('serves a cached schema by id while the brokers are unavailable', async () => {
   await using registry = await RegistryFixture.start()
   await registry.register('s', V1)
   await registry.stopBroker()

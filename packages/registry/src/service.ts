@@ -118,12 +118,12 @@ class Registry {
     return await route.handle(new Call({ params, query, body, client, store, permissions, checking }))
   }
 
-  /** The registry's own client gets Kafka's errors, so their statuses would mislead the caller. */
+  /** Kafka errors concern the registry's own client, not the caller, so their HTTP statuses are not passed on. */
   #registryErrorOf(error: unknown, caller: Caller): RegistryError {
     if (error instanceof RegistryError) return error
     if (error instanceof HttpError || caller.signal.aborted) throw error
     const { status, message } = httpErrorOf(error)
-    // An outage is expected to end, and the brokers log it.
+    // Broker outages are not logged here, because they are temporary and the brokers log them.
     if (status !== 503 && status !== 504) {
       this.#logger.error(
         'A request to the registry failed. Check the error, and the permissions of a standalone registry',

@@ -15,7 +15,7 @@ const SUBJECT_LENGTH_MAX = 1_000
 const RESERVED_NAMES = ['__GLOBAL', '__EMPTY']
 
 export interface SubjectName {
-  /** Begins with a dot. */
+  /** The name of the context, which begins with a dot. */
   readonly context: string
   readonly name: string
 }
@@ -60,7 +60,7 @@ export function enclosingScopes(scope: string): string[] {
   return [...new Set([scope, scopeOfContext(contextOf(scope)), scopeOfContext(GLOBAL_CONTEXT)])]
 }
 
-/** For messages. */
+/** Describes the scope for use in error messages. */
 export function describeScope(scope: string): string {
   if (scope === '') return 'The registry'
   return isContextScope(scope) ? `Context '${contextOf(scope)}'` : `Subject '${scope}'`

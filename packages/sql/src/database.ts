@@ -9,9 +9,9 @@ const library = new LazyModule<typeof duckdb>('@duckdb/node-api')
 const INSTALL_ADVICE = `Install it beside ottla:
   npm install --global @duckdb/node-api    if ottla is installed globally
   npm install @duckdb/node-api             if ottla is installed in a project`
-/** The syntax tree that `query/` reads has another form in earlier versions. */
+/** Earlier versions of DuckDB have a different format for the syntax tree that `query/` reads. */
 const MAJOR_VERSION_MIN = 2
-/** Each thread needs buffers that cannot spill, so one for each core of a large machine would exceed the default memory limit. */
+/** Each thread needs buffers that cannot spill to disk, so one thread per core would exceed the default memory limit on a large machine. */
 const THREADS_MAX = 8
 /**
  * What `SET` may change. The other settings are locked, because some of them enable downloads, and because a result passes through a table
@@ -22,7 +22,7 @@ const OPEN_SETTINGS = ['TimeZone', 'Calendar', 'memory_limit', 'threads']
 export interface DatabaseOptions {
   /** Where DuckDB spills what exceeds its memory. */
   readonly directory: string
-  /** Such as `1GB`. */
+  /** The memory limit of DuckDB, such as `1GB`. */
   readonly memory: string
 }
 
@@ -68,7 +68,7 @@ export class Database implements Disposable {
     this.#connection = connection
   }
 
-  /** For statements with small results. */
+  /** Runs a statement and returns all of its rows. Use it only for small results. */
   async rows(sql: string): Promise<duckdb.DuckDBValue[][]> {
     return await (await this.#connection.run(sql)).getRows()
   }

@@ -7,7 +7,7 @@ import type { RowWriter } from './rows/row-writer.ts'
 export interface OffsetRange {
   readonly partition: number
   readonly from: number
-  /** Exclusive. */
+  /** The end offset of the range, exclusive. */
   readonly until: number
 }
 
@@ -26,7 +26,7 @@ export interface ScanProgress {
   readonly topic: string
   readonly records: number
   readonly bytes: number
-  /** From 0 to 1. */
+  /** The completed fraction of the scan, from 0 to 1. */
   readonly fraction: number
 }
 
@@ -76,7 +76,7 @@ export async function narrowedPlan(
   })
   const timed = bounded.filter(({ timestampMsMin }) => timestampMsMin > 0)
   const queries = timed.map(({ partition, timestampMsMin }) => ({ partition, at: { timestampMs: timestampMsMin } }))
-  // A broker returns the first offset with such a timestamp, so no earlier record qualifies, or −1 if no record does.
+  // A broker returns the first offset at or after the timestamp, or −1 if there is none. No earlier record can satisfy the condition.
   const firsts = new Map((await offsetsOf(source, queries)).map((offset, i) => [timed[i]!.partition, offset]))
   const ranges = bounded
     .filter(({ partition }) => firsts.get(partition) !== -1)
@@ -100,7 +100,7 @@ export interface ScanOptions {
 export class Scan {
   readonly #source: Source
   readonly #options: ScanOptions
-  /** By partition. `from` advances as records are read. */
+  /** The remaining range of each partition. `from` advances as records are read. */
   readonly #ranges: Map<number, Omit<ScanRange, 'from'> & { from: number }>
   readonly #offsetCount: number
   #offsetsRead = 0

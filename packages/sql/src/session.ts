@@ -186,7 +186,7 @@ export class SqlSession implements Disposable {
   async #execute({ sql, isQuery, outline }: Statement, signal: AbortSignal): Promise<string | null> {
     if (isQuery) {
       await this.#database.run(`create temp table ${RESULT_TABLE} as from (\n${sql}\n)`, { signal }).catch((error) => {
-        // The first line is not the user's.
+        // The line number is adjusted because the wrapper adds a line before the user's SQL.
         error.message = error.message.replace(/^LINE (\d+):/m, (_: string, line: string) => `LINE ${Number(line) - 1}:`)
         throw error
       })
@@ -214,7 +214,7 @@ class NotFoundError extends Error {
   override readonly name = 'NotFoundError'
 }
 
-/** Adds what DuckDB cannot know: the names of the topics. */
+/** Adds advice to a DuckDB error, based on the topic names, which DuckDB does not know. */
 function explained(error: Error, { sql, topics }: { sql: string; topics: readonly string[] }): Error {
   const { message = '' } = error
   if (message.startsWith('Out of Memory Error'))

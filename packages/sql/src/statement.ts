@@ -1,4 +1,4 @@
-/** Owns what DuckDB's parser says about one statement: whether it returns rows, and which tables it reads under which conditions. */
+/** Analyzes one statement with DuckDB's parser: whether it returns rows, and which tables it reads under which conditions. */
 import type { Database } from './database.ts'
 import { ALWAYS, type BoundedColumn } from './query/condition.ts'
 import { literal, outlineOf, possibleTables, type Token, tokensOf } from './query/sql-text.ts'
@@ -23,7 +23,7 @@ export class Statement {
     const parsed = await serialized(database, sql)
     const statement = new Statement(database, sql, parsed.statements?.[0]?.node ?? null)
     if (DOWNLOAD.test(statement.outline)) throw new Error('ottla sql does not download DuckDB extensions')
-    // Running it gives DuckDB's own message, which shows the position.
+    // The invalid statement is executed to get DuckDB's own error message, which shows the position of the error.
     if (parsed.error_type === 'parser') await database.rows(sql)
     return statement
   }

@@ -1,4 +1,4 @@
-/** Owns the local copy of a topic that a scan has made: its spool file, the SQL of its views, and what the user must know about it. */
+/** The local copy of a topic that a scan has made: its spool file, the SQL of its views, and the notices for the user. */
 import { appendTo, removeFile } from './files.ts'
 import { identifier, literal } from './query/sql-text.ts'
 import { type Column, RowWriter, type RowWriterOptions } from './rows/row-writer.ts'

@@ -11,7 +11,7 @@ import { TopicSnapshot, VIEWS, type View } from './topic-snapshot.ts'
 export interface TopicReference extends TableReference {
   readonly topic: string
   readonly view: View
-  /** Where the view must be created for the reference to find it. */
+  /** The database schema in which the view must be created so that the table reference resolves to it. */
   readonly schema: string
   readonly name: string
 }

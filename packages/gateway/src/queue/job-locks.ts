@@ -11,11 +11,11 @@ import type { Receipt } from './receipt.ts'
 import { type SessionLane, SessionLanes } from './session-lanes.ts'
 
 const FINAL_EPOCH = -1
-/** `shareAcquireMode`: never more than `maxRecords`. It needs version 2, as renewals do. */
+/** The `shareAcquireMode` in which a broker never returns more than `maxRecords`. Like lock renewals, it requires API version 2. */
 const RECORD_LIMIT = 1
 const REQUEST = { versionMin: 2, timeoutMs: 10_000 }
 const FETCH_BYTES_MAX = 1024 * 1024
-/** A connection serves one request at a time, and an acknowledgement waits for an fsync. Concurrent ones share it. */
+/** Acknowledgements use several connections, so that concurrent ones can share an fsync. A connection serves one request at a time. */
 const ACKNOWLEDGE_LANES = 16
 
 export interface Job {
@@ -23,7 +23,10 @@ export interface Job {
   readonly record: ConsumerRecord
   readonly attempt: number
   readonly lockMs: number
-  /** How to return the job if no worker has seen it. Only Ottla can do that without counting an attempt. */
+  /**
+   * The acknowledgement type that returns an undelivered job to the queue. Only Ottla brokers can do so without counting a delivery
+   * attempt.
+   */
   readonly undo: AcknowledgeType
 }
 
@@ -53,8 +56,8 @@ export class JobLocks {
   }
 
   /**
-   * Returns null if the leader has no job. The session then holds nothing, and its member id can be used again. A fetch that waits blocks
-   * its connection, so it brings its own lanes.
+   * Returns null if the leader has no job. The session then holds no lock, and its member id can be reused. A long poll blocks its
+   * connection, so the caller passes separate connections for it.
    */
   async acquire(
     session: Session,
@@ -92,13 +95,14 @@ export class JobLocks {
     const session = { ...receipt, queue, partitions: [receipt.partition] }
     const acknowledged = [{ ...receipt, type }]
     if (!this.#client.connections.brokers.has(receipt.nodeId)) await this.#client.metadata.refresh()
-    // The locks of a broker end with it.
+    // A broker that has left the cluster has lost its locks.
     if (!this.#client.connections.brokers.has(receipt.nodeId)) throw new ProtocolError('SHARE_SESSION_NOT_FOUND')
     if (type !== 'renew') {
       const lane = this.#acknowledgeLanes[this.#turn++ % ACKNOWLEDGE_LANES]!
       return await this.#send(session, { lane, epoch: FINAL_EPOCH, acknowledged })
     }
-    // A new session of the same member keeps the job. Its epoch is known, and its connection stays open for the renewed lock.
+    // The job stays locked if the same member opens a new session. The new session has a known epoch, and its connection stays open until
+    // the renewed lock expires.
     const lane = this.#lanes.current()
     await this.#open(session, { lane, recordsMax: 0, waitMs: 0 })
     await this.#send(session, { lane: lane.lane, epoch: 1, acknowledged })

@@ -23,7 +23,7 @@ function acknowledge(gateway: Gateway, type: string, jobs: readonly Job[]) {
 
 const shown = (jobs: readonly Job[]): string[] => jobs.map(({ record, attempt }) => `${record.value} x${attempt}`)
 
-test('another gateway accepts, releases, rejects and renews the jobs that one has delivered', async () => {
+test('a gateway can accept, release, reject and renew jobs that another gateway delivered', async () => {
   await using fixture = await gatewayFixture()
   const [first, second] = [fixture.gateway, await fixture.openGateway()]
   await first.postLines(
@@ -46,7 +46,7 @@ test('another gateway accepts, releases, rejects and renews the jobs that one ha
   assert.equal((await first.ask('/queues/q/accept', { body: '{"receipts":["x"]}' })).status, 400)
 })
 
-test('waiting workers get each committed job once, and one that has disconnected uses up no attempt', async () => {
+test('delivers each committed job once to waiting workers, and counts no delivery attempt for a disconnected worker', async () => {
   await using fixture = await gatewayFixture()
   const { gateway, admin } = fixture
   assert.deepEqual(await take(gateway), [])

@@ -13,10 +13,10 @@ import { parseReceipt, receiptText } from './receipt.ts'
 
 /** After this time without a request, the gateway leaves the queue's group. It exceeds the longest wait. */
 const IDLE_MS_MAX = 90_000
-/** Each queue has a group member and its connections. */
+/** The limit on active queues per caller, because each queue needs a group member and connections. */
 export const QUEUES_MAX = 100
 
-/** With these errors, the receipt's member does not hold the job. */
+/** The errors which mean that the member in the receipt no longer holds the lock of the job. */
 const LOCK_LOST: readonly ErrorName[] = [
   'SHARE_SESSION_NOT_FOUND',
   'INVALID_RECORD_STATE',
@@ -57,7 +57,7 @@ export class JobRoutes {
       signal.throwIfAborted()
       return jsonResponse(`{"jobs":[${texts.join(',')}]}`)
     } catch (error) {
-      // No worker has seen these jobs. If returning one fails, its lock expires.
+      // These jobs were never delivered to a worker, so they are returned to the queue. If that fails, their locks expire.
       await Promise.allSettled(jobs.map(({ receipt, undo }) => worker.locks.acknowledge(name, { receipt, type: undo })))
       throw error
     }
@@ -108,7 +108,7 @@ function close({ queues }: Worker, name: string): void {
   queue?.source.then((source) => source[Symbol.asyncDispose]()).catch(() => {})
 }
 
-/** A duplicate is acknowledged once. */
+/** Returns the receipts in the body without duplicates, so that each job is acknowledged once. */
 function receiptsIn(body: Uint8Array): unknown[] {
   const receipts = parsedOrNull(body)?.receipts
   if (Array.isArray(receipts) && receipts.length > 0 && receipts.length <= JOBS_MAX) return [...new Set(receipts)]

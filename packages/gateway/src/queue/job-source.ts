@@ -14,7 +14,7 @@ import { SessionLanes } from './session-lanes.ts'
 const POLL_MS = 250
 /** A response ends with the job that reaches this size. */
 const RESPONSE_BYTES_MAX = 4 * 1024 * 1024
-/** Bounds the sessions that hold no job. More would not help, because their fetches share one connection. */
+/** Limits the number of share sessions without a job. A higher limit would not help, because their fetches share one connection. */
 const CONCURRENT_FETCHES_MAX = 4
 
 export interface TakeOptions {
@@ -36,13 +36,13 @@ export class JobSource implements AsyncDisposable {
   readonly #client: Client
   readonly #queue: string
   readonly #locks: JobLocks
-  /** Takes no records. Its heartbeats make the coordinator initialize the group's partitions, including new ones. */
+  /** A group member that fetches no records. Its heartbeats make the coordinator initialize the group's partitions, including new ones. */
   readonly #member: ShareConsumer
   readonly #pollLanes: SessionLanes
   readonly #fetches = new Semaphore({ permitsMax: CONCURRENT_FETCHES_MAX })
   /** The requests that wait for a job, oldest first. The first one polls. */
   readonly #line = new Set<AbortController>()
-  /** By leader: members whose session holds nothing. Reusing them keeps empty polls from accumulating sessions. */
+  /** The ids of members whose session holds no job, by leader. They are reused so that empty polls do not accumulate sessions. */
   readonly #idleMembers = new Map<number, string[]>()
   #turn = 0
 
@@ -62,7 +62,7 @@ export class JobSource implements AsyncDisposable {
     this.#pollLanes = new SessionLanes(client)
   }
 
-  /** Rejects only if it has no job, and a leader failed in the last attempt. The caller must return jobs that it cannot deliver. */
+  /** Rejects only if no job was acquired and a leader failed in the last attempt. The caller must release jobs that it cannot deliver. */
   async take(options: TakeOptions): Promise<Job[]> {
     const deadlineMs = this.#nowMs + options.waitMs
     const taking: Taking = { ...options, jobs: [], bytes: 0, error: null }
@@ -104,7 +104,7 @@ export class JobSource implements AsyncDisposable {
     }
   }
 
-  /** Takes what the leaders have now. */
+  /** Acquires the jobs that are available at the leaders now, without waiting. */
   async #sweep(taking: Taking): Promise<void> {
     taking.error = null
     const wantsMore = (): boolean =>
@@ -126,7 +126,7 @@ export class JobSource implements AsyncDisposable {
   ): Promise<boolean> {
     const idle = getOrInsert(this.#idleMembers, leader.nodeId, () => [])
     const memberId = idle.pop() ?? randomUuid(this.#client.ports.random)
-    // A broker starts each new session at its first partition, and that partition would starve the others.
+    // The partitions are rotated because a broker starts each new session at the first partition, which would starve the others.
     const partitions = rotated(
       leader.partitions,
       Math.floor(this.#client.ports.random.float() * leader.partitions.length),
@@ -147,7 +147,7 @@ export class JobSource implements AsyncDisposable {
     }
   }
 
-  /** Each call starts at another leader. */
+  /** Returns the leaders in an order that rotates with each call. */
   async #leaders(taking: Taking): Promise<Leader[]> {
     const queue = this.#queue
     try {
@@ -169,7 +169,7 @@ export class JobSource implements AsyncDisposable {
 
   #failed(taking: Taking, error: unknown): void {
     taking.error = error
-    // If the refresh fails, the next attempt fails too, and starts another.
+    // A failed refresh is ignored, because the next fetch then fails too and triggers another refresh.
     this.#client.metadata.refresh().catch(() => {})
   }
 }

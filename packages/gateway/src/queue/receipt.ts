@@ -17,7 +17,7 @@ export function receiptText({ nodeId, topicId, partition, offset, memberId }: Re
   return [nodeId, topicId, partition, offset, memberId].join('.')
 }
 
-/** Throws HttpError. */
+/** Throws HttpError if the text is not a valid receipt. */
 export function parseReceipt(text: unknown): Receipt {
   const match = typeof text === 'string' ? FORM.exec(text) : null
   if (match === null) throw invalid('Invalid receipt: pass the receipt of a job unchanged. Nothing was acknowledged')

@@ -6,7 +6,7 @@ import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { Client } from '@ottla/client'
 import { SessionLanes } from './session-lanes.ts'
 
-test('a connection is closed when its last lock has expired, and not before', async (t) => {
+test('closes a connection only after the last lock acquired on it has expired', async (t) => {
   const time = new FakeTime()
   await using client = new Client(
     {},

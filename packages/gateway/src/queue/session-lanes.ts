@@ -5,9 +5,9 @@
 import type { Timer } from '@ottla/base/time'
 import type { Client, Lane } from '@ottla/client'
 
-/** A lane gets new sessions for this time. */
+/** How long new sessions are opened on one connection before it is replaced. */
 const ROTATION_MS = 15_000
-/** Covers the requests that are in flight when a lane is replaced. */
+/** Extra time for the requests that are still in flight when a connection is replaced. */
 const MARGIN_MS = 10_000
 
 export interface SessionLane {

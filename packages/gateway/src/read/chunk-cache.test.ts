@@ -7,7 +7,7 @@ function chunk(from: number, until: number, json = ''): Chunk {
   return { from, until, records: Array.from({ length: until - from }, (_, i) => ({ offset: from + i, json })) }
 }
 
-test('finds each offset of overlapping fetches in exactly one chunk', () => {
+test('caches each offset in exactly one chunk when fetches overlap', () => {
   const [cache, list] = [new ChunkCache(new FakeTime()), []]
   for (const one of [chunk(4, 6), chunk(0, 9), chunk(5, 7), chunk(6, 9)]) cache.add(list, one)
   assert.deepEqual(list, [chunk(0, 4), chunk(4, 6), chunk(6, 9)])
@@ -17,7 +17,7 @@ test('finds each offset of overlapping fetches in exactly one chunk', () => {
   )
 })
 
-test('evicts the oldest chunks at its limit, and all chunks when they expire', async () => {
+test('evicts the oldest chunks when the cache is full, and evicts all chunks when they expire', async () => {
   const time = new FakeTime()
   const [cache, list] = [new ChunkCache(time), []]
   const json = 'x'.repeat(CACHE_LENGTH_MAX / 4)

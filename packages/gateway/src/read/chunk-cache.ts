@@ -2,7 +2,7 @@
 import { firstIndex } from '@ottla/base'
 import type { Clock } from '@ottla/base/time'
 
-/** In characters, which take one or two bytes. */
+/** The maximum cache size in characters. A character takes one or two bytes. */
 export const CACHE_LENGTH_MAX = 32 * 1024 * 1024
 /** Records that were deleted or compacted meanwhile are served for at most this time. */
 const AGE_MS_MAX = 30_000
@@ -12,10 +12,10 @@ export const RECORD_OVERHEAD = 64
 /** All committed records of a range of offsets. */
 export interface Chunk {
   readonly from: number
-  /** Exclusive. */
+  /** The end offset of the range, exclusive. */
   readonly until: number
   readonly records: readonly { readonly offset: number; readonly json: string }[]
-  /** The range is below the log start offset. */
+  /** Whether the range is below the log start offset. */
   readonly isDeleted?: boolean
 }
 
@@ -24,7 +24,7 @@ export type PartitionChunks = Chunk[]
 
 export class ChunkCache {
   readonly #clock: Pick<Clock, 'monotonicMs'>
-  /** Oldest first. */
+  /** The cached chunks in insertion order, oldest first. */
   readonly #entries = new Map<
     Chunk,
     { readonly list: PartitionChunks; readonly length: number; readonly addedMs: number }

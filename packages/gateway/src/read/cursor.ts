@@ -5,9 +5,9 @@
 import { invalid } from '../route.ts'
 
 export interface Cursor {
-  /** Distinguishes a recreated topic, whose offsets mean other records. */
+  /** Detects a recreated topic, in which the same offsets refer to different records. */
   readonly topicId: string
-  /** By partition. */
+  /** The next offset of each partition, or null if the partition is not read. */
   readonly offsets: readonly (number | null)[]
 }
 
@@ -15,7 +15,7 @@ export function cursorText({ topicId, offsets }: Cursor): string {
   return `${topicId}.${offsets.join('.')}`
 }
 
-/** Throws HttpError. */
+/** Throws HttpError if the text is not a valid cursor. */
 export function parseCursor(text: string): Cursor {
   const [topicId = '', ...parts] = text.split('.')
   const offsets = parts.map((part) => (part === '' ? null : /^\d+$/.test(part) ? Number(part) : Number.NaN))

@@ -88,7 +88,10 @@ export async function fetchFrom(
 export interface ChunkOptions extends Place {
   readonly topic: string
   readonly jsonOf: (record: ConsumerRecord) => string | Promise<string>
-  /** The chunk ends with the record that uses up this budget, which is reduced. A compressed batch can expand a thousandfold. */
+  /**
+   * The remaining length, which is reduced for each record. The chunk ends when it is exhausted, because a compressed batch can expand a
+   * thousandfold.
+   */
   readonly budget: { length: number }
 }
 

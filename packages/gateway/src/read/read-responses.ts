@@ -9,7 +9,7 @@ const PART_LENGTH_MAX = 64 * 1024
 const PAGE_LENGTH_MAX = 4 * 1024 * 1024
 /** Proxies close connections that are idle, typically after a minute. */
 const HEARTBEAT_MS = 15_000
-/** A read that gets nothing for this long fails. Only a follower waits indefinitely. */
+/** A read fails if it makes no progress for this long. Only an event stream waits indefinitely. */
 const STALL_MS_MAX = 30_000
 
 /** The response to a read of JSON lines that starts at missing records. `cursor` is the position after them. */
@@ -39,7 +39,7 @@ async function nextLines(reader: TopicReader, count: { left: number }): Promise<
   let [text, cursor, movedMs] = ['', reader.cursor, clock.monotonicMs()]
   while (text === '' && !reader.isFinished) {
     await reader.read((item) => {
-      // A retry with the same cursor gets status 410 at its start, before any record.
+      // When the client retries with the same cursor, it receives status 410 before any record.
       if (typeof item !== 'string') throw new HttpError(503, 'Records were deleted during the read: try again')
       text += `${item}\n`
       return --count.left > 0 && text.length < PART_LENGTH_MAX
@@ -59,7 +59,7 @@ export async function* eventParts(reader: TopicReader, gaps: readonly Gap[]): As
   const { clock } = reader.client.ports
   const gapEvent = (gap: Gap): string => `event: gap\ndata: ${JSON.stringify(gap)}\n`
   const position = `event: position\ndata: ${JSON.stringify({ cursor: reader.cursor })}\nid: ${reader.cursor}\n\n`
-  // These gaps have no id, so they are reported again if the connection breaks before the position.
+  // These gap events have no id, so they are sent again if the connection breaks before the position event arrives.
   yield `${RETRY_FIELD}${gaps.map((gap) => `${gapEvent(gap)}\n`).join('')}${position}`
   for (let sentMs = clock.monotonicMs(); ; sentMs = clock.monotonicMs()) {
     let text = ''

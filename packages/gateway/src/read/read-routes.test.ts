@@ -40,7 +40,7 @@ test('reads from an offset or a time, and continues from the cursor of each page
   assert.equal((await gateway.ask('/topics/missing/records')).status, 404)
 })
 
-test('a follower that reconnects to another gateway after each event gets each record once', async () => {
+test('an event stream client that reconnects to another gateway after each event receives each record exactly once', async () => {
   await using fixture = await gatewayFixture()
   const gateways = [fixture.gateway, await fixture.openGateway()]
   await fixture.create({ name: 't', partitions: 3, configs: { 'retention.ms': '-1' } })
@@ -57,7 +57,7 @@ test('a follower that reconnects to another gateway after each event gets each r
   assert.equal(valuesOf(records), '0123456789')
 })
 
-test('a follower gets the records of committed transactions only, and those of new partitions', async () => {
+test('an event stream omits uncommitted records and includes the records of newly added partitions', async () => {
   await using fixture = await gatewayFixture()
   const { gateway, admin } = fixture
   await fixture.create({ name: 't' })
@@ -80,7 +80,7 @@ test('a follower gets the records of committed transactions only, and those of n
   )
 })
 
-test('a follower that starts above the last stable offset gets its records after the commit', async () => {
+test('an event stream that starts above the last stable offset delivers records once their transaction commits', async () => {
   await using fixture = await gatewayFixture()
   const { gateway, admin } = fixture
   await fixture.create({ name: 't' })
@@ -95,7 +95,7 @@ test('a follower that starts above the last stable offset gets its records after
   assert.equal((await events)[1]!.data.value, '1')
 })
 
-test('reports deleted records and a recreated topic', async () => {
+test('reports a gap to the reader when records were deleted or the topic was recreated', async () => {
   await using fixture = await gatewayFixture()
   const { gateway, admin } = fixture
   await fixture.create({ name: 't', configs: { 'retention.ms': '-1' } })
@@ -122,7 +122,7 @@ test('reports deleted records and a recreated topic', async () => {
   assert.deepEqual([recreated!.data, first!.data.value], [{ reason: 'recreated' }, 'new'])
 })
 
-test('followers share their fetches, and a stalled one delays no other', async () => {
+test('event streams share fetch requests, and a stalled stream does not delay the others', async () => {
   await using fixture = await gatewayFixture()
   const { gateway } = fixture
   await fixture.create({ name: 't' })
@@ -170,7 +170,7 @@ test('with masks, a read fails while the registry is unavailable, instead of hid
   assert.equal((await fixture.gateway.ask(URL)).status, 503)
 })
 
-test('a time may have a plus sign that is not escaped', async () => {
+test('accepts a start time whose time zone has an unescaped plus sign', async () => {
   await using fixture = await gatewayFixture()
   await fixture.create({ name: 't', configs: { 'retention.ms': '-1' } })
   await fixture.gateway.postLines(URL, numbered(3))

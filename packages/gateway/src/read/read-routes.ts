@@ -19,11 +19,11 @@ import { offsetsAt, resumeAfter, type Selection, startAfter, startFrom } from '.
 import { TopicFeed } from './topic-feed.ts'
 import { TopicReader } from './topic-reader.ts'
 
-/** Below the listener's limit for HTTP connections, so that followers cannot lock out other requests. */
+/** The limit on event streams. It is below the listener's HTTP connection limit, so that streams cannot lock out other requests. */
 export const FOLLOWERS_MAX = 1_500
 /** The cursor has an offset for each partition, and must fit into a header. */
 export const PARTITIONS_MAX = 1_000
-/** The readers of one caller share a check of their authorization for this time. */
+/** How long the result of an authorization check is shared among the readers of one caller. */
 const SHARED_AUTHORIZATION_MS = 250
 
 export class ReadRoutes {
@@ -75,7 +75,8 @@ export class ReadRoutes {
     this.#followerCount++
     signal.addEventListener('abort', () => this.#followerCount--, { once: true })
     const selection = await selectionOf(call).catch((error) => {
-      // The topic existed before. It may be about to be recreated, or this broker may not know it yet.
+      // A missing topic may be temporary here, because it existed before: it may be about to be recreated, or this broker's metadata may be
+      // stale.
       const isMissing =
         cursor !== null && error instanceof ProtocolError && error.error === 'UNKNOWN_TOPIC_OR_PARTITION'
       throw isMissing ? new HttpError(503, error.message, { code: error.error }) : error

@@ -13,7 +13,7 @@ import { invalid } from '../route.ts'
 import type { Cursor } from './cursor.ts'
 import { REQUEST_TIMEOUT_MS } from './fetches.ts'
 
-/** A deposed leader may report an old end. A cursor is moved back only if it is still beyond the end after this time. */
+/** A stale leader may report an old end offset, so a cursor is rewound only if it is still beyond the end offset after this delay. */
 const TRUNCATION_CHECK_MS = 3_000
 
 /** Records that a reader cannot get. `deleted`: by retention or on request. `truncated`: after an unclean leader election. */
@@ -58,7 +58,7 @@ export async function startFrom(selection: Selection, from: string): Promise<Sta
     if (offset > end) throw invalid(`Invalid from=${from}: partition ${partition} ends at offset ${end}`)
     return await startAfter(selection, { topicId, offsets: only(partition, offset) })
   }
-  // A query turns the plus sign of a time zone into a space.
+  // URL decoding turns the plus sign of a time zone into a space, so the sign is restored here.
   const timestampMs = parseIsoTime(from.replace(/(:[\d.]+) (?=\d\d:?\d\d$)/, '$1+'))
   if (timestampMs === null)
     throw invalid(`Invalid from=${from}: expected beginning, end, an offset, or a time such as 2026-01-31T12:00:00Z`)
@@ -85,7 +85,7 @@ export async function startAfter(selection: Selection, cursor: Cursor): Promise<
   return { topicId, offsets, gaps }
 }
 
-/** A partition without a leader must not keep a follower from the other partitions. The feed reports a gap when it reaches one. */
+/** A leaderless partition must not stop an event stream from reading the other partitions. The feed reports any gap when it reaches it. */
 export async function resumeAfter(selection: Selection, cursor: Cursor): Promise<Start> {
   try {
     return await startAfter(selection, cursor)

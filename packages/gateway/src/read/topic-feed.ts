@@ -21,10 +21,10 @@ const BACKOFF_MS = 200
 const METADATA_AGE_MS_MAX = 2_000
 /** The limit for the JSON of one response. It is well below the size of the cache. */
 const RESPONSE_LENGTH_MAX = 8 * 1024 * 1024
-/** Each wake-up costs a write for each reader. This pause lets records accumulate, and bounds the writes to 5,000 a second. */
+/** Each wake-up costs one socket write per reader. This pause lets records accumulate, and limits the writes to 5,000 per second. */
 const PAUSE_MS_PER_READER = 0.2
 
-/** A reader, as its feed sees it. */
+/** The interface through which a feed controls a reader. */
 export interface Subscriber {
   readonly client: Client
   readonly jsonOf: (record: ConsumerRecord) => string | Promise<string>
@@ -57,7 +57,7 @@ export class TopicFeed {
   topic: TopicMetadata
   readonly changes = new Notifier()
   readonly #parts: FeedParts
-  /** The first one lends its client. */
+  /** The subscribed readers. The feed fetches with the client of the first reader. */
   readonly #subscribers = new Set<Subscriber>()
   readonly #partitions = new Map<number, PartitionState>()
   /** The running loops, and whether a reader has requested another round. */
@@ -89,7 +89,7 @@ export class TopicFeed {
     return this.#parts.cache.find(this.#stateOf(partition).chunks, offset)
   }
 
-  /** `changes` is notified when the offset may be cached. */
+  /** Requests a fetch of the offset. `changes` is notified when the offset may have been cached. */
   request({ partition, offset }: Place): void {
     const { tail, requested } = this.#stateOf(partition)
     const { leaderId } = this.topic.partitions[partition]!
@@ -114,7 +114,7 @@ export class TopicFeed {
   async #loop(loop: Loop, { key, leaderId }: { key: string; leaderId: number }): Promise<void> {
     const state = { isRequested: true }
     this.#loops.set(key, state)
-    // The reader requests its other partitions first.
+    // Yields so that the reader can request its other partitions before the fetch is sent.
     await Promise.resolve()
     while (state.isRequested && this.#subscribers.size > 0) {
       state.isRequested = false
@@ -199,14 +199,17 @@ export class TopicFeed {
     const state = this.#stateOf(place.partition)
     this.#parts.cache.add(state.chunks, chunk)
     const hasRecords = chunk.until > chunk.from
-    // The tail loop continues after its own chunk, and so does a reader that catches up with it.
+    // The tail position advances after a chunk from the tail loop, and also after a chunk from a lagging reader that has caught up with it.
     const reached =
       state.tail === place.offset ? chunk.until : Math.max(row.lastStableOffset, hasRecords ? chunk.until : -1)
     if (reached >= 0) state.tail = Math.max(state.tail ?? 0, reached)
     return hasRecords
   }
 
-  /** If the log was truncated instead, the cached records may no longer exist. So all readers end, and start-position.ts decides. */
+  /**
+   * Returns a chunk for the deleted range at the offset. If the log was truncated instead, cached records may no longer exist, so all
+   * readers fail, and start-position.ts decides where they resume.
+   */
   async #deletedAt(client: Client, { partition, offset }: Place): Promise<Chunk | undefined> {
     const queries = [{ topic: this.topic.name, partition, at: 'beginning' as const }]
     const { offset: logStart } = (await listOffsets(client, queries, { timeoutMs: REQUEST_TIMEOUT_MS }))[0]!

@@ -12,7 +12,7 @@ import type { Subscriber, TopicFeed } from './topic-feed.ts'
 /** Each reader checks its authorization at this interval. A fetch that is denied ends the readers earlier. */
 export const AUTHORIZATION_AGE_MS_MAX = 2_000
 
-/** Gets the JSON of a record, or a gap, when the reader has moved past it. Returns whether it wants more. */
+/** Receives the JSON of a record, or a gap, after the reader has advanced past it. Returns whether to continue reading. */
 export type Take = (item: string | Gap) => boolean
 
 export interface ReaderOptions extends Pick<Subscriber, 'client' | 'jsonOf'> {
@@ -23,7 +23,7 @@ export interface ReaderOptions extends Pick<Subscriber, 'client' | 'jsonOf'> {
   readonly readsNewPartitions: boolean
   /** Rejects if the caller may not read the topic. */
   readonly authorize: () => Promise<void>
-  /** Ends the reader. It must not have aborted yet. */
+  /** Ends the reader when it aborts. The signal must not be aborted already. */
   readonly signal: AbortSignal
 }
 
@@ -60,8 +60,8 @@ export class TopicReader implements Subscriber {
   }
 
   /**
-   * Passes on the cached records. If there are none, it first waits for one round of the feed, so it may pass on nothing. Rejects if the
-   * reader has failed.
+   * Passes the cached records to `take`. If none are cached, it first waits for one fetch round of the feed, which may yield no records.
+   * Rejects if the reader has failed.
    */
   async read(take: Take): Promise<void> {
     await this.#check()

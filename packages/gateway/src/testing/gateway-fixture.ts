@@ -135,7 +135,7 @@ function securedBy(users: readonly string[]): Texts {
   }
 }
 
-/** Each part of the gateway has whole events. */
+/** Parses server-sent events. It relies on the gateway never splitting an event across body chunks. */
 async function* eventsOf(body: AsyncIterable<Uint8Array>): AsyncGenerator<ServerEvent, undefined> {
   for await (const part of body) {
     for (const text of Buffer.from(part).toString().split('\n\n')) {

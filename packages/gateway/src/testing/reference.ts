@@ -1,2 +1,2 @@
-/** What the generated reference needs. */
+/** Exports the definitions from which the reference documentation is generated. */
 export { ROUTES } from '../routes.ts'

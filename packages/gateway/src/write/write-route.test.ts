@@ -38,7 +38,7 @@ test('stores the body of a single record byte for byte, with the key and headers
   )
 })
 
-test('stores JSON in a line as it was written, and accepts the lines of a read', async () => {
+test('stores the JSON value of a line verbatim, and accepts the output of a read as input', async () => {
   await using fixture = await gatewayFixture()
   const { gateway } = fixture
   const value = '{"b": 9223372036854775807, "1": [1.0, "\\"value\\":},"], "value": 2}'
@@ -200,7 +200,7 @@ test('a JSON schema validates each number, and stores it as it was written', asy
   assert.ok((await gateway.ask(`${URL}?decode=true`)).text.includes(`"value":${value},`))
 })
 
-test('a number that overflows a double is rejected', async () => {
+test('rejects a number that overflows a double', async () => {
   await using fixture = await gatewayFixture({
     call: async () => ({ status: 200, body: JSON.stringify({ id: 7, schema: '"double"' }) }),
   })

@@ -14,7 +14,7 @@ import { RecentResults } from '../recent-results.ts'
 import { type Call, jsonResponse } from '../route.ts'
 import { hasJsonLines, RECORDS_MAX, type RequestRecord, recordError, recordsOf } from './request-records.ts'
 
-/** The topic's limit decides whether a record is too large. This one is above the host's limit for a body. */
+/** The producer's record size limit is above the host's limit for a request body, so that only the topic's limit rejects large records. */
 const RECORD_BYTES_MAX = 32 * 1024 * 1024
 /** Shorter than the timeouts of common proxies, so that the caller learns the outcome of each record. */
 const DELIVERY_TIMEOUT_MS = 25_000
@@ -46,7 +46,10 @@ interface TopicRules {
 }
 
 interface Writer {
-  /** Concurrent requests share the batches of these two. Single records are separate, because only the broker validates them. */
+  /**
+   * Concurrent requests share the batches of these two producers. Single-record requests use their own producer, because only the broker
+   * validates them.
+   */
   readonly forSingle: Producer
   readonly forMany: Producer
   /** Sends one request at a time. */
@@ -84,7 +87,7 @@ export class WriteRoute {
         'Too many records of this caller are waiting for the brokers. Nothing was written: try again',
       )
     let outcomes = await send(records, { call, producer })
-    // If some records are stored, sending the others again could reorder them.
+    // The request is retried only if none of its records were stored, because a partial retry could reorder them.
     if (outcomes.length > 0 && outcomes.every(mayBeCausedByOthers))
       outcomes = await sendAlone(records, { call, writer })
     const failures = outcomes.filter((outcome) => 'outcome' in outcome)
@@ -159,7 +162,7 @@ async function validate(
     await client.metadata.refresh({ signal })
     count = (await find()).partitions.length
   }
-  // The broker's verdict on a single record cannot cause a partial write.
+  // A single record needs no validation here, because its rejection by the broker cannot cause a partial write.
   const rules = records.length === 1 ? null : await writer.rules.get(name, () => rulesOf(client, name))
   const nowMs = client.ports.clock.wallMs()
   for (const one of records) {
@@ -195,7 +198,9 @@ function retryCount(client: Client): number {
   return client.metrics().eventCounts['send-retried']
 }
 
-/** After a retry, even a rejection proves nothing: an earlier attempt may have stored the record, and lost its response. */
+/**
+ * After a retry, the outcome is unknown even for a rejection: an earlier attempt may have stored the record, and its response may be lost.
+ */
 function failureOf(error: unknown, { wasRetried }: { readonly wasRetried: boolean }): Failure {
   const { status, message, code } = httpErrorOf(error)
   const isUnsent = [RangeError, OverloadError, RecordTooLargeError].some((kind) => error instanceof kind)

@@ -14,7 +14,7 @@ const comparing = (text: string): Check => ({
   policy: 'STRICT',
 })
 
-/** Its threads echo the text of a schema, and never finish the schema `slow`. */
+/** Creates a runner whose threads echo the text of a schema, and never finish checking the schema `slow`. */
 function open() {
   const time = new FakeTime()
   const counts = { started: 0, stopped: 0 }
@@ -35,7 +35,7 @@ function open() {
   return { time, counts, run: checkInThreads({ threads, timers: time }) }
 }
 
-test('a slow compatibility check delays no parsing, and is terminated at its timeout', async () => {
+test('a slow compatibility check does not delay schema parsing, and is terminated when it times out', async () => {
   const { time, counts, run } = open()
   const startMs = time.monotonicMs()
   const slow = assert.rejects(run(comparing('slow'), signal), { kind: 'TOO_LARGE' })
@@ -48,7 +48,7 @@ test('a slow compatibility check delays no parsing, and is terminated at its tim
   assert.deepEqual([await time.until(next), counts], [{ invalid: 'next' }, { started: 3, stopped: 1 }])
 })
 
-test('a check beyond the limit of the queue is rejected immediately', async () => {
+test('rejects a check immediately when the queue is full', async () => {
   const { time, run } = open()
   const waiting = Array.from({ length: WAITING_CHECKS_MAX }, () => run(comparing('quick'), signal))
   await assert.rejects(run(comparing('quick'), signal), { kind: 'TOO_MANY_REQUESTS' })

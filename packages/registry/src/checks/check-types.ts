@@ -6,7 +6,7 @@ export interface Source {
   readonly type: SchemaType
   readonly text: string
   readonly references: readonly (ReferencedSchema & { readonly subject: string })[]
-  /** A registry has already accepted the schema, so faults that other registries tolerate are tolerated. */
+  /** Whether a registry has already accepted the schema. If so, the parser tolerates the errors that other registries tolerate. */
   readonly isStored: boolean
 }
 
@@ -16,7 +16,7 @@ export type Check =
   | ({ readonly kind: 'can-read'; readonly source: Source; readonly writer: Source } & CompatibilityOptions)
 
 export interface CheckResults {
-  /** The text to store, and a hash that is equal for texts with one meaning. */
+  /** The text to store, and a hash that is equal for semantically equivalent schemas. */
   readonly parse: { readonly text: string; readonly fingerprint: string }
   readonly format: string
   readonly 'can-read': readonly Finding[]

@@ -54,7 +54,7 @@ export const SETTING_ROUTES: readonly Route[] = [
     about: 'Sets the `mode`: READWRITE, READONLY, READONLY_OVERRIDE or IMPORT. IMPORT needs `force` if schemas exist.',
     async handle(call) {
       const mode = modeOf(call.body())
-      // An import chooses ids, which all subjects of a context share.
+      // IMPORT mode requires an administrator, because an import chooses schema ids, which all subjects of a context share.
       if (mode === 'IMPORT') await call.permissions.requireAdministrator()
       else await call.permissions.require('alterConfigs', call.scope)
       await call.change((state) => setMode(state, call.scope, { mode, force: call.flag('force') }))
@@ -72,7 +72,7 @@ export const SETTING_ROUTES: readonly Route[] = [
   },
 ]
 
-/** These have no variant below /contexts/CONTEXT. */
+/** The routes that are not available under the prefix /contexts/CONTEXT. */
 export const REGISTRY_ROUTES: readonly Route[] = [
   { method: 'GET', path: '/', about: 'Returns an empty object.', handle: () => ({}) },
   {

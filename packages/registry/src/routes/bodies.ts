@@ -114,7 +114,7 @@ function ruleSetOf(body: Body, name: string): RuleSet | undefined {
   return withoutOmitted({ ...Object.fromEntries(phases), enableAt: fields.get('enableAt', isString, 'a string') })
 }
 
-/** The fields of one object, whose errors have one code. */
+/** Reads and validates the fields of one JSON object. All validation errors use the same error code. */
 class Fields {
   readonly #object: Body
   readonly #kind: RegistryErrorKind
@@ -130,7 +130,7 @@ class Fields {
     throw new RegistryError(this.#kind, `Invalid "${name}": expected ${expected}`)
   }
 
-  /** Ignores case. */
+  /** Reads a field that must have one of the allowed values, ignoring case. */
   oneOf(name: string, allowed: readonly string[]): string | undefined {
     const isAllowed = (value: unknown): value is string => isString(value) && allowed.includes(value.toUpperCase())
     return this.get(name, isAllowed, `one of ${allowed.join(', ')}`)?.toUpperCase()

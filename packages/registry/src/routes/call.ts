@@ -1,4 +1,4 @@
-/** What a route is, and one call of it: the parameters of the request, and the parts of the registry that it may use. */
+/** Defines a route, and the context of one request to it: the request parameters, and the registry components that the handler may use. */
 import type { Client } from '@ottla/client'
 import { RegistryError } from '../errors.ts'
 import type { Operation, Permissions } from '../permissions.ts'
@@ -15,7 +15,7 @@ import { type Body, parseBody } from './bodies.ts'
 export interface Route {
   readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE'
   readonly path: string
-  /** The query parameters and the description are for the reference. */
+  /** The query parameters and the description are used to generate the reference documentation. */
   readonly query?: readonly string[]
   readonly about: string
   /** Resolves with the value of the JSON response, with PlainText, or with undefined for status 204. */
@@ -89,7 +89,7 @@ export class Call {
     return this.flag('deleted') ? 'all' : 'live'
   }
 
-  /** `absent` applies if the path names no context either. */
+  /** Returns the subject prefix of a listing. `absent` is the default if the request specifies neither a prefix nor a context. */
   subjectPrefix(absent: string): string {
     const prefix = this.query.get('subjectPrefix')
     if (prefix === null) return this.params['context'] === undefined ? absent : scopeOfContext(this.context)

@@ -10,7 +10,7 @@ import { type Call, PlainText, type Route } from './call.ts'
 
 const PAGE_SCHEMAS_MAX = 1_000
 const PAGE_LENGTH_MAX = 32_000_000
-/** How long the lookup of a cached schema waits for the end of the topic. */
+/** How long the lookup of a cached schema waits for the reader to catch up with the end of the topic. */
 const FRESHNESS_WAIT_MS_MAX = 500
 
 export const SCHEMA_ROUTES: readonly Route[] = [

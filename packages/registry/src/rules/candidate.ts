@@ -28,7 +28,7 @@ export interface Checking {
 export interface CandidateOptions extends Pick<SchemaContent, 'type' | 'text' | 'references'> {
   readonly context: string
   readonly normalize: boolean
-  /** True for an import. */
+  /** Whether the schema is being imported from another registry. */
   readonly isStored: boolean
 }
 
@@ -41,7 +41,7 @@ export class Candidate {
   readonly #options: CandidateOptions
   readonly #checking: Checking
   #parsed: CheckResults['parse'] | null = null
-  /** By the stored schema, then by direction and policy. */
+  /** The cached comparison results, keyed by the stored schema and then by direction and policy. */
   readonly #findings = new Map<StoredSchema, Map<string, CheckOutcome<'can-read'>>>()
 
   constructor(options: CandidateOptions, checking: Checking) {
@@ -60,7 +60,7 @@ export class Candidate {
     return outcome.result
   }
 
-  /** Returns the last of the items whose schema means the same as this one. Metadata and rules are not compared. */
+  /** Returns the last item whose schema is semantically equivalent to this schema. Metadata and rules are not compared. */
   async findAmong<T extends { readonly schema: StoredSchema }>(
     state: RegistryState,
     items: readonly T[],

@@ -4,7 +4,10 @@ import type { Metadata, Rule, RuleSet, SchemaContent } from '../store/schema-con
 
 export type Contract = Pick<SchemaContent, 'metadata' | 'ruleSet'>
 
-/** What the request omits is inherited. The config's defaults apply below the result, and its overrides above. */
+/**
+ * Fields that the request omits are inherited from the previous version. The config's defaults have the lowest precedence, and its
+ * overrides the highest.
+ */
 export function contractOf(given: Contract, previous: Contract | undefined, config: Config): Contract {
   const metadata = [config.defaultMetadata, given.metadata ?? previous?.metadata, config.overrideMetadata]
   const ruleSets = [config.defaultRuleSet, given.ruleSet ?? previous?.ruleSet, config.overrideRuleSet]
@@ -25,7 +28,7 @@ function mergeMetadata(lower: Metadata, upper: Metadata): Metadata {
   }
 }
 
-/** A rule replaces the one with the same name. */
+/** A rule in `upper` replaces the rule with the same name in `lower`. */
 function mergeRuleSets(lower: RuleSet, upper: RuleSet): RuleSet {
   const phases = Object.entries(upper).map(([phase, rules]) => {
     const below = lower[phase]

@@ -63,7 +63,7 @@ export function deleteContext(state: RegistryState, context: string): Decision<v
   }
 }
 
-/** After compaction, this entry is the only trace of ids that were deleted permanently. */
+/** Returns the entry that records the highest id. After compaction, it is all that prevents the reuse of permanently deleted ids. */
 export function highestIdEntry(state: RegistryState, context: string): Entry {
   return { kind: 'highest-id', context, value: state.highestId(context) }
 }
@@ -72,7 +72,7 @@ export function tombstoneOf({ subject, version }: Version): Entry {
   return { kind: 'version', subject, version, value: null }
 }
 
-/** The id of a soft-deleted referrer can still be read, so its references must not be deleted permanently. */
+/** A soft-deleted schema can still be read by its id, so the versions that it references must not be deleted permanently. */
 function checkUnreferenced(state: RegistryState, targets: readonly Version[], isPermanent: boolean): void {
   const deleted = new Set(targets)
   for (const target of targets) {

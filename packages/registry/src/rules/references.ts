@@ -11,7 +11,7 @@ export const SCHEMA_TYPES: readonly SchemaType[] = ['AVRO', 'JSON', 'PROTOBUF']
 /** The limits for all schemas that one schema depends on, directly or not. */
 export const REFERENCES_MAX = 1_000
 const REFERENCED_LENGTH_MAX = 16_000_000
-/** As the version of a reference in a request. */
+/** The version number with which a reference in a request selects the latest version. */
 export const LATEST = -1
 
 /** Replaces LATEST by a version number. Throws if a referenced version does not exist or is soft-deleted. */

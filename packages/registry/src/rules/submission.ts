@@ -16,7 +16,7 @@ import { checkWritable, type EffectiveConfig, effectiveConfig, effectiveMode } f
 /** The body of a request. Null stands for an omitted field. */
 export interface SchemaRequest extends Contract {
   readonly type: string
-  /** Omitted to change only the metadata or rules of the latest version. */
+  /** The schema text. A request omits it to change only the metadata or rules of the latest version. */
   readonly text: string | null
   readonly references: readonly Reference[]
   readonly id: number | null
@@ -26,12 +26,12 @@ export interface SchemaRequest extends Contract {
 export interface SubmissionOptions {
   readonly subject: string
   readonly request: SchemaRequest
-  /** The config of the subject can also turn it on. */
+  /** Whether the request enables normalization. The config of the subject can also enable it. */
   readonly normalize: boolean
   readonly checking: Checking
 }
 
-/** The request, completed from one state. */
+/** The request, with its omitted fields resolved against one state of the registry. */
 interface Resolved extends Pick<SchemaContent, 'type' | 'references'> {
   readonly candidate: Candidate
   readonly contract: Contract
@@ -45,7 +45,7 @@ const REPORTED_ERRORS_MAX = 10
 export class Submission {
   readonly #options: SubmissionOptions
   readonly #context: string
-  /** By everything in the state on which parsing depends. */
+  /** The cached candidates, keyed by all parts of the state that affect parsing. */
   readonly #candidates = new Map<string, Candidate>()
 
   constructor(options: SubmissionOptions) {
@@ -74,7 +74,7 @@ export class Submission {
     const requested = resolved.live.filter(
       ({ version, schema }) => (request.id ?? schema.id) === schema.id && (request.version ?? version) === version,
     )
-    // Serializers register their schema at every start, so this succeeds in every mode.
+    // Serializers register their schema at every startup, so registering an existing schema succeeds in every mode.
     const existing = await this.#findVersion(state, resolved, requested)
     if (existing !== undefined) return { entries: [], result: existing }
     checkWritable(state, subject)

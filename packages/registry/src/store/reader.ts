@@ -14,7 +14,7 @@ export const CHANGE_HEADER = 'ottla.change'
 
 /** The timeout for finding the end of the topic, and for reading up to it after the first replay. */
 const CATCH_UP_MS_MAX = 10_000
-/** Markers and aborted records are read too, so that the position reaches every end offset. */
+/** Transaction markers and aborted records are fetched too, so that the position can always reach the end offset. */
 const FETCHING = {
   isolation: 'read_committed',
   marksAborted: true,
@@ -84,7 +84,7 @@ export class RegistryReader implements AsyncDisposable {
       await this.#follower.reach(end!.offset)
       return this.#follower
     }
-    // A follower that has fallen behind may have missed tombstones, so it is replaced and not resumed.
+    // A lagging reader may have missed tombstones that compaction removed, so the topic is replayed from the beginning.
     const previous = this.#follower
     await previous?.[Symbol.asyncDispose]()
     this.#follower = await Follower.open(this.#options, { topicId, endOffset: end!.offset })
@@ -103,7 +103,7 @@ export class RegistryReader implements AsyncDisposable {
     } catch (error) {
       if (!(error instanceof ProtocolError) || error.error !== 'UNKNOWN_TOPIC_OR_PARTITION') throw error
       if (this.#follower === null) return null
-      // An empty registry would assign the old ids again.
+      // Treating the missing topic as an empty registry would reuse the old ids.
       const advice = 'Restore it, or create it with cleanup.policy=compact to start without schemas'
       throw new RegistryError('STORE_ERROR', `The topic ${SCHEMAS_TOPIC} no longer exists. ${advice}`)
     }

@@ -31,7 +31,7 @@ export const INT32_MAX = 2 ** 31 - 1
 export interface StoredSchema extends SchemaContent {
   readonly id: number
   readonly guid: string
-  /** A hash that is equal for texts with one meaning. Null if another registry has stored the schema. */
+  /** A hash that is equal for semantically equivalent schemas. Null if another registry has stored the schema. */
   readonly fingerprint: string | null
 }
 
@@ -205,7 +205,7 @@ function objectIn(text: string): Fields {
     const parsed: unknown = JSON.parse(text)
     if (isObject(parsed)) return parsed
   } catch {
-    // The error below describes this case too.
+    // Invalid JSON is reported by the error that is thrown below.
   }
   throw new MalformedRecordError('its key or value is not a JSON object')
 }

@@ -1,4 +1,4 @@
-/** What a schema id stands for, and its GUID. */
+/** Defines the content that a schema id identifies, and computes its GUID. */
 import { createHash } from 'node:crypto'
 
 export interface Reference {

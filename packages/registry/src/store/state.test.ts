@@ -53,7 +53,7 @@ function summary(state: RegistryState): string[] {
   )
 }
 
-test('replays the records of Confluent and Karapace, and skips what it does not know', () => {
+test('replays records written by Confluent and Karapace, and skips unknown or invalid records', () => {
   const { state, skipped } = replay([
     [{ keytype: 'NOOP', magic: 0 }, null],
     [
@@ -87,7 +87,7 @@ test('replays the records of Confluent and Karapace, and skips what it does not 
   assert.equal(state.lastWriter, 'other')
 })
 
-test('a record of Redpanda counts only at the offset in its key', () => {
+test('applies a record written by Redpanda only if its offset equals the sequence number in its key', () => {
   const { state } = replay([
     schemaRow('a', 1, { id: 1, key: { seq: 0, node: 1 } }),
     schemaRow('b', 1, { id: 9, key: { seq: 0, node: 2 } }),
@@ -97,7 +97,7 @@ test('a record of Redpanda counts only at the offset in its key', () => {
   assert.deepEqual(summary(state), ['b v1 #2'])
 })
 
-test('Redpanda soft-deletes a subject without naming a version', () => {
+test('soft-deletes all versions of a subject for a Redpanda delete record without a version', () => {
   const { state, skipped } = replay([
     schemaRow('a', 1, { id: 1, key: { seq: 0, node: 1 } }),
     [{ keytype: 'DELETE_SUBJECT', seq: 1, node: 1, subject: 'a', magic: 0 }, { subject: 'a' }],
@@ -106,7 +106,7 @@ test('Redpanda soft-deletes a subject without naming a version', () => {
   assert.deepEqual([summary(state), skipped], [['a v1 #1 deleted', 'a v2 #2'], []])
 })
 
-test('after the repairs of a takeover, compaction does not activate the ignored records of another registry', () => {
+test('records of another registry that were ignored stay ignored after a takeover and compaction', () => {
   const topic = replay([
     schemaRow('winner', 1, { id: 1 }),
     schemaRow('loser', 1, { id: 1, schema: '"another"' }),
@@ -138,7 +138,7 @@ test('after the repairs of a takeover, compaction does not activate the ignored 
   assert.deepEqual([summary(compacted), compacted.mode('')], [summary(state), undefined])
 })
 
-test('a permanent delete writes a tombstone for each spelling of the key', () => {
+test('a permanent delete writes a tombstone for each serialized variant of the record key', () => {
   const rows = [schemaRow('a', 1, { id: 1, key: { magic: 0 } }), schemaRow('a', 1, { id: 1, deleted: true })]
   const records = replay(rows).state.recordsOf([{ kind: 'version', subject: 'a', version: 1, value: null }])
   assert.deepEqual(

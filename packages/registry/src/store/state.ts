@@ -26,15 +26,15 @@ export interface Version {
 
 export interface StoredRecord extends TextRecord {
   readonly offset: number
-  /** Whether an Ottla registry has written it. */
+  /** Whether an Ottla registry wrote the record. */
   readonly isOwn: boolean
 }
 
-/** An id in its context. */
+/** A schema id that is registered in a context, with the versions that use it. */
 export interface Registered {
   readonly context: string
   readonly schema: StoredSchema
-  /** Never empty: an id is forgotten with its last version. */
+  /** The versions that use the id. The list is never empty, because the id is removed with its last version. */
   readonly versions: readonly Version[]
 }
 
@@ -43,17 +43,17 @@ const NONE: readonly never[] = []
 export class RegistryState {
   /** Each list is sorted by version, and is not empty. */
   readonly #subjects = new Map<string, Version[]>()
-  /** By context, then by id. */
+  /** The registered schemas, keyed by context and then by id. */
   readonly #ids = new Map<string, Map<number, Registered & { versions: Version[] }>>()
-  /** By GUID, and also by fingerprint. */
+  /** The registered schemas, keyed by both GUID and fingerprint. */
   readonly #hashes = new Map<string, Registered[]>()
-  /** The versions that refer to a version, by `versionKey` of the latter. */
+  /** The referring versions, keyed by the `versionKey` of the version that they reference. */
   readonly #referrers = new Map<string, Version[]>()
   readonly #highestIds = new Map<string, number>()
   readonly #configs = new Map<string, Config>()
   readonly #modes = new Map<string, string>()
   readonly #contexts = new Set([DEFAULT_CONTEXT])
-  /** The other spellings under which a key has a value, by its canonical spelling. Each needs a tombstone of its own. */
+  /** The non-canonical serializations of a record key that have a value, by canonical key. Each of them needs its own tombstone. */
   readonly #keySpellings = new Map<string, string[]>()
   /** The tombstones of keys whose records in the topic may differ from this state, by canonical key. See `repairs`. */
   readonly #diverged = new Map<string, Entry>()
@@ -307,7 +307,7 @@ function setOrDelete<T>(map: Map<string, T>, key: string, value: T | null): void
   else map.set(key, value)
 }
 
-/** Most lists keep one item. A push to an empty array would reserve memory for 17. */
+/** Most lists only ever contain one item, and a push to an empty array would reserve memory for 17 items. */
 function addTo<T>(lists: Map<string, T[]>, key: string, item: T): void {
   const list = lists.get(key)
   if (list === undefined) lists.set(key, [item])

@@ -1,4 +1,7 @@
-/** Several registries on one broker, in fake time. Each has its own host, so the tests can cut it off. */
+/**
+ * Tests several registries on one broker with a fake clock. Each registry has its own host, so that a test can partition it from the
+ * broker.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred, seededRandom } from '@ottla/base'
@@ -48,7 +51,7 @@ async function open(seed = 'store') {
   return { time, network, hosts, a: a!, b: b!, c: c!, [Symbol.asyncDispose]: dispose }
 }
 
-/** Unlike a real registration it is not idempotent, so a change that is stored twice shows as a second version. */
+/** Unlike a real registration, this change is not idempotent, so storing it twice creates a second version. */
 function nextVersion(state: RegistryState, subject: string): Decision<number> {
   const content = { type: 'AVRO', text: subject, references: [], metadata: null, ruleSet: null }
   const schema = { ...content, id: state.highestId('.') + 1, guid: guidOf(content), fingerprint: null }
@@ -60,7 +63,7 @@ function idsOf(state: RegistryState): Record<string, number[]> {
   return Object.fromEntries(state.subjects().map((one) => [one, state.versionsOf(one).map(({ schema }) => schema.id)]))
 }
 
-/** Holds a change after its second decision, which is the first that the writer makes in its transaction. */
+/** Pauses a change after its second evaluation, which is the first evaluation inside the writer's transaction. */
 function writerPause() {
   const [reached, resumed] = [deferred<void>(), deferred<void>()]
   let decisions = 0
@@ -72,7 +75,7 @@ function writerPause() {
   return { pause, reached: reached.promise, resume: resumed.resolve }
 }
 
-test('a writer that is paused after its decision is fenced, and decides again', async () => {
+test('a writer that pauses after evaluating a change is fenced, and re-evaluates the change against the new state', async () => {
   await using cluster = await open()
   const { time, a, b, c } = cluster
   const { pause, reached, resume } = writerPause()
@@ -84,7 +87,7 @@ test('a writer that is paused after its decision is fenced, and decides again', 
   assert.deepEqual(idsOf(await time.until(c.store.read())), { quick: [1], late: [2] })
 })
 
-test('a writer does not commit after a record that it has not read, even if it is not fenced', async () => {
+test('a writer does not commit if an unread record precedes its own records, even if it is not fenced', async () => {
   await using cluster = await open()
   const { time, network, a, b, c } = cluster
   // The writer sends its records before its reader receives the foreign one.
@@ -99,7 +102,7 @@ test('a writer does not commit after a record that it has not read, even if it i
   assert.deepEqual(idsOf(await time.until(c.store.read())), { foreign: [1] })
 })
 
-test('a change is not repeated if its commit succeeds, but the response is lost and the writer is fenced', async () => {
+test('does not store a change twice if the commit response is lost and the writer is then fenced', async () => {
   await using cluster = await open()
   const { time, network, a, b } = cluster
   await time.until(b.register('first'))
@@ -114,7 +117,7 @@ test('a change is not repeated if its commit succeeds, but the response is lost 
   assert.deepEqual(idsOf(await time.until(b.store.read())), { first: [1], unsure: [2], next: [3] })
 })
 
-test('the open transaction of a dead writer blocks neither reads nor the next writer, and its id is not reused', async () => {
+test('the open transaction of a crashed writer blocks neither reads nor the next writer, and its schema id is not reused', async () => {
   await using cluster = await open()
   const { time, a, b, c } = cluster
   await time.until(a.register('first'))
@@ -152,7 +155,7 @@ test('a recreated topic is checked and protected again, and the ids of the old t
   assert.equal((await time.until(deleteTopics(b.client, [SCHEMAS_TOPIC])))[0]!.error?.error, 'POLICY_VIOLATION')
 })
 
-test('under delays, resets and partitions, each change is stored once, and is visible everywhere when it is acknowledged', async () => {
+test('stores each change once and makes it visible on all registries when acknowledged, despite network faults', async () => {
   let retries = 0
   for (const seed of ['1', '2', '3']) {
     await using cluster = await open(seed)
@@ -187,5 +190,5 @@ test('under delays, resets and partitions, each change is stored once, and is vi
     assert.deepEqual(idsOf(await time.until(cluster.c.store.read())), acknowledged, `seed ${seed}`)
     retries += hosts.flatMap((host) => host.retries).length
   }
-  assert.ok(retries > 10, `The writers competed: ${retries} retries`)
+  assert.ok(retries > 10, `Expected more than 10 retries from competing writers, but got ${retries}`)
 })

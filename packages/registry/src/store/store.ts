@@ -38,7 +38,7 @@ const PRODUCING = {
   transactionTimeoutMs: 15_000,
 }
 
-/** What to store, and what to respond when it is stored. */
+/** The entries to store for a change, and the result to return once they are stored. */
 export interface Decision<T> {
   readonly entries: readonly Entry[]
   readonly result: T
@@ -50,7 +50,7 @@ export type Decide<T> = (state: RegistryState) => Decision<T> | Promise<Decision
 export interface ChangeOptions {
   /** Stops further attempts. */
   readonly signal: AbortSignal
-  /** Writes even if another registry has written the last record. `forced` also skips the check that it has stopped. */
+  /** Allows the write even if another registry wrote the last record. `forced` also skips the check that the other registry has stopped. */
   readonly takeover?: 'checked' | 'forced'
 }
 
@@ -61,14 +61,14 @@ export interface StoreOptions {
   readonly onRetry?: (error: unknown) => void
 }
 
-/** The records of an attempt were sent. Only the topic shows whether an attempt that failed afterwards was committed. */
+/** An attempt whose records were sent. If the attempt fails afterwards, only reading the topic shows whether it was committed. */
 interface Sent {
   readonly changeId: Buffer
   readonly result: unknown
   isCommitted: boolean
 }
 
-/** Other records were appended after the ones from which a change was decided. */
+/** Thrown if another writer appended records after the state against which a change was evaluated. */
 class ConflictError extends Error {
   override readonly name = 'ConflictError'
 }
@@ -106,7 +106,7 @@ export class RegistryStore implements AsyncDisposable {
 
   /** Resolves when the change is durable and visible at all brokers. After an error other than a rejection, it may have been stored. */
   async change<T>(decide: Decide<T>, options: ChangeOptions): Promise<T> {
-    // Most requests register a known schema or are rejected. They need neither the queue nor the writer.
+    // Most requests register an existing schema or are rejected, so they can complete without queueing or becoming the writer.
     const state = await this.read()
     const { entries, result } = await decide(state)
     if (recordsToWrite(state, entries, options).length === 0) return result
@@ -190,7 +190,7 @@ export class RegistryStore implements AsyncDisposable {
     if (mayBeShared && !isCreated) await checkNoOtherRegistry(client)
   }
 
-  /** Does not wait for the abort: the next writer aborts the transaction too. */
+  /** Stops being the writer. It does not wait for the transaction to abort, because the next writer aborts it too. */
   #resign(): void {
     this.#producer?.discard().catch(() => {})
     this.#producer = null

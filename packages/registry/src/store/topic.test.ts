@@ -7,7 +7,7 @@ import { describeConfigs, incrementalAlterConfigs } from '@ottla/client/admin'
 import { SCHEMAS_TOPIC } from './reader.ts'
 import { createSchemasTopic, protectSchemasTopic } from './topic.ts'
 
-test('the topic gets replicas on stopped brokers too', async () => {
+test('assigns replicas of the schemas topic to stopped brokers too', async () => {
   await using cluster = await LocalCluster.start({ storage: 'memory', port: 0, brokers: 3 })
   for (const broker of cluster.brokers.slice(1)) await broker[Symbol.asyncDispose]()
   await using client = await openClient({ bootstrap: cluster.brokers[0]!.bootstrap })
@@ -15,7 +15,7 @@ test('the topic gets replicas on stopped brokers too', async () => {
   assert.deepEqual(client.metadata.topic(SCHEMAS_TOPIC)!.partitions[0]!.replicas.toSorted(), [1, 2, 3])
 })
 
-test('a mirror is read-only, and does not get the protection that would block its link', async () => {
+test('treats a mirrored schemas topic as read-only, and does not protect it because that would block its cluster link', async () => {
   await using source = await LocalCluster.start({ storage: 'memory', port: 0, brokers: 1 })
   await using target = await LocalCluster.start({ storage: 'memory', port: 0, brokers: 1 })
   await using ofSource = await openClient({ bootstrap: source.bootstrap })

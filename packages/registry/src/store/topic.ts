@@ -26,7 +26,7 @@ const SAFEGUARDS = new Map([
 
 /** Resolves with false if the topic exists already. */
 export async function createSchemasTopic(client: Client, logger: Logger): Promise<boolean> {
-  // Stopped brokers count, or a first change during an outage would leave the topic with one replica forever.
+  // Stopped brokers are included. Otherwise, creating the topic during an outage would leave it with one replica permanently.
   const { brokers } = await describeCluster(client, { ...ADMIN, includeFenced: true }).catch((error: unknown) => {
     if (!(error instanceof UnsupportedVersionError)) throw error
     return describeCluster(client, ADMIN)
@@ -72,7 +72,7 @@ export async function protectSchemasTopic(client: Client): Promise<void> {
   if (changes.length > 0) orThrow((await incrementalAlterConfigs(client, [{ resource: RESOURCE, changes }], ADMIN))[0])
 }
 
-/** Rejects if another registry is running, as far as its group shows. */
+/** Rejects if the group of another registry has members, which shows that it is running. */
 export async function checkNoOtherRegistry(client: Client): Promise<void> {
   const [group] = await describeGroups(client, [OTHER_REGISTRY_GROUP], ADMIN)
   if (group?.error?.error !== 'GROUP_ID_NOT_FOUND') orThrow(group)

@@ -1,6 +1,6 @@
 /**
- * Owns what a WHERE clause implies about `_partition`, `_offset` and `_timestamp`. The bounds of a condition contain every record for which
- * it is true. DuckDB still evaluates the whole clause, so bounds that are too wide cost only time.
+ * Derives bounds on `_partition`, `_offset` and `_timestamp` from a WHERE clause. The bounds include every record that satisfies the
+ * condition. DuckDB still evaluates the whole clause, so bounds that are too wide only cost time.
  */
 
 export type BoundedColumn = '_partition' | '_offset' | '_timestamp'

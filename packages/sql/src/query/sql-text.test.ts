@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { possibleTables, splitStatements, tokensOf } from './sql-text.ts'
 
-test('a semicolon in a string, an identifier or a comment ends no statement', () => {
+test('does not split statements at a semicolon inside a string, an identifier or a comment', () => {
   const first = `select 'a'';', "b"";", e'\\';', $x$;$$;$x$, '' /* ; /* ; */ ; */ -- ;\n`
   assert.deepEqual(splitStatements(`;${first}; select 2;; -- end`), { statements: [first, 'select 2'], rest: '' })
   for (const rest of [`select ';`, 'select ";', '/* ;', 'select $$;']) {
@@ -10,7 +10,7 @@ test('a semicolon in a string, an identifier or a comment ends no statement', ()
   }
 })
 
-test('the possible tables of a statement follow FROM, JOIN and their commas', () => {
+test('finds candidate table names after FROM, after JOIN and in comma-separated table lists', () => {
   const tables = possibleTables(tokensOf(`create table t as select x, y from a, latest."b-c" join d on 'from e'`))
   assert.deepEqual(tables, [['a'], ['latest', 'b-c'], ['d']])
 })

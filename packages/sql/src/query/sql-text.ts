@@ -2,7 +2,7 @@
 
 export interface Token {
   readonly kind: 'word' | 'quoted' | 'string' | 'symbol' | 'unterminated'
-  /** Without the quotes of an identifier. */
+  /** The text of the token. For a quoted identifier, the quotes are removed. */
   readonly text: string
   readonly start: number
 }

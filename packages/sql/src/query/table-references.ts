@@ -37,7 +37,9 @@ export interface TableReference {
   /** The parts of the dotted name. */
   readonly path: readonly string[]
   readonly condition: Condition
-  /** Any this many rows give a correct result. Infinity unless the query is a plain SELECT with a LIMIT. */
+  /**
+   * The number of rows, whichever they are, that suffices for a correct result. Infinity unless the query is a plain SELECT with a LIMIT.
+   */
   readonly rowsMax: number
   /** The columns that the query expects, in lower case. If the table lacks one, DuckDB may bind the name to something else. */
   readonly columns: readonly string[]
@@ -61,7 +63,7 @@ const MIRRORED = { '=': '=', '<>': '<>', '<': '>', '<=': '>=', '>': '<', '>=': '
 const STABLE_FUNCTION =
   /^([-+*/]|now|today|trunc|date_trunc|epoch_ms|make_(date|timestamp(tz)?)|to_(timestamp|[a-z]+s))$/i
 const CURRENT_TIME = /^current_(date|timestamp)$/i
-/** Unless a column has such a name, DuckDB reads it as a function. */
+/** The names that DuckDB interprets as function calls unless a column has the same name. */
 const SESSION_VALUE = /^((current_|session_)?user|current_(role|catalog|schema|time)|localtime(stamp)?)$/
 /** Other table functions, such as `query_table` and `histogram`, may read a table that is named in an argument. */
 const SELF_CONTAINED_FUNCTION = /^(range|generate_series|unnest|json_(each|tree)|read_\w+)$/i
@@ -86,7 +88,7 @@ export async function tableReferences(tree: SyntaxNode, evaluate: Evaluate): Pro
 
 class TableFinder {
   readonly tables: SyntaxNode[] = []
-  /** For a table, the SELECT whose WHERE clause may be applied to it before its joins. */
+  /** Maps a table to the SELECT whose WHERE clause can be pushed down to the table before its joins. */
   readonly selects = new Map<SyntaxNode, SyntaxNode>()
   /** A table function may read a table, and need the rows that another reference excludes. */
   hasHiddenTables = false
@@ -117,8 +119,8 @@ class TableFinder {
 }
 
 /**
- * Outer joins qualify, because a comparison is never true for the NULLs that replace an excluded row. With samples, and with ASOF and
- * POSITIONAL joins, the excluded rows determine which other rows appear.
+ * Returns the tables to which a filter can be pushed down. Outer joins allow it, because a comparison is never true for the NULLs that
+ * replace an excluded row. Samples and ASOF and POSITIONAL joins do not, because the excluded rows determine which other rows appear.
  */
 function filterableTables(from: SyntaxNode | undefined): SyntaxNode[] {
   if (from === undefined || from.sample !== undefined || from.column_name_alias !== undefined) return []
@@ -150,7 +152,7 @@ function rowsMaxOf(select: SyntaxNode): number {
     node.class === 'COLUMN_REF' || (node.class === 'STAR' && !('replace_list' in node))
   const isPlain =
     Object.keys(select).every((member) => PLAIN_MEMBERS.includes(member)) && select.select_list!.every(isColumn)
-  // GROUP BY ALL adds no member of its own.
+  // GROUP BY ALL adds no member to the syntax node, so it must be detected here.
   if (select.aggregate_handling !== 'STANDARD_HANDLING') return Infinity
   if (!isPlain || modifier?.type !== 'LIMIT_MODIFIER' || others.length > 0) return Infinity
   if (/percent/i.test(JSON.stringify(Object.values(modifier)))) return Infinity

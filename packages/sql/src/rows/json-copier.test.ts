@@ -22,7 +22,7 @@ function fixture() {
   return { copy, typeOf: (name: string) => row.fields.get(name)?.shape.sqlType(EXTREMES).type }
 }
 
-test('it accepts what JSON.parse accepts, after every change of one character', () => {
+test('accepts the same inputs as JSON.parse for every single-character mutation of a document', () => {
   const valid = '{"a":[1,-2.5e+3,true,null],"b":{"c":"x\\n\\u00e9","d":false},\n"e":0}'
   const { copy } = fixture()
   for (let at = 0; at < valid.length; at++) {
@@ -35,14 +35,14 @@ test('it accepts what JSON.parse accepts, after every change of one character', 
         assert.throws(() => copy(text), { name: 'FormatError' }, text)
         continue
       }
-      // These change a field's name to one that is renamed, or a number to one that is quoted.
+      // These mutations produce a field name that the copier renames, or a number that it quotes.
       if (/"[E]?":|e\+?\d{3}/.test(text)) continue
       assert.deepEqual(JSON.parse(copy(text)), expected, text)
     }
   }
 })
 
-test('it rejects what DuckDB cannot read', () => {
+test('rejects JSON that DuckDB cannot read', () => {
   const { copy } = fixture()
   assert.throws(() => copy('{"a":"\\ud800"}'), /lone surrogate/)
   assert.throws(() => copy(Buffer.from('{"a":"\xff"}', 'latin1')), /not valid JSON/)
@@ -50,7 +50,7 @@ test('it rejects what DuckDB cannot read', () => {
   assert.throws(() => copy(`{"a":${'['.repeat(1e5)}${']'.repeat(1e5)}}`), /nested too deeply/)
 })
 
-test('a column has a type that holds all its values', () => {
+test('infers a column type that can represent all values of the column', () => {
   const cases: readonly (readonly [values: readonly string[], type: string])[] = [
     [['null'], 'VARCHAR'],
     [['1', '-9223372036854775808'], 'BIGINT'],
@@ -71,7 +71,7 @@ test('a column has a type that holds all its values', () => {
   }
 })
 
-test('a record does not fit if its table has no room for another column', () => {
+test('rejects a record that would exceed the column limit of the table', () => {
   const { copy } = fixture()
   for (let i = 0; i < COLUMNS_MAX; i++) copy(`{"c${i}":1}`)
   assert.throws(() => copy('{"more":1}'), /over 1000 columns/)

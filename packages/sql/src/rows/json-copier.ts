@@ -106,7 +106,7 @@ export class JsonCopier {
     shape.kinds |= kind
   }
 
-  /** Runs before a record changes the columns, so that a malformed record does not. */
+  /** Validates the record before it changes the columns, so that a malformed record cannot affect them. */
   #validate(): void {
     if (this.#isValidated) return
     try {
@@ -231,7 +231,7 @@ export class JsonCopier {
       const isReprinted = kind === KIND.fraction && !isShortest(text)
       if (kind === KIND.decimal || kind === KIND.text || isReprinted) this.#replace(start, `"${text}"`)
     }
-    // Text is the last resort for a number, and the second flag has the column reported.
+    // A number is stored as text only as a last resort. Setting both kinds marks the column as mixed, which is reported to the user.
     this.#note(shape, kind === KIND.text ? KIND.decimal : kind)
     if (shape !== null && (integerDigits > shape.integerDigits || scale > shape.scale || kind === KIND.text)) {
       this.#validate()

@@ -15,7 +15,7 @@ export function stringJson(text: string): string {
   return NEEDS_ESCAPE.test(text) ? JSON.stringify(text.toWellFormed()) : `"${text}"`
 }
 
-/** Records what it encounters in `extremes`. */
+/** Returns a builder of JSON text that notes in `extremes` which extreme values it encounters. */
 export function jsonValues(extremes: Extremes): ValueMaker<string> {
   const labels = new Map<string, string>()
   const labelOf = (name: string): string => {

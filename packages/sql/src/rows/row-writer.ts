@@ -19,7 +19,7 @@ import { type RegistrySource, SchemaDecoders } from './schema-decoders.ts'
 import { type Extremes, Shape, type SqlType } from './shape.ts'
 import type { Spool } from './spool.ts'
 
-/** Records that do not fit for the same reason, and the first of them. */
+/** A group of records that were rejected for the same reason, with the position of the first record. */
 export interface Rejection {
   readonly reason: string
   readonly partition: number
@@ -29,7 +29,7 @@ export interface Rejection {
 
 export interface Column extends SqlType {
   readonly name: string
-  /** The name in the records. */
+  /** The original name of the field in the records. */
   readonly field: string
 }
 
@@ -46,11 +46,11 @@ const SCHEMA_PREFIX_BYTES = 5
 const SCHEMA_HEADERS = { key: schemaHeader('key'), value: schemaHeader('value') }
 
 export class RowWriter {
-  /** The records that fit, including tombstones. */
+  /** The number of records that were not rejected, including tombstones. */
   rowCount = 0
   rejectedCount = 0
   keylessCount = 0
-  /** The first few reasons. */
+  /** The rejected records grouped by reason, for the first few reasons only. */
   readonly rejections: Rejection[] = []
   readonly #spool: Spool
   readonly #options: RowWriterOptions
@@ -61,7 +61,7 @@ export class RowWriter {
   readonly #keys: SchemaDecoders
   /** Whether the subject TOPIC-key exists. Without it, a key that looks like the wire format is more likely a binary number. */
   #hasKeySchema: boolean | null = null
-  /** Why the value of the current record does not fit. */
+  /** The reason why the value of the current record was rejected. */
   #reason: string | null = null
   #checkedFieldCount = 0
   #hasRenamedField = false
@@ -172,7 +172,9 @@ export class RowWriter {
     return null
   }
 
-  /** A string is its text, and another value its JSON. Null if the key cannot be decoded, so that it is shown as bytes. */
+  /**
+   * Returns a string key as its text, and any other key as JSON. Returns null if the key cannot be decoded, so that it is shown as bytes.
+   */
   #decodeKey(key: Buffer, { topic, headers }: ConsumerRecord): string | null | Promise<unknown> {
     if (this.#hasKeySchema === null) return this.#findKeySchema(topic)
     try {

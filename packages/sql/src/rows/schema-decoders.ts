@@ -8,9 +8,9 @@ import { declareAvro, declareJson, declareProtobuf, PROTOBUF_TIMESTAMP } from '.
 import { COLUMNS_MAX, type Extremes, type Shape } from './shape.ts'
 
 export interface RegistrySource extends Pick<RegistryConnection, 'ask'> {
-  /** The user has named no registry, so it is no error if none exists. */
+  /** Whether the registry is a default that the user did not configure. If so, a missing registry is not an error. */
   readonly isAssumed: boolean
-  /** What to do if a request fails. */
+  /** The advice to include in the error message if a request fails. */
   readonly advice: string
 }
 
@@ -19,7 +19,7 @@ export type Decoder = (head: ByteReader, body: ByteReader) => string | Buffer
 
 /** The column of a value that is not a record. */
 export const VALUE_COLUMN = '_value'
-/** Binary values that merely start with a zero byte would otherwise cause a request each. */
+/** Limits the schema lookups of a scan. Otherwise, each binary value that happens to start with a zero byte would cause a request. */
 const SCHEMAS_MAX = 2_000
 
 export class SchemaDecoders {
@@ -119,7 +119,10 @@ export class SchemaDecoders {
     }
   }
 
-  /** Declares the columns of a type, whose `fields` are null unless it is a record. Returns what turns one of its values into a row. */
+  /**
+   * Declares the columns of a type. `fields` is null unless the type is a record. Returns a function that converts a value of the type to a
+   * row.
+   */
   #declare(fields: readonly { name: string }[] | null, declare: (shape: Shape) => void): (json: string) => string {
     const row = this.#row
     if (row === null) return (json) => json

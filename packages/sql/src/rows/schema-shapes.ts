@@ -103,7 +103,7 @@ const JSON_KINDS = new Map<unknown, number>([
   ['object', KIND.struct],
 ])
 
-/** Follows no `$ref`. The records add what the schema leaves open, as they do without a schema. */
+/** Does not resolve `$ref`. Types that the schema does not specify are inferred from the records, as for a topic without a schema. */
 export function declareJson(shape: Shape | null | undefined, schema: unknown): void {
   if (shape == null || typeof schema !== 'object' || schema === null) return
   const { type, properties, items, oneOf, anyOf, allOf } = schema as Readonly<Record<string, unknown>>

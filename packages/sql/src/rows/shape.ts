@@ -23,7 +23,7 @@ export const KIND = {
   time: 1 << 12,
   localTimestamp: 1 << 13,
   timestamp: 1 << 14,
-  /** Qualifies one of the two timestamp kinds. */
+  /** Marks either of the two timestamp kinds as having nanosecond precision. */
   nanos: 1 << 15,
   list: 1 << 16,
   map: 1 << 17,
@@ -38,7 +38,10 @@ export const RECORD_COLUMNS = ['_key', '_timestamp', '_partition', '_offset', '_
 const INTERNAL_COLUMNS = ['_key_bytes', '_tombstone', '_error', '_raw']
 
 export const COLUMNS_MAX = 1_000
-/** An object with more fields is probably a map with arbitrary keys, and is read as JSON. So is what exceeds the next two bounds. */
+/**
+ * An object with more fields is probably a map with arbitrary keys, so it is read as JSON. The same applies to values that exceed the next
+ * two limits.
+ */
 const FIELDS_MAX = 200
 const DEPTH_MAX = 16
 const NESTED_FIELDS_MAX = 10_000
@@ -46,7 +49,7 @@ const DECIMAL_DIGITS_MAX = 38
 
 const INTEGERS = KIND.int32 | KIND.safeInteger | KIND.unsafeInteger | KIND.int64
 const CONTAINERS = KIND.list | KIND.map | KIND.struct | KIND.json
-/** The first row that covers all kinds of a shape gives its type. */
+/** A shape gets the type of the first entry that covers all of its kinds. */
 const SCALAR_TYPES: readonly (readonly [kinds: number, type: string])[] = [
   [KIND.text, 'VARCHAR'],
   [KIND.boolean, 'BOOLEAN'],
@@ -64,7 +67,10 @@ const SCALAR_TYPES: readonly (readonly [kinds: number, type: string])[] = [
   [KIND.timestamp | KIND.nanos, 'TIMESTAMPTZ_NS'],
 ]
 
-/** What the Avro and Protobuf values of a scan have contained, in any column. It decides where no type holds all that a schema allows. */
+/**
+ * The extreme Avro and Protobuf values that a scan has seen in any column. They select the SQL type when no type can represent every value
+ * that a schema allows.
+ */
 export interface Extremes {
   hasUnsafeInteger: boolean
   hasNanos: boolean
@@ -107,7 +113,7 @@ export class Shape {
   readonly #depth: number
   readonly #budget: { fieldsLeft: number }
 
-  /** Without a parent, the shape of a whole row. */
+  /** Without a parent, creates the shape of a whole row. */
   constructor(parent: Shape | null = null) {
     this.#depth = parent === null ? 0 : parent.#depth + 1
     this.#budget = parent === null ? { fieldsLeft: NESTED_FIELDS_MAX } : parent.#budget
@@ -128,7 +134,7 @@ export class Shape {
     return this.#items
   }
 
-  /** Finds or adds a field. Null if a row has no room for another column, or if a nested shape is read as JSON. */
+  /** Finds or adds a field. Returns null if the row has reached its column limit, or if a nested shape is read as JSON. */
   field(name: string): Field | null {
     const known = this.fields.get(name)
     if (known !== undefined) return known
