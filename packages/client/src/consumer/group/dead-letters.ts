@@ -58,8 +58,8 @@ export function described(error: unknown): Record<string, unknown> {
 }
 
 /**
- * Converts an error property to text of bounded length. Libraries set these properties to arbitrary values, such as a list of messages.
- * Truncation keeps the end of the text, because the end of a long stack trace contains the frames.
+ * Converts an error property to text of bounded length. Libraries set these properties to arbitrary values, such as a list of messages. A
+ * long text is shortened in the middle, because the end of a stack trace contains the frames.
  */
 export function errorText(property: unknown): string {
   const text = messageOf(property)
