@@ -17,7 +17,7 @@ test('stateless operators keep the key, the timestamp and the order', async () =
   assert.equal(await fixture.send('l:k:a,,bc,d:7 l:k:-:8'), 'k=A@7 2=bc@7 k=D@7')
 })
 
-test('asynchronous calls overlap up to their concurrency, never for one key, and keep the input order', async () => {
+test('runs asynchronous handlers up to the concurrency limit, serializes those of one key, and preserves the input order', async () => {
   const running: (string | null)[] = []
   let most = 0
   const slow = async (value: string, { key }: { key: string | null }): Promise<string> => {
@@ -34,12 +34,12 @@ test('asynchronous calls overlap up to their concurrency, never for one key, and
   assert.equal(most, 4)
 })
 
-test('the rejection of a handler fails the task', async () => {
+test('fails the task if the promise of a handler rejects', async () => {
   const fixture = new AppFixture((app) => app.stream(LEFT).map(() => Promise.reject(new Error('no service'))))
   await assert.rejects(fixture.send('l:a:x:1'), /no service/)
 })
 
-test('an undecodable record fails the task, unless its stream is consumed', async () => {
+test('an undecodable record fails the task, unless the application consumes the undecodable() stream', async () => {
   const numbers = new TypedTopic('l', { value: formats.json<number>() })
   await assert.rejects(
     new AppFixture((app) => app.stream(numbers)).send('l:a:{:1'),
@@ -52,7 +52,7 @@ test('an undecodable record fails the task, unless its stream is consumed', asyn
   assert.equal(await fixture.send('l:a:{:1 l:b:5:2 l:c:1e18:3'), 'a=0/{@1 b=5@5 c=2/1e18@3')
 })
 
-test('asynchronous formats decode, partition and encode', async () => {
+test('supports asynchronous formats for decoding, partitioning and encoding', async () => {
   const upper: AsyncFormat<string> = {
     isAsync: true,
     encode: async (value) => value.toUpperCase(),
@@ -78,7 +78,7 @@ test('asynchronous formats decode, partition and encode', async () => {
   assert.equal(await driver.query(table).get('b'), 'row')
 })
 
-test('headers cross a repartition topic, and none are added', async () => {
+test('preserves record headers across a repartition topic, and adds no headers of its own', async () => {
   const app = new StreamsApp({ id: 'test' })
   app.stream(LEFT).repartition('moved').to(OUT)
   const driver = app.test({ partitions: 2 })
@@ -97,7 +97,7 @@ test('coalescing emits the last update of each key in a commit', async () => {
   assert.equal(await fixture.output(), 'a=0+2@0 b=1@0')
 })
 
-test('a query finds keys of any type, applies the views of a table, and lists more rows than one page', async () => {
+test('a query finds keys of any type, applies the filters and maps of a table, and paginates through all rows', async () => {
   const app = new StreamsApp({ id: 'test' })
   const counts = app
     .stream(LEFT)
@@ -114,7 +114,7 @@ test('a query finds keys of any type, applies the views of a table, and lists mo
   assert.deepEqual(await Array.fromAsync(driver.query(frequent).entries()), [[{ n: 0, name: 'ü' }, -2]])
 })
 
-test('descriptors name the kind, window and format, and do not depend on the place of an operator', () => {
+test('state descriptors contain the kind, window and format, and do not depend on the position of the operator in the topology', () => {
   const app = new StreamsApp({ id: 'shop' })
   const windows = app
     .stream(LEFT)
@@ -148,7 +148,7 @@ test('the diagram shows topics, operators and state, and escapes names', () => {
     assert.ok(lines.includes(line), line)
 })
 
-test('mistakes in a definition are rejected with advice', () => {
+test('rejects an invalid application definition with an error that explains the fix', () => {
   const app = new StreamsApp({ id: 'test' })
   const [stream, table] = [app.stream(LEFT), app.table('rows', RIGHT)]
   const grouped = stream.groupByKey()

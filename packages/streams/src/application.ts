@@ -20,8 +20,8 @@ export interface StreamsAppOptions {
   /** Names the consumer group, and prefixes the internal topics. All instances of an application have the same id. */
   readonly id: string
   /**
-   * An input partition that is read to its end and gets no record for this long is idle. It then no longer holds back event time, and the
-   * wall clock moves its time on, so that windows close. Default: 30 s.
+   * An input partition becomes idle when it is caught up and receives no record for this long. An idle partition no longer holds back event
+   * time, and its own time advances with the wall clock, so that windows close. Default: 30 s.
    */
   readonly idle?: Duration | 'never'
 }

@@ -1,4 +1,4 @@
-/** The model of the package's invariant: results depend on the contents of the input partitions, and on nothing else. */
+/** Tests the invariant of the package: results depend only on the contents of the input partitions. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Random, seededRandom } from '@ottla/base'
@@ -102,7 +102,7 @@ function results(cluster: MemoryCluster, topic: string): string[] {
     .sort()
 }
 
-test('restarts, slow tasks and slow handlers change no result, and make no result late', async () => {
+test('restarts, slow tasks and slow handlers neither change the results nor cause any to be dropped as late', async () => {
   for (let seed = 0; seed < SEEDS; seed++) {
     const random = seededRandom(`schedule ${seed}`)
     const [calm, disturbed] = [loaded(seed, random), loaded(seed, random)]
@@ -114,7 +114,7 @@ test('restarts, slow tasks and slow handlers change no result, and make no resul
       if (!slow.has(task) || random.below(8) === 0) await disturbed.step(task, 1 + random.below(5))
     }
     await disturbed.settle()
-    // Tasks that have finished are restarted too, while the others go on.
+    // Finished tasks are restarted too, while the other tasks keep running.
     for (const task of disturbed.tasks) if (random.below(3) === 0) disturbed.close(task)
     await disturbed.settle()
     disturbed.nowMs += END_REPEAT_MS

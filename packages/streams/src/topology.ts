@@ -56,7 +56,7 @@ export interface StateDescriptor {
 /** Encodes the values of a store for the disk and the changelog. A string stands for its UTF-8 bytes. */
 export interface StoreCodec {
   encode(value: unknown): RecordBytes
-  /** The result does not refer to `bytes`. */
+  /** Decodes a value. The result must not share memory with `bytes`. */
   decode(bytes: Buffer): unknown
 }
 
@@ -64,9 +64,9 @@ export interface StoreCodec {
 export type StoreKey = string
 
 export interface StoreRange {
-  /** Inclusive. */
+  /** The start of the range, inclusive. */
   readonly from: StoreKey
-  /** Exclusive. */
+  /** The end of the range, exclusive. */
   readonly to: StoreKey
   readonly limit: number
   /** Returns the last entries of the range, in descending order. */
@@ -115,7 +115,10 @@ export interface InputPosition {
   readonly metadata: string
 }
 
-/** For metrics and logs. `source` is the name of an operator or a topic. Only `mispartitioned` is limited, to once for each input. */
+/**
+ * An event for metrics and logs. `source` is the name of an operator or a topic. `mispartitioned` is reported once per input, and the other
+ * events every time.
+ */
 export type TaskEvent =
   | { readonly type: 'late' | 'undecodable' | 'skipped'; readonly source: string }
   | { readonly type: 'mispartitioned'; readonly source: string; readonly message: string }
@@ -171,6 +174,6 @@ export interface StateAccess {
 
 /** Named state that can be queried through a `Reader`. */
 export interface Queryable<Reader> {
-  /** Use `query` of the running application or of the test driver. */
+  /** Not for direct use: call `query` on the running application or on the test driver instead. */
   readerOn(access: StateAccess): Reader
 }

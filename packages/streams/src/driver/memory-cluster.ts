@@ -115,7 +115,7 @@ export class MemoryCluster implements StateAccess {
     return count > 0 || one.wasWoken || this.#appendCount > appendCount
   }
 
-  /** The next step creates the task again from what it has committed. */
+  /** Closes the task. The next step recreates it from its committed state. */
   close(one: MemoryTask): void {
     one.running?.closing.abort()
     one.running = null

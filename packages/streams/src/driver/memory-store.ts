@@ -1,10 +1,10 @@
-/** The test driver's store. A commit encodes what was written, so a test finds state that would not survive a restart. */
+/** The test driver's store. A commit encodes the written values, so that a test detects state that would not survive a restart. */
 import { firstIndex } from '@ottla/base'
 import type { Store, StoreCodec, StoreKey, StoreRange } from '../topology.ts'
 
 export class MemoryStore implements Store {
   readonly #codec: StoreCodec
-  /** Sorted. */
+  /** The keys of the store in ascending order. */
   readonly #keys: StoreKey[] = []
   readonly #committed = new Map<StoreKey, Buffer>()
   readonly #written = new Map<StoreKey, unknown>()

@@ -24,7 +24,10 @@ export interface OutputRecord<K, V> {
   readonly headers: readonly RecordHeader[]
 }
 
-/** Runs an application without a broker. Each method resolves when all that it caused is processed, and rejects if a handler fails. */
+/**
+ * Runs an application without a broker. Each method resolves when all resulting records have been processed, and rejects if a handler
+ * fails.
+ */
 export class TestDriver {
   readonly #topology: Topology
   readonly #cluster: MemoryCluster

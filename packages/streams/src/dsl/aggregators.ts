@@ -15,9 +15,12 @@ export interface Aggregator<V, A, R = A> {
   merge?(earlier: A, later: A): A
   /** Removes a value that was added. Only the groups of a table need it. */
   subtract?(accumulator: A, value: V): A
-  /** Default: the accumulator. */
+  /** Computes the result from the accumulator. Default: the accumulator itself. */
   result?(accumulator: A): R
-  /** Change it when stored accumulators no longer fit the functions. The application then fails to start until the state is reset. */
+  /**
+   * The version of the accumulator format. Change it when stored accumulators are no longer compatible with the functions. The application
+   * then fails to start until the state is reset.
+   */
   readonly version?: string
 }
 
@@ -154,7 +157,7 @@ function plus<N extends number | bigint>(left: N, right: N): N {
   return total as N
 }
 
-/** One NaN would otherwise spoil the key's result permanently. */
+/** Validates each number, because a single NaN would corrupt the key's result permanently. */
 function numeric<V>(of: (value: V) => number | bigint, what: string): (value: V) => number | bigint {
   checkedFunction(of, `The argument of ${what}`)
   return (value) => {

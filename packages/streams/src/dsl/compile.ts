@@ -89,7 +89,7 @@ function subtopologyOf(nodes: readonly Node[], facts: GraphFacts): Subtopology {
   }
 }
 
-/** Creates the last operator first, because each needs the receivers of its outputs. */
+/** Creates the operators in reverse order, because each operator needs the receivers of its outputs. */
 function createTask(
   nodes: readonly Node[],
   { context, facts }: { context: TaskContext; facts: GraphFacts },
@@ -110,12 +110,15 @@ function createTask(
       inputs.unshift(node.createInput(scope, outputs, facts))
     } else absent.push(...outputs)
   }
-  // A topic that lacks this partition must not hold back the time of the others. Such a sub-topology has no state.
+  // A topic that lacks this partition must not hold back the event time of the other inputs. This occurs only in a stateless sub-topology.
   for (const receiver of absent) receiver.advance(Infinity, false)
   return new StreamTask(scope, inputs)
 }
 
-/** All inputs of a sub-topology with state are co-partitioned. Repartition topics follow the source topics beside them, or their writer. */
+/**
+ * All inputs of a stateful sub-topology must be co-partitioned. A repartition topic gets the partition count of the source topics that are
+ * read with it, or else that of the sub-topology that writes it.
+ */
 function partitionCounts(
   subtopologies: readonly Subtopology[],
   {

@@ -28,7 +28,7 @@ export function diagram({ nodes }: Graph): string {
   return `${lines.join('\n')}\n`
 }
 
-/** Names are the application's text, so everything that Mermaid or HTML could interpret becomes an entity. */
+/** Names come from the application, so each character that Mermaid or HTML could interpret is escaped as an entity. */
 function quoted(text: string): string {
   return `"${text.replaceAll(/[^\p{L}\p{N} .,_-]/gu, (character) => `#${character.codePointAt(0)};`)}"`
 }

@@ -40,15 +40,15 @@ export interface InputNode extends Described {
 
 export type Node = OperatorNode | InputNode
 
-/** What is known about the inputs only when the graph is complete. */
+/** The properties of the inputs that are known only when the graph is complete. */
 export interface GraphFacts {
   /** Whether an operator downstream of a topic uses event time, in any sub-topology. */
   usesTime(topic: string): boolean
   feedsTable(topic: string): boolean
   isJoined(topic: string): boolean
   /**
-   * Whether a repartition record may carry many events, which are then processed in one step. That would defeat a merge with other inputs
-   * by time, the order of timers and records, and the bound on queued asynchronous calls.
+   * Whether a repartition record may pack many events, which are then processed in one step. Packing would break the merge with other
+   * inputs by event time, the ordering of timers and records, and the limit on queued asynchronous calls.
    */
   allowsPacks(topic: string): boolean
   /** The inputs of the sub-topology that writes a repartition topic. */
@@ -66,14 +66,14 @@ export interface Partitioning {
 export interface Flow {
   readonly graph: Graph
   readonly port: Port
-  /** Null after the key has changed. */
+  /** How the stream is partitioned by key. Null after an operator has changed the key. */
   readonly partitioning: Partitioning | null
 }
 
 export class Graph {
   readonly applicationId: string
   readonly idleMs: number
-  /** Each node comes after its parents. */
+  /** The nodes in topological order: each node comes after its parents. */
   readonly nodes: Node[] = []
   readonly joinedTopics = new Set<string>()
   readonly #names = new Set<string>()

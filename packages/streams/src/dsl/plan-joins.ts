@@ -1,4 +1,4 @@
-/** Adds the nodes of joins to the graph, with a repartition topic for each side whose keys are not where the other side has them. */
+/** Adds the nodes of joins to the graph, with a repartition topic for each side that is not co-partitioned with the other side. */
 import { type Duration, durationMs } from '../duration.ts'
 import { mergeInputs, NOWHERE } from '../operators/operator.ts'
 import { synchronous } from '../operators/stateless.ts'
@@ -160,13 +160,13 @@ function alignedWith(
   return repartitioned(flow, { ...names, keyFormat: partitioning.keyFormat })
 }
 
-/** A copy of a table in the partitions that another key format gives. */
+/** Returns a copy of a table that is repartitioned by another key format. */
 function movedTable(table: TableFlow, name: string, { keyFormat }: Partitioning): TableFlow {
   const store = table.graph.store(name, { kind: 'table' })
   return materialized(repartitioned(table, { name, keyFormat }), store)
 }
 
-/** Notes that the keys of both sides must really be in their partitions, and returns the partitioning of the result. */
+/** Records that the join depends on both sides being partitioned correctly, and returns the partitioning of the result. */
 function joined(first: Partitioned, second: Partitioned): Omit<Partitioned, 'port'> {
   const { graph } = first
   const sources = Array.from(new Set([...first.partitioning.sources, ...second.partitioning.sources]))

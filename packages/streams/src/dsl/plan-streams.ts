@@ -26,7 +26,7 @@ export function output<F extends Flow>(flow: F, index: number): F {
   return { ...flow, port: { node: flow.port.node, index } }
 }
 
-/** The second output has the undecodable records. */
+/** Adds a source node, whose second output emits the undecodable records. */
 export function source(
   graph: Graph,
   typed: AnyTopic,
@@ -116,7 +116,7 @@ export function rekeyed(flow: Flow, keyOf: unknown, of: string): Flow {
   return { ...append(flow, { label: 'keyBy', create }), partitioning: null }
 }
 
-/** The last flow has the records that no predicate accepts. */
+/** Returns a flow for each predicate, and a last flow for the records that match no predicate. */
 export function branched(flow: Flow, predicates: Readonly<Record<string, unknown>>): [string, Flow][] {
   if (Object.hasOwn(predicates, 'rest'))
     throw new TypeError('branch() adds "rest" itself: give that branch another name')

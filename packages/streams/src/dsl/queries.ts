@@ -16,7 +16,7 @@ import { checkOptions } from './options.ts'
 const WINDOWS_PER_QUERY_MAX = 10_000
 /** A page of rows ends before this many characters, so that it fits into a response at any encoding. A larger row gets its own page. */
 const PAGE_LENGTH_MAX = 200_000
-/** Rows are read in small steps, because a page may have room for only a few. */
+/** Rows are read from the store in small batches, because only a few may fit into a page. */
 const READ_ROWS_MAX = 50
 
 /** Reads the committed rows of a table, or the state of `process`. */

@@ -38,13 +38,13 @@ export interface TableOptions {
 
 export interface UpdateOptions {
   /**
-   * Emits only the last update of each key or window in a commit. The last value is the same, but which others appear depends on timing.
-   * Default: false.
+   * Emits only the last update of each key or window in a commit. The final value is unaffected, but which intermediate updates appear
+   * depends on timing. Default: false.
    */
   readonly coalesce?: boolean
 }
 
-/** What the function of a table or a join can know besides the values. */
+/** The context that a table or join function receives in addition to the values. */
 export interface Keyed<K> {
   readonly key: K
 }
@@ -55,9 +55,9 @@ export interface JoinOptions<K, Left, Right, Result> {
 }
 
 export interface StreamJoinOptions<K, Left, Right, Result> extends JoinOptions<K, Left, Right, Result> {
-  /** How far the other stream's record may be from this stream's, inclusive: in both directions, or in each. */
+  /** The maximum time difference between matching records of the two streams, inclusive: one value for both directions, or one for each. */
   readonly within: Duration | { readonly before: Duration; readonly after: Duration }
-  /** How far a record may be behind event time before it is late. It delays results without a partner, so it has no default. */
+  /** How far a record may lag event time before it is late. There is no default, because the grace period delays unmatched results. */
   readonly grace: Duration
 }
 
@@ -66,7 +66,10 @@ export interface JoinKey<Value, Context, Key> {
   readonly on: (value: Value, record: Context) => Key | null | undefined
 }
 
-/** No value has the second type. It only lets the compiler infer the parameters of `Aggregators` before it tries their overload. */
+/**
+ * No value ever has the second type of the union. That type only lets the compiler infer the parameters of `Aggregators` before it tries
+ * their overload.
+ */
 type SingleAggregator<V, A, R> = Aggregator<V, A, R> | (Aggregators<V> & { readonly [Symbol.species]: true })
 
 /** An unbounded sequence of records with keys of type `K` and values of type `V`. Handlers must not modify the values that they receive. */
@@ -119,14 +122,14 @@ export class Stream<K, V> {
     return Object.fromEntries(branches)
   }
 
-  /** The records of both streams. Those of different topics are interleaved by event time. */
+  /** Merges two streams. Records from different topics are interleaved by event time. */
   merge<Key, Value>(other: Stream<Key, Value>): Stream<K | Key, V | Value> {
     return new Stream(merged([this.#flow, other.#flow]))
   }
 
   /**
-   * Moves each record to the partition of its key now. It is needed only before a join or merge of topics with different partition counts
-   * or partitioners, or to repartition once for several operators.
+   * Repartitions the stream by key at this point. This is needed only before a join or merge of topics with different partition counts or
+   * partitioners, or to repartition once for several operators.
    */
   repartition(name: string): Stream<K, V> {
     return new Stream(explicitlyRepartitioned(this.#flow, name))
@@ -171,7 +174,10 @@ export class Stream<K, V> {
     return this.#join(other, { name, kind: 'inner', options })
   }
 
-  /** Like `join`, but a record without a partner is combined with null: at once for a table, and for a stream when no partner can come. */
+  /**
+   * Like `join`, but an unmatched record is combined with null: immediately for a table, and for a stream when no match can arrive any
+   * more.
+   */
   leftJoin<Key, Right, R>(
     name: string,
     table: Table<Key, Right>,
@@ -191,7 +197,7 @@ export class Stream<K, V> {
     return this.#join(other, { name, kind: 'left', options })
   }
 
-  /** Like `leftJoin` with a stream, for the records of both streams. */
+  /** Like `leftJoin` with a stream, but emits the unmatched records of both streams. */
   outerJoin<Right, R>(
     name: string,
     stream: Stream<K | null, Right>,
@@ -236,7 +242,10 @@ export class SourceStream<K, V> extends Stream<K, V> {
     this.#undecodable = undecodableOf(flow)
   }
 
-  /** The records whose key, value or event time cannot be read, with their raw keys. Unless it is consumed, such a record is an error. */
+  /**
+   * Returns the records whose key, value or event time cannot be read, with their raw keys. Unless the application consumes this stream,
+   * such a record is an error.
+   */
   undecodable(): Stream<Buffer | null, Undecodable> {
     return new Stream(this.#undecodable)
   }
@@ -268,7 +277,7 @@ export class ProcessedStream<K, V, S> extends Stream<K, V> implements Queryable<
     this.#state = state
   }
 
-  /** Use `query` of the running application or of the test driver. */
+  /** Not for direct use: call `query` on the running application or on the test driver instead. */
   readerOn(access: StateAccess): TableReader<K, S> {
     return tableReader(access, this.#state) as TableReader<K, S>
   }
@@ -296,7 +305,10 @@ export class Table<K, V> implements Queryable<TableReader<K, V>> {
     return new Table(viewed(this.flow, 'map', handler))
   }
 
-  /** Groups the rows for an aggregation, which subtracts a row's old value and adds its new one. A null or undefined key is no group. */
+  /**
+   * Groups the rows for an aggregation, which subtracts a row's old value and adds its new value. Rows whose key is null or undefined
+   * belong to no group.
+   */
   groupBy<Key>(keyOf: (value: V, row: Keyed<K>) => Key): GroupedTable<NonNullable<Key>, V> {
     const select = checkedFunction(keyOf, 'The key function of groupBy()')
     return new GroupedTable(this.flow, (value, key) => synchronous(select(value, { key }), 'groupBy()') ?? null)
@@ -328,7 +340,7 @@ export class Table<K, V> implements Queryable<TableReader<K, V>> {
     return this.#join(table, { name, kind: 'left', options })
   }
 
-  /** Has a row for each key of either table. */
+  /** Joins two tables so that the result has a row for each key that is in either table. */
   outerJoin<Right, R>(
     name: string,
     table: Table<K, Right>,
@@ -338,12 +350,12 @@ export class Table<K, V> implements Queryable<TableReader<K, V>> {
     return this.#join(table, { name, kind: 'outer', options })
   }
 
-  /** The changes of the table. A null value is a deletion. */
+  /** Returns the changelog stream of the table. A null value is a tombstone. */
   updates(options: UpdateOptions = {}): Stream<K, V | null> {
     return new Stream(updatesOf(this.flow, options, 'rows'))
   }
 
-  /** Use `query` of the running application or of the test driver. */
+  /** Not for direct use: call `query` on the running application or on the test driver instead. */
   readerOn(access: StateAccess): TableReader<K, V> {
     const { store, view, partitioning } = this.flow
     return tableReader(access, { store, view, keyFormat: partitioning.keyFormat }) as TableReader<K, V>
@@ -365,7 +377,10 @@ export class SourceTable<K, V> extends Table<K, V> {
     this.#undecodable = undecodableOf(source)
   }
 
-  /** The records whose key, value or event time cannot be read, with their raw keys. Unless it is consumed, such a record is an error. */
+  /**
+   * Returns the records whose key, value or event time cannot be read, with their raw keys. Unless the application consumes this stream,
+   * such a record is an error.
+   */
   undecodable(): Stream<Buffer | null, Undecodable> {
     return new Stream(this.#undecodable)
   }
@@ -496,12 +511,12 @@ export class WindowedTable<K, R, V, Retracted = never> implements Queryable<Wind
     return new Stream(updatesOf(this.#flows.updates, options, 'windows'))
   }
 
-  /** The records that came after one of their windows had closed. They still count in their windows that were open. */
+  /** Returns the records that arrived after one of their windows had closed. They are still aggregated in their windows that were open. */
   late(): Stream<K, V> {
     return new Stream(this.#flows.late)
   }
 
-  /** Use `query` of the running application or of the test driver. */
+  /** Not for direct use: call `query` on the running application or on the test driver instead. */
   readerOn(access: StateAccess): WindowReader<K, R> {
     return windowReader(access, this.#flows.state) as WindowReader<K, R>
   }

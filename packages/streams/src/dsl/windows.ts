@@ -3,7 +3,7 @@ import { type Duration, durationMs, positiveMs } from '../duration.ts'
 import type { WindowShape } from '../operators/windowed.ts'
 import { checkOptions } from './options.ts'
 
-/** Each record updates all of its windows. */
+/** The limit on overlapping windows, because each record updates every window that contains it. */
 const WINDOWS_PER_RECORD_MAX = 10_000
 
 export interface WindowTiming {

@@ -4,7 +4,7 @@ import { dateOf } from '@ottla/base/time'
 import { END, keyId, keyOf, RecentKeys, timeAt, timeKey } from './keys.ts'
 import { decodeValue, encodeValue } from './values.ts'
 
-test('values that JSON would change are restored as they were', () => {
+test('round-trips values that plain JSON would change', () => {
   const special = [
     1n,
     Number.NaN,
@@ -26,7 +26,7 @@ test('values that JSON would change are restored as they were', () => {
     assert.deepEqual(decodeValue(encodeValue(value)), value)
 })
 
-test('recent keys are distinguished by type and content, and their number is bounded', () => {
+test('the cache of recent keys distinguishes keys by type and content, and has a bounded size', () => {
   const derived: string[] = []
   const recent = new RecentKeys((id) => {
     derived.push(id)
@@ -45,7 +45,7 @@ test('a circular value is rejected', () => {
   assert.throws(() => encodeValue(circular), /circular/)
 })
 
-test('a key id is reversible, consists of bytes, and never contains the terminator', () => {
+test('a key id decodes to the original key, has only single-byte characters, and never contains the terminator', () => {
   const keys = [
     '',
     'a',
@@ -70,7 +70,7 @@ test('a key id is reversible, consists of bytes, and never contains the terminat
   }
 })
 
-test('time keys sort like their times', () => {
+test('encoded timestamps sort in chronological order', () => {
   const times = [-(2 ** 40), -1, 0, 255, 256, 2 ** 31, 2 ** 32, 253_402_300_799_999]
   assert.deepEqual(
     times

@@ -35,8 +35,8 @@ export function keyOf(id: string): unknown {
 }
 
 /**
- * Remembers the store keys of recent record keys. A store finds a string that it has seen before faster than an equal new one, which must
- * be flattened, hashed and compared.
+ * Caches the store keys of recent record keys. A store lookup is faster with a reused string than with an equal new string, which must be
+ * flattened, hashed and compared.
  */
 export class RecentKeys<Derived> {
   readonly #derive: (id: string) => Derived
@@ -49,7 +49,7 @@ export class RecentKeys<Derived> {
   }
 
   of(key: unknown): Derived {
-    // Objects are compared by content, so their identity is of no use.
+    // Object keys are not cached, because they are compared by content and not by identity.
     if (typeof key === 'object') return this.#derive(keyId(key))
     let derived = this.#recent.get(key)
     if (derived !== undefined) return derived

@@ -50,7 +50,7 @@ export function copyValue(value: unknown): unknown {
 export function isPlainObject(value: unknown): value is Fields {
   if (typeof value !== 'object' || value === null) return false
   const prototype: unknown = Object.getPrototypeOf(value)
-  // The last test accepts the objects of another realm, such as a Jest sandbox.
+  // The last condition accepts plain objects from another realm, such as a Jest sandbox.
   return prototype === Object.prototype || prototype === null || Object.getPrototypeOf(prototype) === null
 }
 

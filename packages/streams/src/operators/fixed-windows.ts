@@ -22,7 +22,9 @@ import { type WindowEntry, type Windowed, WindowOperator, type WindowQuery, type
 
 const WINDOWS = 'v'
 const CURSOR_KEY = 'c'
-/** While asynchronous handlers are in flight, a slice ends early, so reading a whole page would be wasted. */
+/**
+ * A smaller page size for use while asynchronous handlers are in flight. A slice then ends early, so most of a full page would be wasted.
+ */
 const BUSY_PAGE_ENTRIES = 32
 
 /** The store keys of one record key in consecutive windows. */
@@ -100,7 +102,9 @@ export class FixedWindows extends WindowOperator {
     return isDone
   }
 
-  /** Also runs without retention, because an earlier version of the application may have had one. */
+  /**
+   * Deletes expired windows. It also runs if there is no retention, because an earlier version of the application may have configured one.
+   */
   #purge(): boolean {
     const { sizeMs, graceMs, retentionMs } = this.shape
     const to = WINDOWS + timeKey(this.watermarkMs - graceMs - sizeMs - retentionMs + 1)

@@ -4,7 +4,7 @@ import { formats, TypedTopic } from '@ottla/client'
 import { StreamsApp, sum } from '../index.ts'
 import { AppFixture, LEFT, pair, RIGHT } from '../testing/app-fixture.ts'
 
-test('two streams join within inclusive bounds, and a record without a partner waits for both streams', async () => {
+test('a stream-stream join has inclusive bounds, and emits an unmatched record only after both streams have passed its window', async () => {
   const fixture = new AppFixture((app) => {
     const joined = app.stream(LEFT).leftJoin('join', app.stream(RIGHT), { within: 10, grace: 5, combine: pair })
     return joined.merge(joined.late().map((value) => `late ${value}`))
@@ -14,7 +14,7 @@ test('two streams join within inclusive bounds, and a record without a partner w
   assert.equal(await fixture.send('r:z:z:127 r:b:3:121'), 'b=B+null@111 b=late 3@121')
 })
 
-test('an outer join has asymmetric bounds, and finds all records of a frequent key', async () => {
+test('an outer join supports asymmetric bounds, and matches all records of a key with many records', async () => {
   const within = { before: 0, after: 50 }
   const fixture = new AppFixture((app) =>
     app.stream(LEFT).outerJoin('join', app.stream(RIGHT), { within, grace: 0, combine: pair }),
@@ -27,7 +27,7 @@ test('an outer join has asymmetric bounds, and finds all records of a frequent k
   assert.equal(await fixture.end(), 'a=30+null@30')
 })
 
-test('a plain table follows offsets, and a versioned table follows event time', async () => {
+test('a stream joins the latest value by offset of a plain table, and the value at its event time of a versioned table', async () => {
   const joining = (options: { history?: number }) =>
     new AppFixture((app) => app.stream(LEFT).leftJoin('join', app.table('rows', RIGHT, options), { combine: pair }))
   const input = 'r:a:old:10 r:a:new:30 l:a:A:20 r:a:stale:5 l:a:B:40 r:a:-:50 l:a:C:45 l:a:D:50'
@@ -56,7 +56,7 @@ test('a stream is repartitioned by the key format of the table that it joins', a
   assert.equal(await fixture.send('l:a:u:1 l:b:v:2 l:c:w:3 l:d:x:4'), 'u=u+U@1 v=v+V@2 w=w+W@3')
 })
 
-test('tables whose key formats differ are joined in the same partitions', async () => {
+test('co-partitions and joins two tables whose key formats differ', async () => {
   const users = new TypedTopic('users', { key: formats.json<string>(), value: formats.text })
   const fixture = new AppFixture(
     (app) => app.table('l', LEFT).join('join', app.table('users', users), { combine: pair }).updates(),
@@ -71,7 +71,7 @@ test('tables whose key formats differ are joined in the same partitions', async 
   assert.equal(await fixture.send('l:u:1:1 l:v:2:2 l:w:3:3'), 'u=1+U@1 v=2+V@2 w=3+W@3')
 })
 
-test('a join of two views of one table deletes its result when the row goes', async () => {
+test('a join of two views of the same table deletes its result when the row is deleted', async () => {
   const fixture = new AppFixture((app) => {
     const rows = app.table('rows', LEFT)
     return rows
@@ -85,7 +85,7 @@ test('a join of two views of one table deletes its result when the row goes', as
   assert.equal(await fixture.send('l:a:xy:1 l:a:-:2 l:a:-:3'), 'a=xy+2@1 a=null@2')
 })
 
-test('a foreign-key join follows changes of both sides', async () => {
+test('a foreign-key join updates its result when either table changes', async () => {
   const on = (value: string) => (value === 'none' ? null : value)
   const fixture = new AppFixture(
     (app) => app.table('l', LEFT).join('join', app.table('r', RIGHT), { on, combine: pair }).updates(),
@@ -101,7 +101,7 @@ test('a foreign-key join follows changes of both sides', async () => {
   )
 })
 
-test('regrouping subtracts the old value, with one update if the group stays', async () => {
+test('regrouping a table subtracts the old value, and emits a single update if the row stays in its group', async () => {
   const fixture = new AppFixture((app) =>
     app
       .table('rows', LEFT)
@@ -137,7 +137,7 @@ test('regrouping subtracts the old value of an accumulator that is modified in p
   assert.equal(await fixture.output(), 'all=1@0 all=2@0 all=3@0')
 })
 
-test('joined topics need the same partition count, and a key in the wrong partition is reported once', async () => {
+test('rejects a join of topics with different partition counts, and reports a key in the wrong partition once', async () => {
   const app = new StreamsApp({ id: 'test' })
   app.stream(LEFT).join('join', app.table('rows', RIGHT), { combine: pair })
   assert.throws(() => app.test({ partitions: { l: 2, r: 3 } }), /same number of partitions, but "l" has 2, "r" has 3/)

@@ -2,7 +2,7 @@
 import type { RecordHeader } from '@ottla/protocol/records'
 import type { Store, TaskContext } from '../topology.ts'
 
-/** What a handler can know about a record besides its value. */
+/** The record metadata that a handler receives in addition to the value. */
 export interface StreamRecord<K> {
   readonly key: K
   /** The event time, in ms since the Unix epoch. */
@@ -16,7 +16,7 @@ export interface StreamRecord<K> {
 /** A record between two operators. It is immutable. In the changes of a table, a null value is a tombstone. */
 export interface Item extends StreamRecord<unknown> {
   readonly value: unknown
-  /** The event time of the record's source partition when the record was read. Lateness is judged by it. */
+  /** The watermark of the record's source partition when the record was read. It determines whether the record is late. */
   readonly watermarkMs: number
 }
 
@@ -62,7 +62,10 @@ export interface InputTime {
   isIdle: boolean
 }
 
-/** The minimum of the active inputs; without any, the maximum of the idle ones; and Infinity when all have ended. */
+/**
+ * Returns the minimum time of the active inputs or, if none is active, the maximum time of the idle inputs. Returns Infinity when all
+ * inputs have ended.
+ */
 export function combinedTime(inputs: readonly InputTime[]): InputTime {
   let activeMs = Infinity
   let idleMs: number | null = null
@@ -95,13 +98,13 @@ export function isPromise(value: unknown): value is PromiseLike<unknown> {
 /** The services of a task for its operators. */
 export class Scope {
   readonly context: TaskContext
-  /** Operators with sliced work, which continues before the next input record. */
+  /** The operators with unfinished incremental work, which resumes before the next input record. */
   readonly deferred = new Set<{ resume(): void }>()
   /** Operators with asynchronous calls in flight. */
   readonly busy = new Set<{ readonly isFull: boolean }>()
-  /** What operators do before a commit, with the last operator first, because operators are created in that order. */
+  /** The callbacks that operators run before a commit. The last operator comes first, because operators are created in reverse order. */
   readonly drains: (() => void | Promise<void>)[] = []
-  /** By the store of a versioned table, the times of the repartitioned streams that join it. */
+  /** The event times of the repartitioned streams that join a versioned table, keyed by the table's store. */
   readonly joinedTimes = new Map<string, InputTime[]>()
   /** The wall clock at the last call of `process`. */
   nowMs = 0
@@ -125,7 +128,7 @@ export class Scope {
     this.context.report({ type: 'skipped', source })
   }
 
-  /** Whether an operator has as many asynchronous calls queued as it may. No new work is started then. */
+  /** Whether any operator has reached its limit of queued asynchronous calls. No new work is started in that case. */
   get isSaturated(): boolean {
     return this.busy.size > 0 && this.busy.values().some(({ isFull }) => isFull)
   }

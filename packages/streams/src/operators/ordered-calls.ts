@@ -6,8 +6,8 @@ import { type Deferred, deferred } from '@ottla/base'
 import { isPromise, type Scope } from './operator.ts'
 
 /**
- * Results wait for a slow call before them, so the queue is longer than the number of calls in flight. The calls of one key have the same
- * bound, because a commit waits for all of them.
+ * The queue may be longer than the number of calls in flight, because finished results wait for an earlier slow call. The same limit
+ * applies to the calls of one key, because a commit waits for all of them.
  */
 const QUEUED_PER_CALL_MAX = 16
 
@@ -35,7 +35,7 @@ export class OrderedCalls<Job, Result> {
   readonly #scope: Scope
   readonly #options: CallOptions<Job, Result>
   readonly #turns: Turn[] = []
-  /** Calls that wait only for `concurrency`. */
+  /** The calls that are ready to run as soon as the `concurrency` limit allows. */
   readonly #ready: Slot<Job>[] = []
   readonly #chains = new Map<string, { last: Slot<Job>; length: number }>()
   #fullChainCount = 0
@@ -129,7 +129,7 @@ export class OrderedCalls<Job, Result> {
     else this.#ready.push(slot.nextOfKey)
   }
 
-  /** Also ends when the task is closed, because a handler may ignore the signal. */
+  /** Waits for all calls to finish, or for the task to be closed, because a handler may ignore the abort signal. */
   async #drain(): Promise<void> {
     if (this.isEmpty) return
     const emptied = deferred<void>()

@@ -48,7 +48,7 @@ for (const isAsync of [false, true]) {
   })
 }
 
-test('a query reads the state of a key, which keeps its types', async () => {
+test('a query returns the state of a key with its value types preserved', async () => {
   const app = new StreamsApp({ id: 'test' })
   const seen = app.stream(LEFT).process<Set<string>>('seen', {
     onRecord: (value, { state }) => state.set((state.get() ?? new Set<string>()).add(value)),
@@ -61,7 +61,7 @@ test('a query reads the state of a key, which keeps its types', async () => {
   assert.deepEqual([await driver.query(seen).get('a'), await driver.query(seen).get('b')], [new Set(['x', 'y']), null])
 })
 
-test('a timer that would fire forever, and a context that is used too late, are errors', async () => {
+test('rejects a timer that would fire in an endless loop, and the use of a context after its handler has ended', async () => {
   let kept: ProcessContext<string, unknown, string> | undefined
   const fixture = new AppFixture((app) =>
     app.stream(LEFT).process('loop', {

@@ -51,7 +51,10 @@ export interface ProcessContext<K, S, Out> extends StreamRecord<K> {
 export interface ProcessOptions<K, V, S, Out> {
   /** The format of the state, such as `formats.json<Order>()`. Default: JSON. */
   readonly state?: Format<S>
-  /** Change it when the stored state no longer fits the handlers. The application then fails to start until the state is reset. */
+  /**
+   * The version of the state format. Change it when the stored state is no longer compatible with the handlers. The application then fails
+   * to start until the state is reset.
+   */
   readonly version?: string
   /** The number of asynchronous handlers in flight for each partition. Those of one key never overlap. Default: 1. */
   readonly concurrency?: number
@@ -81,7 +84,10 @@ export class Process extends TimedOperator implements Receiver {
   readonly #next: Receiver
   readonly #timers = new Schedule(this.store, 's')
   readonly #calls: OrderedCalls<Job, void>
-  /** Without this limit, a periodic timer would prevent the end of a bounded run. It is valid until the next record. */
+  /**
+   * The time of the last timer that fires at the end of a bounded run, valid until the next record. Without this limit, a periodic timer
+   * would keep the run from ending.
+   */
   #endMs = (this.store.get(END_KEY) as number | undefined) ?? null
   #isWaiting = false
 
@@ -125,8 +131,8 @@ export class Process extends TimedOperator implements Receiver {
   protected forward(timeMs: number, isIdle: boolean): void {
     if (this.#calls.isEmpty) return this.#next.advance(timeMs, isIdle)
     if (this.#isWaiting) return
-    // Handlers in flight may still set timers before `timeMs`. When they are done, each such timer is in the schedule, or belongs to a
-    // job that is queued by then. Time is passed on after those jobs.
+    // Handlers in flight may still set timers before `timeMs`. Once they finish, each such timer is either in the schedule or belongs to a
+    // queued job. The watermark is forwarded only after those jobs.
     this.#isWaiting = true
     const reachedMs = this.watermarkMs
     this.#calls.afterEarlier(() => {
@@ -143,7 +149,7 @@ export class Process extends TimedOperator implements Receiver {
     return this.#timers.firstMs !== Infinity
   }
 
-  /** Calls one handler after the other until the job has nothing left. */
+  /** Calls the handlers of a job in sequence until its record and its due timers are processed. */
   #run(job: Job): void | PromiseLike<void> {
     for (;;) {
       const stored = this.store.get(ROWS + job.id) as Entry | undefined

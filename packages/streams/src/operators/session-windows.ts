@@ -53,7 +53,7 @@ export class SessionWindows extends WindowOperator {
     if (this.wantsUpdates) this.#emitUpdates(item.key, { touched, merged })
   }
 
-  /** Handles the usual record, which continues the only session of its key, without allocating. Returns false for any other. */
+  /** A fast path without allocations for a record that extends the only session of its key. Returns false for any other record. */
   #extend(sessions: readonly Session[], { timestampMs, value }: Item, endMsMin: number): boolean {
     if (sessions.length !== 1 || this.wantsUpdates) return false
     const session = sessions[0]!

@@ -1,4 +1,4 @@
-/** The operators that keep nothing over a commit: handlers, branches, coalescing, and sinks. */
+/** The operators that keep no state across commits: handlers, branches, coalescing, and sinks. */
 import type { TypedTopic } from '@ottla/client'
 import type { ProducerRecord } from '@ottla/client/producer'
 import type { RecordBytes } from '@ottla/protocol/records'
@@ -14,7 +14,7 @@ const COALESCED_KEYS_MAX = 100_000
 /** An asynchronous format waits only for its first schema, so this bound is rarely reached. */
 export const ENCODINGS_IN_FLIGHT_MAX = 64
 
-/** Calls a handler that may be asynchronous. Event time waits for the records before it. */
+/** Calls a handler that may be asynchronous. A watermark is forwarded only after the records that precede it. */
 export function calling<Result>(
   scope: Scope,
   options: CallOptions<Item, Result> & { next: Pick<Receiver, 'advance'> },
@@ -34,7 +34,9 @@ export function idOfKey({ key }: Item): string | null {
   return key === null ? null : keyId(key)
 }
 
-/** Rejects a promise where the result is needed at once. A promise would otherwise count as true, or be stored as a value. */
+/**
+ * Throws if a handler that must be synchronous returns a promise. The promise would otherwise be treated as true, or be stored as a value.
+ */
 export function synchronous<Result>(result: Result, handler: string): Result {
   if (!isPromise(result)) return result
   result.then(undefined, () => {})

@@ -17,7 +17,7 @@ import type { JoinOptions } from './table-joins.ts'
 import { TimedOperator } from './timed.ts'
 
 const BUCKETS = 'v'
-/** A bucket is written again for each record, so a frequent key moves its records into chunks of this size. */
+/** A bucket is rewritten for each record, so a key with many records moves them into separate chunks of this size. */
 const CHUNK_RECORDS = 16
 
 export type Side = 'l' | 'r'
@@ -128,8 +128,8 @@ export class StreamJoin extends TimedOperator {
   }
 
   /**
-   * A record is kept until the unmatched records that it could be a partner of are closed. A bucket that is deleted in part is never read,
-   * because all that could match it is late or closed.
+   * A record is retained until all unmatched records that it could match have been closed. A partially deleted bucket is never read,
+   * because every record that could match it is late or closed.
    */
   #purge(): boolean {
     const bucket = Math.floor((this.watermarkMs - this.#options.graceMs) / this.#bucketMs) - 1

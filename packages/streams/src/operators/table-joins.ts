@@ -34,7 +34,7 @@ type Response = [foreignKey: unknown, rightValue: unknown]
 const FOREIGN_KEYS = 'f'
 const SUBSCRIPTIONS = 'v'
 
-/** Only the stream triggers results, and only its time is passed on. */
+/** Joins a stream with a table. Only stream records trigger results, and only the stream's event time is forwarded. */
 export function streamTableJoin(table: TableLookup, options: JoinOptions & { skip(): void }): Receiver {
   const { kind, combine, next } = options
   return relay(next, (item) => {
@@ -58,7 +58,7 @@ export function retainingVersions(scope: Scope, { store, join }: { store: string
   }
 }
 
-/** A result has the later timestamp of its two rows. */
+/** Joins two tables by key. The timestamp of a result is the later of the timestamps of its two rows. */
 export function tableJoin([left, right]: readonly [TableLookup, TableLookup], options: JoinOptions): Receiver[] {
   const { next } = options
   const onLeft = (item: Item): void => {

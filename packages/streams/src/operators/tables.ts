@@ -102,7 +102,8 @@ export class VersionedTable extends TimedOperator implements Receiver {
   }
 
   protected expire(): boolean {
-    // While a backlog is read, a repartitioned stream can be any distance behind the table, and still needs the versions of its time.
+    // While a backlog is processed, a repartitioned stream can lag the table by any amount, and still needs the versions at its own event
+    // time.
     let timeMs = this.watermarkMs
     for (const { watermarkMs, isIdle } of this.scope.joinedTimes.get(this.name) ?? []) {
       if (!isIdle) timeMs = Math.min(timeMs, watermarkMs)
@@ -126,7 +127,7 @@ export class VersionedTable extends TimedOperator implements Receiver {
   }
 }
 
-/** What a group loses and gains when a row of a table changes. */
+/** The values to remove from and add to a group when a row of a table changes. */
 export type Regrouped = [removed: unknown, added: unknown]
 
 /** Aggregates the records of a stream, or the `Regrouped` changes of a table. A result has the highest timestamp so far. */

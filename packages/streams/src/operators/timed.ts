@@ -15,7 +15,10 @@ export abstract class TimedOperator {
   protected readonly scope: Scope
   protected readonly name: string
   protected readonly store: Store
-  /** Never Infinity. At the end of a bounded run it moves only as far as the last result needs, so a later run can continue. */
+  /**
+   * The operator's watermark, which is never Infinity. At the end of a bounded run it advances only as far as the last result requires, so
+   * that a later run can continue.
+   */
   protected watermarkMs: number
   readonly #graceMs: number
   #storedMs: number
@@ -41,7 +44,8 @@ export abstract class TimedOperator {
 
   resume(): void {
     const timeMs = this.#isEnding ? Infinity : this.watermarkMs
-    // An operator that still owes results is not idle: downstream operators would move on, and those results would be late there.
+    // An operator with pending results is not reported as idle. Otherwise downstream operators would advance, and treat those results as
+    // late.
     if (this.expire(timeMs)) this.forward(timeMs, this.#isIdle && !this.hasPendingResults())
     else this.scope.deferred.add(this)
   }
@@ -65,7 +69,10 @@ export abstract class TimedOperator {
     if (timeMs > this.watermarkMs) this.watermarkMs = timeMs
   }
 
-  /** The time by which a record is judged. The operator's watermark is the higher one only after an input was idle or ended. */
+  /**
+   * Returns the watermark that determines whether a record is late. The operator's watermark exceeds the record's only after an input was
+   * idle or ended.
+   */
   protected timeFor(item: Item): number {
     return Math.max(item.watermarkMs, this.watermarkMs)
   }

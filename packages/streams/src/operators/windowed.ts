@@ -22,7 +22,7 @@ export interface Windowed<V> {
 
 export interface WindowShape {
   readonly kind: 'tumbling' | 'hopping' | 'sliding' | 'session'
-  /** For sessions, the gap. */
+  /** The window size, or the inactivity gap for session windows. */
   readonly sizeMs: number
   readonly advanceMs: number
   readonly graceMs: number

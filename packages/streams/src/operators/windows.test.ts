@@ -29,7 +29,7 @@ function counting(windows: Windows, output: 'final' | 'updates', partitions = 1)
   )
 }
 
-test('a tumbling window takes records until its end plus the grace period', async () => {
+test('a tumbling window accepts records until its end plus the grace period', async () => {
   const fixture = counting(tumbling(10, { grace: 5 }), 'final')
   assert.equal(await fixture.send('l:a:x:9 l:b:x:14 l:a:x:1 l:-:x:2'), '')
   assert.equal(await fixture.send('l:b:x:15 l:a:y:2'), 'a=[0,10]2@9 a=late y@2')
@@ -40,7 +40,7 @@ test('a tumbling window takes records until its end plus the grace period', asyn
   ])
 })
 
-test('a run after the end of a bounded run emits no window twice, and opens later windows', async () => {
+test('a run that follows a bounded run does not emit a window again, and still opens later windows', async () => {
   const fixture = counting(tumbling(10, { grace: 0 }), 'final')
   await fixture.send('l:a:x:11')
   assert.equal(await fixture.end(), 'a=[10,20]1@19')
@@ -48,18 +48,18 @@ test('a run after the end of a bounded run emits no window twice, and opens late
   assert.equal(await fixture.end(), 'a=[20,30]1@29')
 })
 
-test('a record that is late for one hopping window still counts in the others', async () => {
+test('a record that is late for one hopping window is still aggregated in its other windows', async () => {
   const fixture = counting(hopping(10, { advance: 5, grace: 0 }), 'updates')
   assert.equal(await fixture.send('l:a:x:11 l:a:y:7'), 'a=[5,15]1@11 a=[10,20]1@11 a=late y@7 a=[5,15]2@11')
 })
 
-test('sliding windows end at each record and start after it', async () => {
+test('each record creates a sliding window that ends at it and another that starts just after it', async () => {
   const fixture = counting(sliding(10, { grace: 0 }), 'final')
   assert.equal(await fixture.send('l:a:x:100 l:a:x:110 l:a:x:111'), 'a=[90,100]1@100 a=[100,110]2@110')
   assert.equal(await fixture.end(), 'a=[101,111]2@111 a=[111,121]1@121')
 })
 
-test('a record merges two sessions, and retracts both', async () => {
+test('a record that bridges two sessions merges them and retracts both', async () => {
   const fixture = counting(session(10, { grace: 15 }), 'updates')
   await fixture.send('l:a:x:0 l:a:x:20')
   assert.equal(await fixture.send('l:a:x:10'), 'a=[0,0]null@0 a=[20,20]null@20 a=[0,20]3@20')
@@ -71,7 +71,7 @@ test('a closed session is not merged, and a record is late if its session would 
   assert.equal(await fixture.send('l:c:x:35 l:d:y:34'), 'd=late y@34')
 })
 
-test('the clock closes the windows of an idle partition, also after a restart', async () => {
+test('wall-clock time closes the windows of an idle partition, including after a restart', async () => {
   const fixture = counting(tumbling('1m', { grace: 0 }), 'final')
   await fixture.send('l:a:x:20000')
   assert.equal(await fixture.advance(69_000), '')
@@ -106,7 +106,7 @@ test('after a repartition, a slower partition holds windows open until it is idl
   assert.deepEqual(fixture.driver.events, [])
 })
 
-test('final results are not late in a second window, even when the clock closes them', async () => {
+test('a downstream window does not treat final results as late, even if wall-clock time closed their window', async () => {
   const fixture = new AppFixture(
     (app) => {
       const minutes = tumbling('1m', { grace: 0 })
@@ -132,7 +132,7 @@ test('final results are not late in a second window, even when the clock closes 
 })
 
 for (const windows of [tumbling(10, { grace: 0 }), sliding(10, { grace: 0 }), session(10, { grace: 0 })]) {
-  test(`more ${windows.kind} windows than one slice holds close exactly once`, async () => {
+  test(`closes each ${windows.kind} window exactly once when more windows are due than fit into one processing slice`, async () => {
     const fixture = counting(windows, 'final')
     const keys = Array.from({ length: 2500 }, (_, index) => `k${index}`)
     await fixture.driver.send(
@@ -164,7 +164,7 @@ for (const windows of [tumbling(10, { grace: 0 }), sliding(10, { grace: 0 }), se
   })
 }
 
-test('several aggregators give one typed object', async () => {
+test('combines several aggregators into one typed result object', async () => {
   const prices = new TypedTopic('prices', { value: formats.json<{ cents: number }>() })
   const app = new StreamsApp({ id: 'test' })
   const stats = app

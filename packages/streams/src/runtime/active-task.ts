@@ -39,7 +39,10 @@ export interface ActiveTaskOptions extends TaskPlace {
 export interface TaskCommit {
   readonly outputs: ReadonlyMap<string, readonly ProducerRecord[]>
   readonly changes: readonly { readonly topic: string; readonly store: CachedStore; readonly records: Change[] }[]
-  /** All inputs of the task, even if none has advanced: the offsets are what fences a zombie's outputs and changes. */
+  /**
+   * The offsets of all inputs of the task, even if none has advanced, because the offset commit fences a zombie's outputs and state
+   * changes.
+   */
   readonly offsets: readonly NewOffset[]
 }
 
@@ -53,7 +56,7 @@ interface Input {
 
 export class ActiveTask {
   readonly place: TaskPlace
-  /** By name. Empty until the task runs. */
+  /** The stores by name. The map is empty until the task runs. */
   readonly stores = new Map<string, CachedStore>()
   readonly #host: TaskHost
   readonly #options: ActiveTaskOptions
@@ -63,7 +66,10 @@ export class ActiveTask {
   #task: Task | null = null
   #outputs = new Map<string, ProducerRecord[]>()
   #outputBytes = 0
-  /** A bounded run closes windows that end in the future, and brokers reject timestamps that are over an hour ahead. */
+  /**
+   * Output timestamps are capped, because a bounded run closes windows that end in the future, and brokers reject timestamps that are over
+   * an hour ahead.
+   */
   #timestampMsMax = Number.POSITIVE_INFINITY
 
   constructor(host: TaskHost, options: ActiveTaskOptions) {
@@ -124,8 +130,8 @@ export class ActiveTask {
   }
 
   /**
-   * The offsets come first. Their fetch waits for every transaction that can still commit for this task, so the changelogs then end after
-   * all committed changes.
+   * Fetches the offsets before restoring the stores. The offset fetch waits for every transaction that can still commit for this task, so
+   * the changelog end offsets then include all committed changes.
    */
   async open(): Promise<void> {
     const { signal } = this

@@ -9,7 +9,10 @@ import type { TaskMetrics } from './options.ts'
 import { savedView } from './state/cached-store.ts'
 import type { StoreCopy } from './state/local-state.ts'
 
-/** A copy without a task is deleted after this time, in ms. Until then, its task can return without a restore. */
+/**
+ * Local state without an assigned task is deleted after this time, in ms. Until then, the task can be reassigned here without a full
+ * restore.
+ */
 const UNUSED_COPY_MS_MAX = 10 * 60_000
 
 export interface AssignedTasksOptions extends Omit<ActiveTaskOptions, keyof TaskPlace> {
@@ -129,7 +132,10 @@ export class AssignedTasks {
     return definition.serve(savedView(copy, definition.codec), request)
   }
 
-  /** Saves all copies, and deletes those that have had no task for a while. An instance without tasks keeps them for a rollout. */
+  /**
+   * Saves all local state, and deletes state whose task has been unassigned for a while. An instance without any tasks keeps its state for
+   * a rolling upgrade.
+   */
   maintainCopies(): void {
     const { state, context } = this.host
     const { clock } = context.client.ports

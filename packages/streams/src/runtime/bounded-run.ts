@@ -9,7 +9,7 @@ import type { Layout } from './layout.ts'
 export class BoundedRun {
   readonly #context: InstanceContext
   readonly #sourceEnds: ReadonlyMap<string, number>
-  /** Null if a commit has written to a repartition topic since its ends were listed. */
+  /** The end offsets of the repartition topics. Null if a commit has written to such a topic since the offsets were listed. */
   #repartitionEnds: ReadonlyMap<string, number> | null = null
 
   /** The run covers the records that are committed now. */
@@ -29,12 +29,15 @@ export class BoundedRun {
     return this.#sourceEnds.get(partitionKey({ topic, partition })) ?? 0
   }
 
-  /** From then on the loop commits whenever it is idle, because the remaining input comes from its own commits. */
+  /**
+   * Whether all source topics have been read. After that, the loop commits whenever it is idle, because the remaining input comes from its
+   * own commits.
+   */
   hasReadSources({ running }: AssignedTasks): boolean {
     return running.length > 0 && running.every((task) => task.hasReadSources)
   }
 
-  /** Called before each commit, because a failed one may have written as well. */
+  /** Called before each commit, because even a failed commit may have written records. */
   committing(commits: readonly TaskCommit[]): void {
     const { repartitionTopics } = this.#context.topology
     if (commits.some(({ outputs }) => repartitionTopics.some((topic) => outputs.has(topic))))

@@ -72,7 +72,7 @@ function parseEntry(value: Buffer, topic: string): CatalogEntry {
     const entry = JSON.parse(value.toString())
     if (typeof entry.type === 'string') return entry
   } catch {
-    // The error below covers this case.
+    // Invalid JSON is reported by the error that is thrown below.
   }
   const text = `The topic "${topic}" has records that are not catalog entries. Choose another application id`
   throw new StreamsError('invalid-topic', text)

@@ -101,7 +101,7 @@ export class ChangelogReplay {
     if (nextOffset === 0) return null
     if (nextOffset < startOffset || nextOffset > this.#endOffset)
       return `its offset ${nextOffset} is not in the changelog`
-    // A single further offset is the marker of the last transaction.
+    // A lag of one offset is only the marker of the last transaction, so no record is missing.
     const mayLackRecords = this.#endOffset - nextOffset > 1
     const { tombstoneRetentionMs } = this.#host.layout.changelogs.get(this.#store.name)!
     const isOutdated = mayLackRecords && this.#nowMs - completeAtMs > tombstoneRetentionMs
@@ -118,7 +118,7 @@ export class ChangelogReplay {
     const topic = this.#store.changelogTopic
     const { topicId } = layout.topics.get(topic)!
     const reader = changelogs.open({ topic, topicId, partition: this.#partition, offset: copy.nextOffset })
-    // The next task of this partition may open it before this function continues.
+    // The reader is closed immediately, because the next task for this partition may open it before this function resumes.
     const close = (): void => reader.close()
     signal.addEventListener('abort', close)
     try {

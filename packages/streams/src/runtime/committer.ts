@@ -48,7 +48,7 @@ export class Committer {
     for (const [index, { store, records }] of changes.entries()) store.committed(records, endOffsetOf(results[index]!))
   }
 
-  /** Replaces the producer after a failed commit. The new one ends the old transaction. */
+  /** Replaces the producer after a failed commit. Initializing the new producer ends the old transaction. */
   async recover(error: unknown): Promise<void> {
     await this.#producer.discard()
     // Two instances with a copied state directory would otherwise fence each other forever.
@@ -57,7 +57,7 @@ export class Committer {
     this.#producer = this.#newProducer(transactionalId)
   }
 
-  /** Fails a commit in progress. */
+  /** Closes the producer, which fails a commit in progress. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#producer.discard()
   }
@@ -81,7 +81,7 @@ export class Committer {
   }
 }
 
-/** Whether the work may be committed if it is done again. */
+/** Whether the commit may succeed if the work is rolled back and retried. */
 export function isRecoverable(error: unknown): boolean {
   if (error instanceof ProducerFencedError || error instanceof DeliveryTimeoutError) return true
   if (error instanceof ProtocolError && ABORTED.includes(error.error)) return true

@@ -20,7 +20,7 @@ export type StreamsErrorCode =
   | 'application-running'
   | 'query-failed'
 
-/** A condition that requires an operator. The message says what to change. */
+/** An error that requires manual intervention. The message says what to change. */
 export class StreamsError extends Error {
   readonly code: StreamsErrorCode
 

@@ -15,7 +15,7 @@ function statusesOf(running: RunningStreams): string[] {
   return running.metrics().tasks.map(({ status }) => status)
 }
 
-test('a restart continues from its directory, and an empty directory is restored from the changelog', () =>
+test('a restarted instance resumes from its state directory, and restores an empty directory from the changelog', () =>
   RuntimeFixture.run(async (fixture) => {
     const restored: number[] = []
     for (const directory of ['first', 'first', 'second']) {
@@ -27,7 +27,7 @@ test('a restart continues from its directory, and an empty directory is restored
     assert.ok(fixture.events.some(({ type }) => type === 'restored'))
   }))
 
-test('a copy that is older than the tombstones of its changelog is restored from the beginning', () =>
+test('restores local state from the beginning if it is older than the tombstone retention of its changelog', () =>
   RuntimeFixture.run(async (fixture) => {
     for (const directory of ['first', 'second']) {
       await fixture.send(['a'])
@@ -66,7 +66,7 @@ test("a restore includes the commits that follow a zombie's open transaction", (
     assert.deepEqual(await fixture.output(), ['a=1', 'a=2'])
   }))
 
-test('state that is larger than the cache gives the same results', () =>
+test('produces the same results when the state does not fit into the cache', () =>
   RuntimeFixture.run(async (fixture) => {
     const keys = Array.from({ length: 1500 }, (_, index) => `key ${index}`)
     await fixture.send([...keys, ...keys])
@@ -108,7 +108,7 @@ test('a query does not see uncommitted state', () =>
     assert.equal(await running.query(totals).get('a'), 1)
   }))
 
-test('a stop waits for the handlers in flight, commits them, and leaves the group', () =>
+test('a graceful shutdown waits for the handlers in flight, commits their results, and leaves the group', () =>
   RuntimeFixture.run(async (fixture) => {
     const app = new StreamsApp({ id: 'app' })
     const begun = deferred<void>()
@@ -127,7 +127,7 @@ test('a stop waits for the handlers in flight, commits them, and leaves the grou
     assert.deepEqual((await describeGroups(fixture.client, ['app']))[0]!.members, [])
   }))
 
-test('the error of a handler ends the instance, and its uncommitted work is done once by the next', () =>
+test('a handler error stops the instance, and the next instance processes the uncommitted records exactly once', () =>
   RuntimeFixture.run(async (fixture) => {
     const { app, words } = counting()
     let count = 0
@@ -171,7 +171,7 @@ test('a bounded run is rejected while the application is running', () =>
     await assert.rejects(counting().app.run({ ...fixture.options('second'), until }), { code: 'application-running' })
   }))
 
-test('input that was deleted before it was processed is skipped only on request', () =>
+test('skips input that was deleted before it was processed only if onOutOfRange allows it', () =>
   RuntimeFixture.run(async (fixture) => {
     await fixture.send(['a'])
     await counting().app.run({ ...fixture.options(), until })
@@ -207,7 +207,7 @@ test('partitions that are added to an input before a repartition are processed w
     )
   }))
 
-test('a mistaken option is rejected before anything is created', () =>
+test('rejects an invalid option before creating anything', () =>
   RuntimeFixture.run(async (fixture) => {
     const start = (options: object) => counting().app.start({ ...fixture.options(), ...options })
     await assert.rejects(start({ standby: 1 }), /no option "standby": did you mean "standbys"/)
@@ -215,7 +215,7 @@ test('a mistaken option is rejected before anything is created', () =>
     await assert.rejects(start({ stateDirectory: undefined }), /stateDirectory must be the path/)
   }))
 
-test('a rebalance rolls back handlers that are too slow for it, and removes no instance', () =>
+test('a rebalance rolls back the work of slow handlers instead of evicting their instance from the group', () =>
   RuntimeFixture.run(async (fixture) => {
     const service = deferred<void>()
     const app = new StreamsApp({ id: 'app' })
@@ -236,7 +236,7 @@ test('a rebalance rolls back handlers that are too slow for it, and removes no i
     service.resolve()
   }))
 
-test('an instance lists large rows of another instance', () =>
+test('a query lists large rows that are stored on another instance', () =>
   RuntimeFixture.run(async (fixture) => {
     const app = new StreamsApp({ id: 'app' })
     const rows = app

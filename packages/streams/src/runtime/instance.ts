@@ -1,4 +1,4 @@
-/** One running instance of an application. It creates the parts, connects them, and stops them in order. */
+/** One running instance of an application. It creates and connects the components, and shuts them down gracefully. */
 import { aborted, deferred, Notifier } from '@ottla/base'
 import { fetchOnce, type MemberIdentity } from '@ottla/client/consumer'
 import { DisposedError } from '@ottla/client/errors'

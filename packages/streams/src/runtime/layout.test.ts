@@ -35,7 +35,7 @@ async function topicsOf({ client }: RuntimeFixture): Promise<string[]> {
   return (await listTopics(client)).filter(({ isInternal }) => !isInternal).map(({ name }) => name)
 }
 
-test('a missing source is reported, and nothing is created', () =>
+test('fails to start if a source topic is missing, and creates no topics', () =>
   RuntimeFixture.run(async (fixture) => {
     const app = new StreamsApp({ id: 'app' })
     app.table('rows', new TypedTopic('wrods', { value: formats.text }))
@@ -43,7 +43,7 @@ test('a missing source is reported, and nothing is created', () =>
     assert.deepEqual(await topicsOf(fixture), ['counts', 'words'])
   }))
 
-test('state cannot be read by another kind of operator', () =>
+test('fails to start if stored state belongs to a different kind of operator', () =>
   afterFirstRun(async (fixture) => {
     const app = new StreamsApp({ id: 'app' })
     app
@@ -64,7 +64,7 @@ test('renamed state is rejected until the old name is retired, and is then repor
     )
   }))
 
-test('a deleted or recreated changelog is rejected until its state is reset', () =>
+test('fails to start after a changelog topic was deleted or recreated, until the state is reset', () =>
   afterFirstRun(async (fixture) => {
     await deleteTopics(fixture.client, [CHANGELOG])
     await assert.rejects(run(fixture), { code: 'lost-state' })
@@ -86,26 +86,26 @@ test('a deleted repartition topic is reported', () =>
     assert.equal(fixture.events.filter(({ type }) => type === 'recreated-topic').length, 1)
   }))
 
-test('state without the offsets of its group is rejected', () =>
+test('fails to start if state exists but the offsets of the group are missing', () =>
   afterFirstRun(async (fixture) => {
     await deleteGroups(fixture.client, ['app'])
     await assert.rejects(run(fixture), { code: 'lost-state', message: /have expired or were deleted/ })
   }))
 
-test('more partitions in the input of a store are rejected', () =>
+test('fails to start if the input topic of a store has gained partitions', () =>
   afterFirstRun(async (fixture) => {
     await createPartitions(fixture.client, [{ name: WORDS.name, total: 3 }])
     await assert.rejects(run(fixture), { code: 'invalid-topic', message: /has 2 partitions, but its inputs require 3/ })
   }))
 
-test('a changelog that deletes by time is rejected', () =>
+test('fails to start if a changelog topic has time-based retention', () =>
   afterFirstRun(async (fixture) => {
     const changes = [{ name: 'cleanup.policy', operation: 'set', value: 'compact,delete' } as const]
     await incrementalAlterConfigs(fixture.client, [{ resource: { type: 'topic', name: CHANGELOG }, changes }])
     await assert.rejects(run(fixture), { code: 'invalid-topic', message: /cleanup.policy=compact,delete/ })
   }))
 
-test('the records of another program in a changelog are not read as state', () =>
+test('does not read records that another application wrote to a changelog topic as state', () =>
   RuntimeFixture.run(async (fixture) => {
     await createTopics(fixture.client, [{ name: CHANGELOG, partitions: 2, configs: { 'cleanup.policy': 'compact' } }])
     await using producer = new Producer(fixture.client)
@@ -113,7 +113,7 @@ test('the records of another program in a changelog are not read as state', () =
     await assert.rejects(run(fixture), { code: 'incompatible-state', message: /not in this application's catalog/ })
   }))
 
-test('a reset deletes only the topics of the stopped application, and its local copies are not used again', () =>
+test('a reset deletes only the topics of the stopped application, and invalidates its local state', () =>
   afterFirstRun(async (fixture) => {
     await createTopics(fixture.client, [{ name: 'app-other-changelog' }])
     const plan = () => planReset(fixture.client, { applicationId: 'app', signal })

@@ -27,7 +27,7 @@ const TOPIC_TIMEOUT_MS = 5_000
 /** Smaller segments than the default let compaction and DeleteRecords free the disk sooner. */
 const SEGMENT_BYTES = String(64 * 1024 * 1024)
 const COMPACTED = { 'cleanup.policy': 'compact', 'segment.bytes': SEGMENT_BYTES }
-/** A record must stay until it is processed, and its timestamp is the producer's. */
+/** The configs of a repartition topic: a record must be retained until it is processed, and must keep the producer's timestamp. */
 const REPARTITION = {
   'cleanup.policy': 'delete',
   'retention.ms': '-1',
@@ -43,7 +43,7 @@ export interface TopicFacts {
 }
 
 export interface Changelog {
-  /** Differs after the changelog was recreated. */
+  /** The id of the changelog, which changes when the topic is recreated. */
   readonly id: string
   /** The topic's delete.retention.ms. */
   readonly tombstoneRetentionMs: number
@@ -54,7 +54,7 @@ export interface Layout {
   readonly topics: ReadonlyMap<string, TopicFacts>
   /** The result of `Topology.partitionCounts`. */
   readonly partitionCounts: ReadonlyMap<string, number>
-  /** By store name. */
+  /** The changelogs by store name. */
   readonly changelogs: ReadonlyMap<string, Changelog>
   /** Whether the catalog has the key `COMMITTED`. */
   readonly hasCommitted: boolean
@@ -228,7 +228,7 @@ class Preparation {
   /** Adds the missing entries, and returns the catalog. */
   async #register(): Promise<Catalog> {
     const { client, topology } = this.#context
-    // An instance registers a changelog before it writes to it, so the ends must be listed before the catalog is read.
+    // An instance registers a changelog before it writes to it, so the end offsets must be listed before the catalog is read.
     const written = await this.#writtenChangelogs()
     const catalog = await readCatalog(client, this.#call)
     const entries = new Map<string, CatalogEntry>(

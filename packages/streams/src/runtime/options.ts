@@ -24,7 +24,10 @@ export interface StreamsStartOptions {
   readonly queryTimeoutMs?: number
   /** What to do if input records were deleted before they were processed: fail (the default), or continue at the oldest record. */
   readonly onOutOfRange?: 'error' | 'beginning'
-  /** The names whose state or repartition topic the topology no longer uses. Without this, a start that might lose either is rejected. */
+  /**
+   * The names of operators whose state or repartition topic the topology no longer uses. Unless they are listed here, a start that might
+   * lose that data is rejected.
+   */
   readonly retiredState?: readonly string[]
   /** The replication factor of new internal topics. Default: the broker's. */
   readonly replicationFactor?: number
@@ -84,7 +87,7 @@ export type StreamsEventData =
   | { readonly type: 'unused-topic' | 'recreated-topic'; readonly topic: string }
   /** This instance has no tasks, because most instances run another topology, or a bounded run is in progress. */
   | { readonly type: 'waiting' }
-  /** The first record of this kind at an operator or topic. The metrics count all of them. */
+  /** Reported for the first such record at an operator or topic. The metrics count all such records. */
   | { readonly type: 'late' | 'undecodable' | 'skipped' | 'mispartitioned'; readonly source: string }
 
 /** Something that an operator may want to log. To log all events: `({ level, message }) => console[level](message)`. */
@@ -111,7 +114,7 @@ export interface TaskMetrics {
   readonly status: 'restoring' | 'running' | 'standby'
   /** The event time in ms since the Unix epoch, or null if the task has none. */
   readonly watermarkMs: number | null
-  /** The inputs of a running task, and otherwise its changelogs. `endOffset` is −1 until it is known. */
+  /** The input partitions of a running task, or the changelog partitions of any other task. `endOffset` is −1 until it is known. */
   readonly partitions: readonly {
     readonly topic: string
     readonly partition: number

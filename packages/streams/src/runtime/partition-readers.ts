@@ -55,7 +55,10 @@ export class PartitionReaders {
     await this.#fetcher[Symbol.asyncDispose]()
   }
 
-  /** While a reader waits, the fetcher serves partitions without batches even if others have filled its buffer. */
+  /**
+   * While a reader is waiting, the fetcher keeps fetching partitions without buffered batches, even if other partitions have filled its
+   * buffer.
+   */
   async #fetchContinuously(): Promise<void> {
     try {
       for (;;) {
@@ -90,7 +93,7 @@ export class PartitionReader {
   #offset: number
   #error: Error | null = null
   #confirmedMs = Number.NEGATIVE_INFINITY
-  /** The next time to confirm, and the response that confirms it. */
+  /** The next time to be confirmed by `confirm`, and the response count at which it is confirmed. */
   #unconfirmed = { timeMs: Number.NEGATIVE_INFINITY, answerCount: 0 }
 
   constructor(position: PartitionPosition, host: ReaderHost) {

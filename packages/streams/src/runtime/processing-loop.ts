@@ -18,9 +18,12 @@ const SLICE_ROUNDS_MAX = 100
 const ROUND_RECORDS_MAX = 500
 /** Uncommitted outputs and changes wait in memory. At this size they are committed before the interval has passed. */
 const PENDING_BYTES_MAX = 16 * 1024 * 1024
-/** Each failed commit halves that size, down to this one, so that a slow or throttled cluster can complete a commit in time. */
+/**
+ * Each failed commit halves the limit on pending bytes, down to this minimum, so that a slow or throttled cluster can complete a commit in
+ * time.
+ */
 const PENDING_BYTES_MIN = 64 * 1024
-/** Each successful commit raises it again by this factor. */
+/** Each successful commit raises the limit on pending bytes by this factor. */
 const PENDING_GROWTH = 1.05
 /** Without records, tasks run this often, in ms, to detect idle inputs. */
 const IDLE_WAIT_MS_MAX = 100
@@ -84,7 +87,7 @@ export class ProcessingLoop {
     this.#host.wakeUps.notifyAll()
   }
 
-  /** Rejects with the error of a handler, or with one that another attempt would repeat. */
+  /** Rejects with the error of a handler, or with any other non-retriable error. */
   async run(): Promise<void> {
     const { stopping, aborting } = this.#host
     while (!stopping.aborted && !this.isComplete) {
@@ -144,7 +147,7 @@ export class ProcessingLoop {
     return 'busy'
   }
 
-  /** The sleep keeps the process alive. */
+  /** The timer of the sleep also keeps the process from exiting. */
   async #wait(delayMs: number): Promise<void> {
     if (this.#pausing !== null || this.#host.stopping.aborted) return
     const ended = new AbortController()
@@ -202,8 +205,8 @@ export class ProcessingLoop {
   }
 
   /**
-   * The transaction may have been committed although its commit failed. The new tasks need not know: they fetch the group's offsets and
-   * read the changelogs from the offsets of their local copies.
+   * The transaction may have been committed even though the commit call failed. The reopened tasks are correct in both cases, because they
+   * fetch the group's offsets and replay the changelogs from the offsets of their local state.
    */
   async #rollBack(error: Error): Promise<void> {
     const { client, counters } = this.#context

@@ -5,7 +5,7 @@ import type { ErrorName } from '@ottla/protocol'
 import { type Catalog, catalogTopic, readCatalog, writeCatalog } from './catalog.ts'
 import { StreamsError } from './errors.ts'
 
-/** By the kind of a state, the other topics of its operator, as they continue after the state's name. */
+/** The name suffixes of the other topics that belong to the same operator, by the kind of state. */
 const COMPANIONS = new Map([
   ['table aggregation', ['rows-changelog', 'repartition']],
   ['inner foreign-key join', ['right-changelog']],
@@ -57,7 +57,7 @@ export async function planReset(client: Client, options: ResetOptions): Promise<
 }
 
 /**
- * Some operators have several topics that are valid only together. For example, an aggregation of a table that kept the record of its rows
+ * Some operators have several topics that must be reset together. For example, a table aggregation that still remembered its input rows
  * would subtract them from its new, empty groups.
  */
 function topicsOfOperator(
@@ -75,7 +75,9 @@ function topicsOfOperator(
   return [`${applicationId}-${state}-changelog`]
 }
 
-/** The coordinator deletes only an empty group, so that comes first. The catalog comes last, because it lists the rest. */
+/**
+ * The group is deleted first, because that fails if it still has members. The catalog is deleted last, because it lists the other topics.
+ */
 async function resetAll(client: Client, topics: readonly string[], { applicationId, signal }: ResetOptions) {
   check(await deleteGroups(client, [applicationId], { signal }), 'GROUP_ID_NOT_FOUND')
   if (topics.length > 0) check(await deleteTopics(client, topics, { signal }), 'UNKNOWN_TOPIC_OR_PARTITION')

@@ -41,7 +41,8 @@ export function checkRepartitions({ applicationId, stores, repartitionTopics }: 
   for (const entry of catalog.values()) {
     if (entry.type !== 'state' || retiredState.includes(entry.name)) continue
     const { name, descriptor } = entry
-    // The records of an operator that was removed are not needed, except that those of repartition() belong to the operators after it.
+    // The pending records of a removed operator can be discarded. The exception is repartition(), whose records are for its downstream
+    // operators.
     if (descriptor.kind !== 'repartition' && !stores.some((store) => store.name === name)) continue
     const sides = descriptor.kind.endsWith('stream-stream join') ? ['-left', '-right'] : ['']
     for (const topic of sides.map((side) => `${applicationId}-${name}${side}-repartition`)) {
@@ -54,7 +55,7 @@ export function checkRepartitions({ applicationId, stores, repartitionTopics }: 
   }
 }
 
-/** Keys would hash to other partitions than those that have their state. */
+/** Throws if a partition count has changed, because keys would then hash to partitions that do not have their state. */
 export function checkPartitionCounts(
   { applicationId }: Topology,
   { needed, existing }: Record<'needed' | 'existing', ReadonlyMap<string, number>>,

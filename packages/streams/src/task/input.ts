@@ -3,7 +3,7 @@ import type { ConsumerRecord } from '@ottla/client/consumer'
 import type { Receiver, Scope } from '../operators/operator.ts'
 import type { InputPosition, InputProgress } from '../topology.ts'
 
-/** Each step of an idle input's time must be committed, so the steps are not smaller than this, or than `idleMs`. */
+/** The minimum step by which an idle input's event time advances, unless `idleMs` is smaller, because each step must be committed. */
 const CLOCK_STEP_MS = 1000
 
 export interface InputOptions {
@@ -18,7 +18,7 @@ export interface InputOptions {
 export abstract class Input {
   readonly topic: string
   readonly feedsTable: boolean
-  /** It never decreases, and is never Infinity. */
+  /** The watermark of the input, which never decreases and is never Infinity. */
   watermarkMs = -Infinity
   queuedCount = 0
   protected readonly scope: Scope
@@ -30,7 +30,7 @@ export abstract class Input {
   readonly #batches: (readonly ConsumerRecord[])[] = []
   #index = 0
   #nextOffset: number | null
-  /** The wall-clock time from which the clock has not yet been added to the watermark. */
+  /** The wall-clock time up to which elapsed time has been added to the watermark. */
   #clockFromMs = Infinity
   #couldRun = false
   #confirmedMs = Infinity
@@ -94,7 +94,7 @@ export abstract class Input {
   /** Returns whether the input is idle: quiet for `idleMs`, while `mayRun` holds. The clock then moves the watermark. */
   protected runClock(nowMs: number, mayRun: boolean): boolean {
     const isQuiet = !this.hadData && this.queuedCount === 0 && this.state === 'caught-up'
-    // A marker in a repartition topic is not data, and does not restart the wait.
+    // A marker in a repartition topic is not data, so it does not reset the idle timeout.
     if (this.hadData || (!isQuiet && mayRun)) this.#clockFromMs = nowMs + this.idleMs
     else if (!this.#couldRun) this.#clockFromMs = Math.max(this.#clockFromMs, nowMs)
     this.hadData = false

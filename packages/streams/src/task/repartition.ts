@@ -21,8 +21,9 @@ const PACK_VERSION = 1
 /** A pack is sent before it would exceed this many characters. A larger event gets a pack of its own. */
 const PACK_LENGTH_MAX = 16 * 1024
 /**
- * A reader forgets the ends of its channels when it has finished, so that they cannot end a later run. If it or one of its writers is then
- * restarted within the same run, it needs them again. So an ended channel repeats its marker, at the same clock times in all tasks.
+ * A finished reader discards the end markers of its channels, so that they cannot end a later run. The reader needs them again if it or one
+ * of its writers restarts within the same run. So an ended channel resends its marker at this interval, at the same wall-clock times in all
+ * tasks.
  */
 export const END_REPEAT_MS = 5000
 
@@ -171,8 +172,8 @@ export class RepartitionInput extends Input {
   #isChanged = false
   #nowMs = -Infinity
   /**
-   * Idle channels hold time back until then. After a start, or when the first of several idle channels becomes active, the others may
-   * have records too, which their tasks have not committed yet.
+   * Until this time, idle channels still hold back the watermark. After a start, or when one of several idle channels becomes active, the
+   * other channels may have records that their tasks have not committed yet.
    */
   #trustsIdleFromMs: number | null = null
 
@@ -239,7 +240,7 @@ export class RepartitionInput extends Input {
     this.#advance()
   }
 
-  /** `isFinished` is the task's: until then, a restarted task must still find that its channels have ended. */
+  /** `isFinished` refers to the whole task. Until the task has finished, the ends of its channels must survive a restart. */
   save(isFinished: boolean): void {
     const state = this.#state
     const finishes = isFinished && !state.isFinished && this.#allAre('ended')

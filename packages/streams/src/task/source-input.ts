@@ -13,7 +13,7 @@ import { Input, type InputOptions } from './input.ts'
 
 const METADATA = /^ottla-time:(\d+)$/
 const DECODINGS_IN_FLIGHT_MAX = 256
-/** The partition of a joined key is checked for this many records, and then for one record in this many. */
+/** The partitioning of join keys is verified for this many initial records, and then sampled once per this many records. */
 const CHECKED_RECORDS = 1000
 
 /** An input record whose key, value or event time could not be read. */
@@ -150,7 +150,10 @@ export class SourceInput extends Input {
     return null
   }
 
-  /** A tombstone has no value to take a time from. It then gets the partition's time, so that it does not move that time. */
+  /**
+   * A tombstone has no value from which to extract a time. It gets the partition's current watermark, so that it does not advance the
+   * watermark.
+   */
   #eventTime({ timestampMs }: ConsumerRecord, { key, value }: { key: unknown; value: unknown }): number {
     const { timeOf } = this.#options
     if (timeOf !== undefined && value === null) return Math.max(this.watermarkMs, 0)

@@ -20,7 +20,7 @@ function counting(windows: Windows): (app: StreamsApp) => Stream<string, string>
   return (app) => app.stream(LEFT).groupByKey().window(windows).count('counts').final().map(windowText)
 }
 
-test('inputs are merged by event time however they are fetched, and a table change does not overtake a slow handler', async () => {
+test('merges inputs by event time regardless of fetch order, and does not let a table update overtake a slow handler', async () => {
   const cluster = clusterOf((app) =>
     app
       .stream(LEFT)
@@ -57,7 +57,7 @@ test('a task that is closed does not wait for its handlers, and discards their r
 })
 
 for (const windowsOf of [tumbling, sliding, session]) {
-  test(`${windowsOf.name} windows close in slices that a slow handler bounds, with a restart after each`, async () => {
+  test(`closes ${windowsOf.name} windows incrementally at the pace of a slow handler, and survives a restart after each increment`, async () => {
     const cluster = clusterOf((app) => counting(windowsOf(10, { grace: 0 }))(app).map(async (_text, { key }) => key))
     const keys = Array.from({ length: 100 }, (_, index) => `${100 + index}`)
     for (const key of keys) cluster.append('l', { key, value: 'x', timestampMs: 50 })
@@ -70,7 +70,7 @@ for (const windowsOf of [tumbling, sliding, session]) {
     assert.deepEqual(output(cluster), keys)
   })
 
-  test(`a longer grace period in a new deployment does not open closed ${windowsOf.name} windows`, async () => {
+  test(`a longer grace period in a new deployment does not reopen closed ${windowsOf.name} windows`, async () => {
     const [before, after] = [0, 100].map((grace) => clusterOf(counting(windowsOf(10, { grace })))) as [
       MemoryCluster,
       MemoryCluster,
@@ -84,7 +84,7 @@ for (const windowsOf of [tumbling, sliding, session]) {
   })
 }
 
-test('expired windows, join records, versions and timers leave nothing in the stores', async () => {
+test('removes expired windows, join records, versions and timers from the stores', async () => {
   const cluster = clusterOf((app) => {
     const [left, right] = [app.stream(LEFT), app.stream(RIGHT, { tombstones: true })]
     for (const windowsOf of [tumbling, sliding, session]) {
@@ -140,7 +140,7 @@ test('the end markers of one bounded run do not end the next run before its slow
   assert.deepEqual(output(cluster), ['[0,10]2', '[10,20]2'])
 })
 
-test('the clock moves event time only as far as a fetch has confirmed that the input has no records', async () => {
+test('wall-clock time advances event time only up to the last time at which a fetch confirmed that the input was caught up', async () => {
   const app = new StreamsApp({ id: 'test', idle: 1000 })
   counting(tumbling(10, { grace: 0 }))(app).to(OUT)
   const cluster = new MemoryCluster(app.compile(), () => 1)

@@ -1,4 +1,4 @@
-/** A task: it merges its inputs by event time, and gives the operators' sliced and asynchronous work its turns. */
+/** A task merges its inputs by event time, and schedules the incremental and asynchronous work of its operators. */
 import { DecodingError } from '@ottla/client'
 import type { ConsumerRecord } from '@ottla/client/consumer'
 import { PAGE_ENTRIES } from '../encoding/keys.ts'
@@ -9,7 +9,7 @@ import { RepartitionInput } from './repartition.ts'
 
 export class StreamTask implements Task {
   readonly #scope: Scope
-  /** In the order in which inputs go when their timestamps are equal. */
+  /** The inputs, in the order in which they are processed when their timestamps are equal. */
   readonly #inputs: readonly Input[]
   #lastInput: Input | null = null
   /** Whether the operators have received the end of all inputs. */

@@ -10,7 +10,7 @@ import { StreamsApp, sum, tumbling } from '../index.ts'
 
 export const INPUT = 'payments'
 export const INPUT_PARTITIONS = 3
-/** Each has one partition. */
+/** The output topics, each of which has one partition. */
 export const OUTPUTS = ['copies', 'counts', 'sums'] as const
 
 const WINDOW_MS = 1_000
@@ -26,7 +26,7 @@ export interface Payment {
   readonly atMs: number
 }
 
-/** By topic and key, the values in order. */
+/** The output values in order, by topic and key. */
 export type Output = Map<string, string[]>
 
 /** The `isExtended` version has one more state, so its instances cannot run beside the others. Its output is the same. */

@@ -17,7 +17,7 @@ function after(memberId: string, { active = [], standby = [] }: Partial<TaskAssi
   return { memberId, active: new Set(active), warm: new Set(warm), offsets: new Map(offsets) }
 }
 
-test('a new instance warms up before a stateful task moves to it, and takes a stateless one at once', () => {
+test('moves a stateful task to a new instance only after a warm-up, and moves a stateless task immediately', () => {
   const options = { taskSets: [setOf('a', 2), setOf('stateless', 2, false)], standbys: 0 }
   const first = assignTasks(
     [after('old', { active: ['a-0', 'a-1', 'stateless-0', 'stateless-1'] }), after('new')],
@@ -37,7 +37,7 @@ test('the standby takes over the task of a failed instance', () => {
   assert.deepEqual([assignment.get('standby')!.active, assignment.get('empty')!.standby], [['a-0'], ['a-0']])
 })
 
-test('after a restart of all instances, each task returns to the directory that has its state', () => {
+test('after a restart of all instances, assigns each task to the instance whose state directory has its state', () => {
   const withCopy = (id: string, task: string) => ({ ...after(id), offsets: new Map([[task, LARGE_OFFSET]]) })
   const assignment = assignTasks([withCopy('x', 'a-1'), withCopy('y', 'a-0')], {
     taskSets: [setOf('a', 2)],
@@ -86,12 +86,12 @@ function statuses(...members: { store?: string; isBounded?: boolean; active?: st
   return Array.from(assignGroup(reports).values(), ({ status, active }) => `${status} ${active.length}`)
 }
 
-test('a changed topology gets all tasks once half of the instances run it, and none before', () => {
+test('assigns all tasks to a changed topology once half of the instances run it, and no tasks before that', () => {
   assert.deepEqual(statuses({}, {}, { store: 'new' }), ['accepted 2', 'accepted 2', 'waiting 0'])
   assert.deepEqual(statuses({}, { store: 'new' }), ['waiting 0', 'accepted 4'])
 })
 
-test('a bounded run has all tasks, and is rejected if the application was running', () => {
+test('assigns all tasks to a bounded run, and rejects the run if the application is already running', () => {
   assert.deepEqual(statuses({ isBounded: true }, { isBounded: true }, {}), ['accepted 4', 'waiting 0', 'waiting 0'])
   assert.deepEqual(statuses({}, { isBounded: true }), ['accepted 4', 'rejected 0'])
   assert.deepEqual(statuses({ isBounded: true }, { active: ['in-0'] }), ['rejected 0', 'accepted 4'])

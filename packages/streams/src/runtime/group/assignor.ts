@@ -38,7 +38,7 @@ export function assignTasks(
   const members = candidates.map(
     (candidate): Member => ({ ...candidate, load: 0, active: [], standby: [], warmUp: [], owned: candidate.active }),
   )
-  // Stateful tasks choose first, because they are expensive to move.
+  // Stateful tasks are assigned first, because they are expensive to move.
   for (const { taskIds, isStateful } of taskSets.toSorted((a, b) => Number(b.isStateful) - Number(a.isStateful))) {
     const tasks = taskIds.map((id) => taskOf(id, members))
     balance(tasks, members)
@@ -92,7 +92,10 @@ function balance(tasks: readonly PlannedTask[], members: readonly Member[]): voi
   for (const { target } of tasks) target!.load++
 }
 
-/** The remainder of an even division goes to the least loaded members, and among them to those that have the tasks or their state. */
+/**
+ * If the tasks do not divide evenly, the extra tasks go to the least loaded members, preferring members that already have the tasks or
+ * their state.
+ */
 function quotasOf(tasks: readonly PlannedTask[], members: readonly Member[]): Map<Member, number> {
   const ranked = members.map((member) => ({
     member,
@@ -116,7 +119,7 @@ function place(task: PlannedTask, members: readonly Member[]): void {
   target.warmUp.push(task.id)
 }
 
-/** A warm-up copy is additional, so that the existing standbys remain until the task has moved. */
+/** A warm-up replica does not count as a standby, so that the existing standbys remain until the task has moved. */
 function addStandbys(tasks: readonly PlannedTask[], members: readonly Member[], standbys: number): void {
   const share = Math.ceil((tasks.length * standbys) / members.length)
   const counts = new Map(members.map((member) => [member, 0]))

@@ -24,7 +24,7 @@ export type Structure = readonly {
 }[]
 
 export interface MemberReport {
-  /** Differs in each join, because the coordinator starts no rebalance for unchanged metadata. */
+  /** A counter that changes with each join, because the coordinator does not start a rebalance if the member's metadata is unchanged. */
   readonly joinCount: number
   readonly startedMs: number
   readonly isBounded: boolean
@@ -53,12 +53,12 @@ export function taskCount({ inputs }: Structure[number]): number {
 }
 
 /**
- * Only instances with one structure get tasks, because tasks of different structures could share an input or a store. It is the structure
- * of most instances, and in a tie that of the newest. So a rollout switches once, halfway.
+ * Assigns tasks only to instances with the same topology structure, because tasks of different structures could share an input or a store.
+ * The structure of the most instances wins, and the newest instance breaks a tie. So a rolling upgrade switches once, at its midpoint.
  */
 export function assignGroup(members: readonly ReportedMember[]): Map<string, MemberAssignment> {
   const byAge = members.toSorted((a, b) => a.startedMs - b.startedMs || (a.memberId < b.memberId ? -1 : 1))
-  // A bounded run never displaces a running application, whatever the clocks say.
+  // A bounded run never displaces a running application, even if clock skew makes the run appear older.
   const owners = byAge.filter(({ active }) => active.length > 0)
   const first = owners.find((member) => !member.isBounded) ?? owners[0] ?? byAge[0]!
   const { isBounded } = first

@@ -62,11 +62,11 @@ export class Membership {
   }
 
   /**
-   * Stays in the group until the signal aborts. `predecessor` is the member id of the previous process in this state directory. Removing
-   * it spares the wait for its session timeout after a crash. Never rejects.
+   * Stays in the group until the signal aborts. `predecessor` is the member id of the previous process in this state directory. It is
+   * removed from the group to avoid waiting for its session timeout after a crash. Never rejects.
    */
   async run(predecessor: string | undefined, signal: AbortSignal): Promise<void> {
-    // If the removal fails, the session timeout still applies, and the join reports a lasting error.
+    // A failed removal is ignored: the session timeout still applies, and the join reports any persistent error.
     if (predecessor !== undefined) await this.#member.remove(predecessor, { signal }).catch(() => {})
     await this.#member.run(signal)
   }

@@ -8,7 +8,7 @@ import { LocalState } from './local-state.ts'
 import { SortedKeys } from './sorted-keys.ts'
 
 const NAME = { store: 'counts', partition: 0, changelogId: 'a' }
-/** Empty values and NULs are what SQLite's bindings could lose. */
+/** The test data includes empty values and NUL characters, because the SQLite bindings could lose them. */
 const CODEC: StoreCodec = {
   encode: (value) => ((value as string).length % 2 === 0 ? Buffer.from(value as string) : (value as string)),
   decode: (bytes) => bytes.toString(),
@@ -73,7 +73,7 @@ test('a store acts like a sorted map through commits, saves, evictions, rollback
   }
 })
 
-test('a key that is put and deleted between two commits needs no changelog record', () => {
+test('writes no changelog record for a key that is put and deleted between two commits', () => {
   const store = new CachedStore(new LocalState(new MemoryStateDirectory().open()).create(NAME, 0), CODEC)
   store.put('window', 'a')
   store.delete('window')
@@ -81,7 +81,7 @@ test('a key that is put and deleted between two commits needs no changelog recor
   assert.equal(store.bytes, 0)
 })
 
-test('an eviction reaches its size, and keeps the entries that were used', () => {
+test('eviction shrinks the cache to the target size, and keeps recently used entries', () => {
   const state = new LocalState(new MemoryStateDirectory().open())
   let decodedCount = 0
   const store = new CachedStore(state.create(NAME, 0), { ...CODEC, decode: (bytes) => ++decodedCount && String(bytes) })
@@ -96,7 +96,7 @@ test('an eviction reaches its size, and keeps the entries that were used', () =>
   assert.deepEqual([store.get('key 1'), decodedCount], ['value', 1])
 })
 
-test('a copy of another changelog is not found, and is replaced by an empty one', () => {
+test('ignores local state that belongs to a different changelog, and replaces it with empty state', () => {
   const state = new LocalState(new MemoryStateDirectory().open())
   state.create(NAME, 0).apply('key', 'value')
   state.save()
@@ -106,7 +106,7 @@ test('a copy of another changelog is not found, and is replaced by an empty one'
   assert.equal(state.copies.length, 1)
 })
 
-test('sorted keys stay in order across the chunks that insertions split and deletions empty', () => {
+test('keeps keys sorted when insertions split chunks and deletions empty them', () => {
   const random = seededRandom(1)
   const model = new Set(Array.from({ length: 1000 }, () => String(random.below(5000))))
   const keys = new SortedKeys(model)

@@ -46,16 +46,19 @@ export class CachedStore implements Store {
   readonly #codec: StoreCodec
   readonly #entries = new Map<StoreKey, Entry>()
   #dirty: Entry[] = []
-  /** Whether the cache has all entries, so that no read needs the copy. It holds from an empty store until the first eviction. */
+  /**
+   * Whether the cache has all entries, so that no read needs the local copy. This is true for an initially empty store until the first
+   * eviction.
+   */
   #isComplete: boolean
-  /** The keys of the entries that a range must consider. It is built by the first range. */
+  /** The sorted keys that a range scan must consider. The index is built by the first range scan. */
   #index: SortedKeys | null = null
-  /** A range without values. It spares an operator that deletes from the front another scan of its tombstones. */
+  /** A key range that is known to have no values. It lets an operator that deletes from the front avoid rescanning its tombstones. */
   #gap = { from: '', to: '' }
   #bytes = 0
   #newValueBytes = 100
 
-  /** The copy must be saved. */
+  /** The local copy must have no unsaved changes. */
   constructor(copy: StoreCopy, codec: StoreCodec) {
     assert(copy.isSaved, 'A cache begins on a saved copy')
     this.copy = copy

@@ -142,11 +142,11 @@ export class StoreCopy {
   readonly name: CopyName
   /** The offset at which to continue reading the changelog. */
   nextOffset: number
-  /** When the copy last lacked no committed record, or was created, in ms since the Unix epoch. */
+  /** The last time at which the copy contained all committed records, or its creation time, in ms since the Unix epoch. */
   completeAtMs: number
   unsavedBytes = 0
   readonly #file: StateFile
-  /** Null is a deletion. */
+  /** The changes that are not saved yet. A null value is a tombstone. */
   readonly #unsaved = new Map<StoreKey, RecordBytes | null>()
   #saved: { readonly nextOffset: number; readonly completeAtMs: number }
   #prepared: ReturnType<typeof prepareStatements> | null = null

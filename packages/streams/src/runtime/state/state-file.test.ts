@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { openStateFile } from './state-file.ts'
 
-test('a state directory is private, has one user at a time, and reports a damaged file', (context) => {
+test('a state directory has private permissions, is locked by one instance at a time, and reports a corrupt file', (context) => {
   const directory = mkdtempSync(join(tmpdir(), 'ottla-state-'))
   context.after(() => rmSync(directory, { recursive: true }))
   for (let start = 0; start < 2; start++) {
