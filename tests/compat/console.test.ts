@@ -54,7 +54,7 @@ describe('the console', available, () => {
     await console[Symbol.asyncDispose]()
   })
 
-  /** Ends in the same state for each test that calls it. */
+  /** The resulting state is the same for every test that calls this function. */
   async function fill(): Promise<void> {
     const { client } = console
     const [created] = await createTopics(client, [{ name: 'orders', partitions: 3 }])
@@ -293,7 +293,7 @@ describe('the console', available, () => {
     await send.click()
     await page.getByText('1 of 3 records were sent. planted').waitFor()
     await send.click()
-    // The first one is not sent twice.
+    // The first record is not sent twice.
     await page.getByText('2 records sent to mails').waitFor()
     await open(page, '/topics/mails?from=oldest')
     await page.getByRole('cell', { name: HTML }).waitFor()
@@ -543,7 +543,7 @@ describe('the console', available, () => {
     await page.context().close()
   })
 
-  test('a group that was deleted elsewhere is not shown as if it were there', async () => {
+  test('a group that was deleted by another client is no longer shown as existing', async () => {
     await createTopics(console.client, [{ name: 'left', partitions: 1 }])
     await alterGroupOffsets(console.client, 'leaving', { offsets: [{ topic: 'left', partition: 0, offset: 0 }] })
     const page = await console.open('/groups/leaving')

@@ -25,7 +25,7 @@ function container(): TempDirectory {
   return directory
 }
 
-/** Starts a command line in it. It listens on 127.0.0.1, not on all addresses as in a container. */
+/** Runs a command line in the imitated container. The broker listens on 127.0.0.1, not on all addresses as in a real container. */
 function launch(directory: TempDirectory, variables: readonly string[], command: readonly string[]): BrokerProcess {
   const path = `PATH=${directory.of('bin')}:${process.env['PATH']}`
   const places = [`KAFKA_LOG_DIRS=${directory.of('data')}`, `OTTLA_CONFIG=${directory.of('server.properties')}`]
@@ -171,7 +171,7 @@ function instead(directory: TempDirectory, program: string): { env: Record<strin
   return { env: { PATH: `${directory.of('told')}:${process.env['PATH']}`, OTTLA_CONFIG: file }, file }
 }
 
-test('several brokers keep their data where a mounted server.properties says', async () => {
+test('several brokers store their data in the directory that a mounted server.properties specifies', async () => {
   using directory = container()
   const { env, file } = instead(directory, 'shift 4; echo "$1 $2 $KAFKA_LOG_DIRS$KAFKA_LOG_DIR"')
   for (const [text, variables, told] of [
@@ -189,10 +189,10 @@ test('several brokers keep their data where a mounted server.properties says', a
   mkdirSync(`${volume}/broker-1`, { recursive: true })
   writeFileSync(file, 'log.dirs=/d')
   const { output } = await run(SCRIPT, [], { env: { ...env, OTTLA_BROKERS: '2', OTTLA_VOLUME: volume } })
-  assert.equal(String(output), `--data ${volume} \n`, 'Earlier versions have stored it there')
+  assert.equal(String(output), `--data ${volume} \n`, 'The directory must stay where earlier versions stored the data')
 })
 
-test('a mounted server.properties without listeners or directories gets those of the container', async () => {
+test('the container’s defaults apply if a mounted server.properties sets no listeners or log directories', async () => {
   using directory = container()
   const { env, file } = instead(directory, 'echo "$KAFKA_LISTENERS $KAFKA_LOG_DIRS"')
   const advertised = { KAFKA_ADVERTISED_LISTENERS: 'PLAINTEXT://localhost:29092' }
@@ -229,7 +229,7 @@ test('startup also fails if any parent directory of server.properties is not sea
   mkdirSync(place, { recursive: true })
   writeFileSync(`${place}/server.properties`, 'listeners=SASL_SSL://:1\n')
   chmodSync(above, 0)
-  // As text: the other user may not be able to read the script either.
+  // The script is passed as text, because the other user may not be able to read its file either.
   const start = ['sh', '-c', readFileSync(SCRIPT, 'utf8')]
   const [command, ...args] = process.getuid!() === 0 ? ['setpriv', '--reuid=65534', '--clear-groups', ...start] : start
   const settings = { ...env, OTTLA_CONFIG: `${place}/server.properties` }

@@ -1,4 +1,4 @@
-/** The manual's page with an EventSource, in Debian's Chromium and on another origin than the broker. */
+/** Runs the manual's EventSource page in Debian's Chromium, from a different origin than the broker. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
@@ -13,7 +13,7 @@ import { TempDirectory } from '../support/temp-directory.ts'
 const BATCH = 300
 
 test(
-  'an EventSource has each record once, although the broker is killed in between',
+  'an EventSource receives each record exactly once, even if the broker is killed mid-stream',
   await needs('chromium'),
   async () => {
     await using stack = new AsyncDisposableStack()

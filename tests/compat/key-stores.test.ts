@@ -64,13 +64,13 @@ test('an incomplete trust store configuration does not fall back to the public C
     const all = { ...store('own.p12'), ...settings }
     for (const clientAuth of ['required', 'requested'])
       assert.throws(() => serverTls(sources({ ...all, 'ssl.client.auth': clientAuth })), wrong)
-    assert.equal(serverTls(sources(all)).trusted, null, 'Clients show no certificates')
+    assert.equal(serverTls(sources(all)).trusted, null, 'Clients present no certificates')
   }
   assert.equal(serverTls(sources({ ...store('own.p12'), 'ssl.client.auth': 'required' })).trusted, null)
 })
 
 test(
-  'a key and its certificate come from a PEM file, from texts and from PKCS#12, also under the name JKS',
+  'loads a key and its certificate from a PEM file, inline PEM text or PKCS#12, even if the type is given as JKS',
   openssl,
   () => {
     const joined = (text: string): string => text.replaceAll('\n', ' ')
@@ -87,12 +87,12 @@ test(
       const { identity, trusted } = serverTls(sources(settings as Readonly<Record<string, string>>))
       assert.deepEqual(subjects(identity!.chain), ['O=Tests\nCN=broker'])
       assert.match(identity!.key, /BEGIN PRIVATE KEY/)
-      assert.equal(trusted, null, 'What proves the identity of a server is not trusted for clients')
+      assert.equal(trusted, null, 'The server’s own certificate chain is not trusted for client authentication')
     }
   },
 )
 
-test('trusted certificates come from PEM and PKCS#12', openssl, () => {
+test('loads trusted certificates from PEM and PKCS#12 files', openssl, () => {
   const settings = { 'ssl.truststore.location': 'trusted.p12', 'ssl.truststore.password': PASSWORD }
   assert.equal(subjects(clientTls(sources(settings)).trusted!).length, 2)
   const texts = { 'ssl.truststore.type': 'PEM', 'ssl.truststore.certificates': own.chain + other.chain }
@@ -120,7 +120,7 @@ test('a TLS version without a configured cipher is disabled, as in Java', openss
   assert.deepEqual(versionsOf(`${older},${newer}`), ['TLSv1.2', 'TLSv1.3'])
 })
 
-test("versions and ciphers have Java's names", openssl, () => {
+test("accepts Java's names for TLS versions and cipher suites", openssl, () => {
   const settings = {
     'ssl.enabled.protocols': 'TLSv1.2',
     'ssl.cipher.suites':
@@ -194,7 +194,7 @@ function certificateOf(subject: string): Buffer {
   return new X509Certificate(execFileSync('openssl', args, { stdio: 'pipe' })).raw
 }
 
-test("the subject of a certificate has Java's form", openssl, () => {
+test('formats the subject of a certificate as Java does', openssl, () => {
   const subject = '/C=DE/O=Buch, Brief \\+ Co/OU=a+OU=b/CN=Österreich /emailAddress=a@b.example'
   const email = `1.2.840.113549.1.9.1=#160b${Buffer.from('a@b.example').toString('hex')}`
   assert.equal(subjectName(certificateOf(subject)), `${email},CN=Österreich\\ ,OU=a+OU=b,O=Buch\\, Brief \\+ Co,C=DE`)

@@ -33,7 +33,7 @@ const LANGUAGES: Readonly<Record<string, Language>> = {
 }
 
 for (const { place, language, code } of manualBlocks().filter((block) => Object.hasOwn(LANGUAGES, block.language))) {
-  test(`${place} runs to its end`, async (t) => {
+  test(`the example at ${place} runs to completion`, async (t) => {
     const { probe, command, program } = LANGUAGES[language]!
     if ((await run(probe[0], probe.slice(1)).catch(() => null))?.exitCode !== 0)
       return t.skip(`${probe[0]} is not installed`)

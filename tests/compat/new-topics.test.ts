@@ -16,7 +16,7 @@ const store = stack.use(new MemoryStore())
 const brokers: Broker[] = []
 for (const id of [1, 2, 3]) {
   const ports = { openStore: async () => new StoreView(store), bootId: () => `machine ${id}` }
-  // Each machine has an address of its own.
+  // Each machine has its own IP address.
   const options = { host: `127.0.0.${id}`, port: 0, settings: { 'node.id': `${id}` } }
   brokers.push(stack.use(await Broker.start({ storage: 'memory', ...options, ports })))
 }
@@ -36,7 +36,7 @@ async function settingOf(resource: ConfigResource, name: string) {
   return [value, source]
 }
 
-test('a topic that a client creates by writing to it has three replicas', skip ? { skip } : {}, async () => {
+test('a topic that is auto-created by a producer has three replicas', skip ? { skip } : {}, async () => {
   await succeed('kcat', ['-b', bootstrap, '-P', '-t', 'written'], { input: 'hello\n' })
   assert.deepEqual(await replicasOf('written'), [3])
   assert.deepEqual(await settingOf({ type: 'topic', name: 'written' }, 'min.insync.replicas'), ['2', 'topic'])
@@ -63,12 +63,16 @@ test('a single replica on a multi-machine cluster causes a warning with the comm
   assert.match(await ottla(['topic', 'alter', 'none', '-r', '2'], { code: 4 }), /"none"/)
 })
 
-test('such a topic stays readable and writable when its leader’s machine is lost', skip ? { skip } : {}, async () => {
-  const [topic] = await describeTopics(client, ['written'])
-  const { leader } = topic!.partitions[0]!
-  await brokers[leader - 1]![Symbol.asyncDispose]()
-  const others = brokers.filter((_, i) => i !== leader - 1).map((broker) => broker.bootstrap)
-  await succeed('kcat', ['-b', others.join(), '-P', '-t', 'written'], { input: 'again\n' })
-  const read = await succeed('kcat', ['-b', others.join(), '-C', '-t', 'written', '-e', '-q'])
-  assert.equal(`${read.output}`, 'hello\nagain\n')
-})
+test(
+  'an auto-created topic stays readable and writable when its leader’s machine is lost',
+  skip ? { skip } : {},
+  async () => {
+    const [topic] = await describeTopics(client, ['written'])
+    const { leader } = topic!.partitions[0]!
+    await brokers[leader - 1]![Symbol.asyncDispose]()
+    const others = brokers.filter((_, i) => i !== leader - 1).map((broker) => broker.bootstrap)
+    await succeed('kcat', ['-b', others.join(), '-P', '-t', 'written'], { input: 'again\n' })
+    const read = await succeed('kcat', ['-b', others.join(), '-C', '-t', 'written', '-e', '-q'])
+    assert.equal(`${read.output}`, 'hello\nagain\n')
+  },
+)

@@ -13,7 +13,7 @@ for (const [name, findNode] of [
   ['the oldest supported Node', oldestNode],
   ['Node 24', () => nodeOf('24.24.0')],
 ] as const) {
-  test(`all kinds of sockets read into reused memory on ${name}`, async (t) => {
+  test(`every socket type reads into a reused buffer on ${name}`, async (t) => {
     const node = await findNode()
     if (node === null) return t.skip(`npm cannot install ${name}`)
     for (const file of FILES) {

@@ -86,7 +86,7 @@ test('four kinds of clients authenticate with a token, and a token for another a
     `sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required ${trustIn(authority)};`,
   ])
 
-  await t.test('Ottla’s commands fetch their token from the provider', async () => {
+  await t.test('Ottla’s CLI fetches its token from the identity provider', async () => {
     const { output } = await succeed(OTTLA, ['topic', 'list', '-b', bootstrap, '--command-config', config])
     assert.match(output.toString(), /caves/)
   })

@@ -28,7 +28,7 @@ const CHECK_LIBRARIES = ['--skipLibCheck', 'false', '--skipDefaultLibCheck']
 const MEGABYTE = 1e6
 /** The size of the download. */
 const PACKED_BYTES_MAX = 3 * MEGABYTE
-/** What every start reads. Raise it only for code that each broker needs to become ready. */
+/** The limit on the code that every startup reads. Raise it only for code that each broker needs to become ready. */
 const START_FILES_MAX = 10
 const START_BYTES_MAX = 1.85 * MEGABYTE
 
@@ -234,7 +234,7 @@ let packed: { filename: string; size: number; files: { path: string }[] }
 
 before(async () => {
   usersEnvironment()
-  // Otherwise npm builds it, and other tests could not use what was built before.
+  // Without this, npm would rebuild the package, and other tests could not use the existing build.
   const asBuilt = OTTLA === BUILT_OTTLA ? ['--ignore-scripts'] : []
   const args = ['pack', '--json', ...asBuilt, '--pack-destination', user.path]
   const { output } = await succeed('npm', args, { cwd: REPOSITORY })
@@ -267,7 +267,7 @@ test('the package contains only the build output, the manual and the examples', 
   assert.ok(packed.size < PACKED_BYTES_MAX, `${packed.size} bytes`)
 })
 
-test('the package depends on the modules that it loads but does not bundle, in the tested versions', () => {
+test('the package declares each module that it loads but does not bundle as a dependency, at the tested version', () => {
   const dependencies = (path: string): Dependencies =>
     JSON.parse(readFileSync(join(REPOSITORY, path, 'package.json'), 'utf8')).dependencies
   const { '@types/node': _ofDeclarations, ...own } = dependencies('.')
@@ -278,7 +278,7 @@ test('the package depends on the modules that it loads but does not bundle, in t
   )
   const named = packed.files.flatMap(({ path }) => (path.endsWith('.cjs') ? packagesIn(path) : []))
   const loaded = named.filter((name) => !Object.hasOwn(peerDependencies, name))
-  // The next version of this one is slower (packages/protocol/src/records/crc32c.ts).
+  // The next version of this dependency is slower (packages/protocol/src/records/crc32c.ts).
   const rangeOf = (name: string): string => `${name === '@node-rs/crc32' ? '' : '^'}${tested[name]}`
   assert.deepEqual(own, Object.fromEntries(loaded.map((name) => [name, rangeOf(name)])))
 })
@@ -308,7 +308,7 @@ test('the installed command prints its help, starts a broker, and runs as one pr
   assert.match(broker.logLines.join('\n'), /^\{[^\n]*web console[^\n]*\n\{[^\n]*Stopping: SIGTERM[^\n]*$/)
 })
 
-test('startup loads only a few ASCII files with essential code, and no unused Node modules', async () => {
+test('startup loads only a few ASCII files of essential code, and no unused Node modules', async () => {
   const { files, ofNode } = await modulesOfStart(user, user.of('node_modules/.bin/ottla'))
   const texts = files.filter((path) => path.includes('/dist/')).map((path) => readFileSync(path, 'latin1'))
   assert.ok(texts.length > 3 && texts.length <= START_FILES_MAX, files.join('\n'))
@@ -322,7 +322,7 @@ test('startup loads only a few ASCII files with essential code, and no unused No
   )
 })
 
-test('a broker with a bucket can load the AWS client', async () => {
+test('a broker configured with an S3 bucket can load the AWS client', async () => {
   await using server = await S3Server.start()
   useKeys()
   const settings = [
@@ -334,7 +334,7 @@ test('a broker with a bucket can load the AWS client', async () => {
   const args = settings.flatMap((setting) => ['--set', setting])
   const ottla = user.of('node_modules/.bin/ottla')
   await using broker = await BrokerProcess.start({ dataDir: user.of('tiered'), ottla, args })
-  // It probes the bucket.
+  // The broker probes the bucket.
   await server.asked
   assert.match(server.requests[0]!.line, /^PUT .*\/kafka\/~probe-/)
   assert.match(server.requests[0]!.headers.authorization!, /Credential=key\//)
@@ -384,7 +384,7 @@ test('a CommonJS application runs, including in a Jest-like context', async () =
   }
 })
 
-test('records with the schemas of a registry need nothing that the package lacks', async () => {
+test('producing and consuming with registry schemas needs no additional dependency', async () => {
   writeFileSync(user.of('registry.cjs'), REGISTRY_PROGRAM)
   for (const args of [['registry.cjs'], ['like-jest.cjs', 'registry.cjs']]) {
     const { output } = await succeed(process.execPath, args, { cwd: user.path })
@@ -392,7 +392,7 @@ test('records with the schemas of a registry need nothing that the package lacks
   }
 })
 
-test('a client loads no code for schemas of a registry', async () => {
+test('loading the package does not load the schema registry code', async () => {
   writeFileSync(user.of('client-only.cjs'), "require('ottla'); console.log(Object.keys(require.cache).join('\\n'))")
   const { output } = await succeed(process.execPath, ['client-only.cjs'], { cwd: user.path })
   const loaded = output.toString()
@@ -421,7 +421,7 @@ test('a bundler can bundle an application into one file, in both module formats'
   }
 })
 
-test('the package contains the files that older tools expect', () => {
+test('the package contains the files named by main, types and typesVersions, for older tools', () => {
   const { main, types, typesVersions } = JSON.parse(readFileSync(user.of('node_modules/ottla/package.json'), 'utf8'))
   for (const path of [main, types, ...Object.values<string[]>(typesVersions['*']).flat()]) {
     assert.ok(existsSync(user.of('node_modules/ottla', path)), path)
@@ -481,7 +481,7 @@ for (const [age, findNode] of [
     needsOpenssl,
     async (t) => {
       const node = await findNode()
-      if (node === null) return t.skip('npm does not bring the oldest Node')
+      if (node === null) return t.skip('npm cannot install the oldest supported Node')
       const { output: version } = await succeed(node, ['--version'])
       assert.equal(await shortRun(age, [node]), `done on ${version}`)
     },

@@ -46,7 +46,7 @@ describe('a real file survives a round trip unchanged', { concurrency: 2, ...(sk
     directory[Symbol.dispose]()
   })
 
-  test('the file is large enough', (context) => {
+  test('the sample file is large enough for the round trips', (context) => {
     assert(!('skip' in file))
     context.diagnostic(
       `${file.path} of Debian's ${file.package}: ${file.lines.length} lines, ${file.content.length} bytes`,
@@ -56,7 +56,8 @@ describe('a real file survives a round trip unchanged', { concurrency: 2, ...(sk
   for (const [w, writer] of WRITERS.entries()) {
     for (const [c, codec] of CODECS.entries()) {
       const reader = READERS[(w + c) % READERS.length]!
-      test(`${writer.name} with ${codec}, read by ${reader.name}`, async () => await journey({ writer, codec, reader }))
+      test(`${reader.name} reads what ${writer.name} wrote with ${codec}`, async () =>
+        await journey({ writer, codec, reader }))
     }
   }
 
@@ -86,11 +87,11 @@ describe('a real file survives a round trip unchanged', { concurrency: 2, ...(sk
     const batches = storedBatches(topic)
     assert(
       batches.some((batch) => batch.count > PLAIN_RECORDS_MAX),
-      'The codec shows in large batches',
+      'Large batches are compressed with the codec',
     )
     const other = batches.filter((batch) => batch.codec !== codec)
     const excused = other.filter((batch) => batch.codec === 'none' && batch.count <= PLAIN_RECORDS_MAX)
-    assert.deepEqual(other, excused, `Every batch of "${topic}" carries ${codec}`)
+    assert.deepEqual(other, excused, `Every batch of "${topic}" is compressed with ${codec}`)
   }
 
   function storedBatches(topic: string): StoredBatch[] {

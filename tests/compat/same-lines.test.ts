@@ -20,6 +20,6 @@ test('detects lost, duplicated, swapped and changed lines', () => {
   assert.match(difference(FILE, [partition('a', 'b', 'x', 'c', 'x', 'd\xff')])!, /record 5 is not in the file/)
 })
 
-test('a line that occurs twice in the file is still found at a wrong place', () => {
+test('detects a misplaced line even if the file contains that line twice', () => {
   assert.match(difference(FILE, [partition('a', 'b', 'c', 'x', 'x', 'd')])!, /record 4 is out of order: "x"/)
 })

@@ -62,8 +62,8 @@ test('four kinds of clients authenticate, and a wrong password is reported', {
   const ssl = { ca: readFileSync(authority.cert, 'utf8') }
   const sasl: SaslOptions & { mechanism: 'plain' } = { mechanism: 'plain', username: 'ali', password: PASSWORD }
 
-  // First, as kafkajs keeps using a password that was right.
-  await t.test('a wrong password ends with an error and a line in the log, which has no password', async () => {
+  // The wrong password is tried first, because kafkajs keeps using a password that was once accepted.
+  await t.test('a wrong password causes a client error, and a log line that omits the password', async () => {
     const before = broker.logLines.length
     const wrong = { ...sasl, password: 'open;barley' }
     await assert.rejects(openClient({ bootstrap, ssl, sasl: wrong }), AuthenticationError)
@@ -80,7 +80,7 @@ test('four kinds of clients authenticate, and a wrong password is reported', {
     assert.doesNotMatch(broker.logLines.join('\n'), /sesame|barley/)
   })
 
-  await t.test('the right password works', async () => {
+  await t.test('clients authenticate with the correct password', async () => {
     await using client = await openClient({ bootstrap, ssl, sasl })
     await using producer = new Producer(client)
     await producer.send('caves', { value: 'from ottla' })
@@ -102,7 +102,9 @@ test('four kinds of clients authenticate, and a wrong password is reported', {
     assert.deepEqual(output.toString().trim().split('\n'), ['from ottla', 'from kafkajs', 'from kcat'])
   })
 
-  await t.test('a delegation token from Java’s tool authenticates', OF_JAVA, () => logInByToken(bootstrap, ssl))
+  await t.test('a client authenticates with a delegation token created by Java’s tool', OF_JAVA, () =>
+    logInByToken(bootstrap, ssl),
+  )
 
   await t.test('stored users authenticate with SCRAM', async () => {
     const config = directory.of('client.properties')

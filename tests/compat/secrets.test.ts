@@ -23,7 +23,7 @@ import { storeSettings } from '../support/secured-broker.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
 
 const USER = 'ali'
-/** Each has a part that no other text has. */
+/** Each secret contains a substring that occurs nowhere else. */
 const SECRETS = {
   keyStore: 'hush-key-store',
   privateKey: 'hush-private-key',
@@ -106,7 +106,7 @@ async function alterSecrets(client: Client): Promise<string> {
     for (const broker of ['1', '']) {
       const changes = [{ name, operation: 'set', value: GUESS } as const]
       const [outcome] = await incrementalAlterConfigs(client, [{ resource: { type: 'broker', name: broker }, changes }])
-      assert.ok(outcome!.error !== null, `${name} of broker "${broker}" can be changed`)
+      assert.ok(outcome!.error !== null, `${name} of broker "${broker}" was changed, but the change must be rejected`)
       said.push(outcome!.error.message)
     }
   }
@@ -141,7 +141,10 @@ async function* failedStarts(
     const lines = [...settings.filter((line) => !line.startsWith(`${name}=`)), `${name}=${value}`]
     const files = [{ name: 'wrong.properties', text: lines.join('\n') }]
     const starting = Broker.start({ dataDirectory: directory.of('other'), files, ports: { logger } })
-    const error = await starting.then(() => assert.fail(`A broker starts with ${name}=${value}`), explained)
+    const error = await starting.then(
+      () => assert.fail(`The broker must fail to start with ${name}=${value}`),
+      explained,
+    )
     yield [`${name}=${value}`, `${error.text} ${JSON.stringify(logger.lines)}`]
   }
 }
@@ -180,7 +183,7 @@ async function refusedLogins(
   return errors.join('\n')
 }
 
-test('no secret of a broker can be read anywhere', await needs('etcd-server', 'openssl'), async (t) => {
+test('a broker does not expose any of its secrets', await needs('etcd-server', 'openssl'), async (t) => {
   using directory = new TempDirectory('secrets')
   using authority = await CertificateAuthority.make()
   await using etcd = await EtcdMember.start()
@@ -216,7 +219,7 @@ test('no secret of a broker can be read anywhere', await needs('etcd-server', 'o
     isHidden('changed settings', await alterSecrets(client))
   })
 
-  await t.test('in the descriptions of settings', async () => {
+  await t.test('config descriptions contain no secret', async () => {
     for (const resource of RESOURCES) {
       const described = await describeConfigs(client, [resource], { explained: true })
       isHidden(`${resource.type} ${resource.name}`, JSON.stringify(described))
@@ -227,18 +230,18 @@ test('no secret of a broker can be read anywhere', await needs('etcd-server', 'o
     for await (const [path, answer] of httpAnswers(broker.httpUrl)) isHidden(path, answer)
   })
 
-  await t.test('in the log, the arguments and the files', async () => {
+  await t.test('the log, the process arguments and the stored files contain no secret', async () => {
     isHidden('the log', broker.logLines.join('\n'))
     isHidden('the arguments', read(`/proc/${broker.pid}/cmdline`))
     isHidden('the data directory', contentOf(directory.of('data')))
-    // Not its files: etcd writes the passwords of its own accounts there.
+    // The entries are checked instead of etcd's files, because etcd writes the passwords of its own accounts to those files.
     await using store = await openStore({ addresses: [etcd.address], prefix: '/hidden', account: operator.root })
     const { entries } = await store.read('')
     assert.ok(entries.some(({ value }) => value.includes('letters')))
     isHidden('the metadata store', JSON.stringify(entries))
   })
 
-  await t.test('in the output of a broker that fails to start', async () => {
+  await t.test('the output of a broker that fails to start contains no secret', async () => {
     const places = { directory, authority, etcd }
     for await (const [setting, said] of failedStarts(settings, places)) isHidden(setting, said)
   })

@@ -80,8 +80,8 @@ describe('share groups of Apache Kafka’s clients', obstacle === null ? {} : { 
       )
     }
     const early = rows.filter(([, value, , , atMs]) => isDelayed(Number(value)) && Number(atMs) < dueMs)
-    assert.deepEqual(early, [], 'No record comes before it is due')
-    assert.equal(new Set(rows.map(([member]) => member)).size, CONSUMERS, 'Every consumer has worked')
+    assert.deepEqual(early, [], 'No record is delivered before it is due')
+    assert.equal(new Set(rows.map(([member]) => member)).size, CONSUMERS, 'Every consumer has processed records')
     await produce(connection, { topic: 'jobs' }, batchOf(['the next']))
     const tool = 'org.apache.kafka.tools.consumer.ConsoleShareConsumer'
     const asked = [

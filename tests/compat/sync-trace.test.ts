@@ -13,30 +13,30 @@ function syncedAtReply(...lines: readonly string[]): number | undefined {
   return reply.synced.get(LOG)
 }
 
-test('a sync between a write and the response covers the write', () => {
+test('counts a write as durable if an fsync runs between the write and the response', () => {
   assert.equal(syncedAtReply(WRITE, `8 fdatasync(5<${LOG}>) = 0`, REPLY), 70)
 })
 
-test('a response sent before the sync completes is not covered', () => {
+test('does not count a write as durable if the response is sent before the fsync completes', () => {
   assert.equal(syncedAtReply(WRITE, REPLY, `8 fdatasync(5<${LOG}>) = 0`), undefined)
   const [begun, ended] = [`8 fdatasync(5<${LOG}> <unfinished ...>`, '8 <... fdatasync resumed>) = 0']
   assert.equal(syncedAtReply(WRITE, begun, REPLY, ended), undefined)
   assert.equal(syncedAtReply(WRITE, begun, ended, REPLY), 70)
 })
 
-test('a sync does not cover a write if it began earlier, failed, or was for another file', () => {
+test('ignores an fsync that began before the write, failed, or was for another file', () => {
   const [begun, ended] = [`8 fdatasync(5<${LOG}> <unfinished ...>`, '8 <... fdatasync resumed>) = 0']
   assert.equal(syncedAtReply(begun, WRITE, ended, REPLY), 0)
   assert.equal(syncedAtReply(WRITE, `8 fdatasync(5<${LOG}>) = -1 EIO (Input/output error)`, REPLY), undefined)
   assert.equal(syncedAtReply(WRITE, '8 fdatasync(6</data/other>) = 0', REPLY), undefined)
 })
 
-test('thread ids that strace pads with spaces are read', () => {
+test('parses thread ids that strace pads with spaces', () => {
   const [write, reply] = [WRITE, REPLY].map((line) => line.replace('7 ', '77  '))
   assert.equal(syncedAtReply(write!, `88  fdatasync(5<${LOG}>) = 0`, reply!), 70)
 })
 
-test('a write that strace splits over two lines is read', () => {
+test('parses a write that strace splits over two lines', () => {
   const [begun, ended] = [`7 pwrite64(5<${LOG}>, ""..., 70, 30 <unfinished ...>`, '7 <... pwrite64 resumed>) = 70']
   assert.equal(syncedAtReply(begun, ended, `8 fdatasync(5<${LOG}>) = 0`, REPLY), 70)
 })

@@ -79,7 +79,7 @@ function end({ written, synced, calls }: State, thread: string, resumed: string)
   } else if (WRITES_AT.has(call.name)) {
     const match = RESULT.exec(whole)
     if (match === null) throw new Error(`Cannot understand the trace: ${call.name}(${whole}`)
-    // Not the end of the write: a journal overwrites its zeros.
+    // The end position of the write is not used, because a journal overwrites its zero padding.
     written.set(call.target, (written.get(call.target) ?? 0) + Number(match[1]))
   }
 }

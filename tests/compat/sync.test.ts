@@ -1,6 +1,6 @@
 /**
- * `kill -9` keeps the page cache, so it cannot show that data was synced. System calls can. A broker runs under strace.
- * Each response to acks=all must leave after a sync that began after its batch was written, and has ended.
+ * `kill -9` preserves the page cache, so it cannot prove that data was fsynced. These tests therefore run a broker under strace. Each
+ * acks=all response must be sent after the completion of an fsync that began after its batch was written.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -18,7 +18,7 @@ import { TRACED_CALLS, type TracedReply, tracedReplies } from './sync-trace.ts'
 const TOPIC = 'traced'
 const PARTITIONS = 3
 const BATCHES = 25
-/** With fewer partitions at one time it depends on the disk whether the journal is used. */
+/** With fewer concurrent partitions, the speed of the disk determines whether the journal is used. */
 const JOURNALED = 24
 /** The last version in which requests name topics. */
 const VERSION = 12
@@ -32,7 +32,10 @@ test('each acks=all response is sent after the fsync that covers it', options, a
   assert.equal(replies.length, PARTITIONS * BATCHES)
   for (const { written, synced } of replies) {
     assert(written > 0)
-    assert(synced >= written, `${written} bytes were written, ${synced} of them synced when the reply left`)
+    assert(
+      synced >= written,
+      `${written} bytes were written, but only ${synced} were synced when the response was sent`,
+    )
   }
   context.diagnostic(`${replies.length} replies, ${PARTITIONS} partitions at once`)
 })
@@ -43,10 +46,13 @@ test('each acks=all response is sent after the journal fsync that covers it', op
   const replies = await traceOf({ name: 'journal', acks: -1, args, perRequest: JOURNALED })
   assert.equal(replies.length, BATCHES)
   for (const { written, synced, journal } of replies)
-    assert(synced >= written || (journal.written > 0 && journal.synced >= journal.written), 'It is in one of the files')
+    assert(
+      synced >= written || (journal.written > 0 && journal.synced >= journal.written),
+      'The batch is synced in the segment or journal',
+    )
   assert(
     replies.some(({ written, synced }) => synced < written),
-    'Most are in the journal alone',
+    'Some batches are synced only in the journal',
   )
 })
 
@@ -54,7 +60,7 @@ test('acks=1 responses do not wait for an fsync', options, async () => {
   const replies = await traceOf({ name: 'one', acks: 1 })
   assert(
     replies.some(({ written, synced }) => synced < written),
-    'So the trace can tell them apart',
+    'The trace must show responses that precede their fsync',
   )
 })
 
@@ -62,7 +68,7 @@ test('acks=all responses do not wait for an fsync when write caching is enabled'
   const replies = await traceOf({ name: 'cached', acks: -1, args: ['--set', 'log.write.caching=true'] })
   assert(
     replies.some(({ written, synced }) => synced < written),
-    'So the trace can tell them apart',
+    'The trace must show responses that precede their fsync',
   )
 })
 

@@ -48,7 +48,7 @@ test('four kinds of clients share a topic over TLS, and those without a valid ce
   const { bootstrap } = broker
   const ssl = { ca: pem(authority.cert), cert: pem(own.cert), key: pem(own.key) }
 
-  await t.test('the right certificate works', async () => {
+  await t.test('clients with a valid certificate can produce and consume', async () => {
     await using client = await openClient({ bootstrap, ssl })
     await using producer = new Producer(client)
     await producer.send('letters', { value: 'from ottla' })
@@ -72,7 +72,7 @@ test('four kinds of clients share a topic over TLS, and those without a valid ce
     }
   })
 
-  await t.test('the name in the certificate decides what a client may do', async () => {
+  await t.test('a client is authorized by the principal name in its certificate', async () => {
     const guest = await authority.certify('guest')
     await using client = await openClient({
       bootstrap,
@@ -84,7 +84,7 @@ test('four kinds of clients share a topic over TLS, and those without a valid ce
 
   await t.test('a wrong or missing certificate results in an error and a log line', async () => {
     const before = broker.logLines.length
-    // Node's server seldom closes the connection before it has sent the reason.
+    // Occasionally, Node's server closes the connection before it has sent the TLS alert.
     const refused = (error: Error) =>
       error instanceof AuthenticationError || error.message.includes('Do both sides agree on TLS and certificates?')
     await assert.rejects(openClient({ bootstrap, ssl: { ca: pem(authority.cert) } }), refused)

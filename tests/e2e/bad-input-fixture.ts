@@ -49,7 +49,7 @@ export class BadInputFixture implements AsyncDisposable {
   async closesOn(bytes: Buffer): Promise<void> {
     using client = await RawConnection.open(this.broker)
     client.write(bytes)
-    assert.equal(await client.frame(), null, 'The connection is closed without an answer')
+    assert.equal(await client.frame(), null, 'The connection is closed without a response')
   }
 
   /**
@@ -74,7 +74,7 @@ export class BadInputFixture implements AsyncDisposable {
 
   async saidOneLine(): Promise<void> {
     const lines = await this.newLogLines()
-    assert.equal(lines.length, 1, `There is one line in the log, not ${lines.length}:\n${lines.join('\n')}`)
+    assert.equal(lines.length, 1, `Expected one log line, but found ${lines.length}:\n${lines.join('\n')}`)
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

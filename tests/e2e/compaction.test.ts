@@ -55,7 +55,7 @@ test('committed offsets survive the compaction of __consumer_offsets and kill -9
     await untilCompacted(broker, '__consumer_offsets', 1)
     await broker.kill()
   }
-  assert.ok(logBytes(`${dataDir}/__consumer_offsets-0`) < 2 * SEGMENT_BYTES, 'what is outdated is gone')
+  assert.ok(logBytes(`${dataDir}/__consumer_offsets-0`) < 2 * SEGMENT_BYTES, 'Superseded records are removed')
   await using broker = await BrokerProcess.start({ dataDir, args })
   await using client = await openClient({ bootstrap: broker.bootstrap })
   const found = await listGroupOffsets(client, 'group')
@@ -64,7 +64,7 @@ test('committed offsets survive the compaction of __consumer_offsets and kill -9
   await broker.stop()
 })
 
-test('a compacted topic keeps the newest value of each key, through kill -9', async () => {
+test('a compacted topic retains the latest value of each key after kill -9', async () => {
   using directory = new TempDirectory('compaction')
   const dataDir = directory.of('data')
   const keys = 50
@@ -91,7 +91,7 @@ test('a compacted topic keeps the newest value of each key, through kill -9', as
   await using connection = await connect(broker)
   const [bytes] = await allBatches(connection, 'table', 1)
   const records = [...batchesIn(bytes!)].flatMap((batch) => readRecords(batch))
-  assert.ok(records.length < 60 * keys, 'what is outdated is gone')
+  assert.ok(records.length < 60 * keys, 'Superseded records are removed')
   const found = new Map(records.map(({ key, value }) => [String(key), String(value)]))
   assert.deepEqual(found, newest)
   await broker.stop()

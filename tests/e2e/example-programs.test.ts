@@ -70,7 +70,7 @@ class Service {
     this.#process.stderr!.pipe(process.stderr)
   }
 
-  /** Resolves when the condition holds. Rejects if the program ends before. */
+  /** Resolves when the condition holds. Rejects if the program exits first. */
   async until(holds: () => boolean | Promise<boolean>): Promise<void> {
     await waitUntil('the program', async () => {
       if (await holds()) return true
@@ -92,7 +92,7 @@ async function isThrough(group: string, records: number): Promise<boolean> {
 }
 
 // package.test.ts checks the declarations of the package themselves.
-test('the programs pass the strictest checks', async () => {
+test('the example programs pass the strictest type checks', async () => {
   const programs = readdirSync(`${REPOSITORY}examples/programs`)
   const strict = ['--strict', '--noUncheckedIndexedAccess', '--exactOptionalPropertyTypes', '--skipLibCheck']
   const args = ['--noEmit', '--target', 'esnext', '--module', 'nodenext', '--types', 'node', ...strict, ...programs]
@@ -125,7 +125,7 @@ test('web-server.ts responds once an order is stored, and exactly-once.ts create
   assert.equal(output.toString().match(/^orders-\d 0$/gm)?.length, 3)
 })
 
-test('parallel.ts handles every record, and sets the bad ones aside', async () => {
+test('parallel.ts handles every record, and sets invalid records aside', async () => {
   const values = Array.from({ length: 60 }, (_, index) => (index % 20 === 7 ? `poison ${index}` : `${index}`))
   await send('work', values)
   const workers = new Service('parallel.ts')
@@ -134,7 +134,7 @@ test('parallel.ts handles every record, and sets the bad ones aside', async () =
   assert.deepEqual(await valuesOf('work-dlt'), ['poison 27', 'poison 47', 'poison 7'])
 })
 
-test('pause.ts waits for longer than a handler may take, and stores everything; service.ts starts and ends', async () => {
+test('pause.ts pauses for longer than a handler may run and stores every record, and service.ts starts and stops', async () => {
   const orders = await valuesOf('orders')
   for (const [program, word] of [
     ['pause.ts', 'stored'],

@@ -60,10 +60,10 @@ async function fill(broker: BrokerProcess, client: BrokerConnection): Promise<Ma
   assert.equal(error, 'KAFKA_STORAGE_ERROR')
   await stillServes(broker)
   const again = await produce(client, { topic: TOPIC }, batchOf([PADDING]))
-  assert.equal(again.error, 'KAFKA_STORAGE_ERROR', 'A log that could not write takes nothing before it is reopened')
+  assert.equal(again.error, 'KAFKA_STORAGE_ERROR', 'A log rejects writes after a write error until it is reopened')
   const lines = await broker.logLinesFrom(linesBefore, 1)
   const failures = lines.filter((line) => line.includes('A partition is offline'))
-  assert.equal(failures.length, 1, `One line tells of the failed log:\n${lines.join('\n')}`)
+  assert.equal(failures.length, 1, `The log failure is logged exactly once:\n${lines.join('\n')}`)
   assert.match(failures[0]!, new RegExp(TOPIC))
   return acknowledged
 }

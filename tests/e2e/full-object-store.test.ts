@@ -37,9 +37,9 @@ test(
     await using client = await openClient({ bootstrap: broker.bootstrap })
     await createTopics(client, [{ name: 'old', partitions: 1, configs: CONFIGS }])
     await using producer = new Producer(client)
-    // Two fill a segment.
+    // Two of these records fill a segment.
     for (let index = 0; index < RECORDS; index++) await producer.send('old', { value: Buffer.alloc(400_000, index) })
-    await waitUntil('that the store is full', async () => {
+    await waitUntil('the object store to fill up', async () => {
       const metrics = await (await fetch(`${broker.httpUrl}/metrics`)).text()
       const missing = /^ottla_remote_full_partitions.*$/m.exec(metrics)?.[0] ?? 'no metric'
       return missing.endsWith(' 1') ? { found: true } : { missing }
@@ -48,7 +48,7 @@ test(
     assert.equal(told.length, 1)
     assert.match(told[0]!, /no space left on device/)
     await disk.enlarge(20 * MEBIBYTE)
-    await waitUntil('that all is copied', async () => {
+    await waitUntil('all segments to be uploaded', async () => {
       const [answer] = await listOffsets(client, [{ topic: 'old', partition: 0, at: 'last-copied' }])
       return answer!.offset === RECORDS - 2 ? { found: true } : { missing: `copied to ${answer!.offset}` }
     })

@@ -8,7 +8,7 @@ import { TempDirectory } from '../support/temp-directory.ts'
 
 const SHOP = 'https://shop.example.com'
 
-test('the curl commands of the manual print what their comments show', async () => {
+test('the manual’s curl commands print the output shown in their comments', async () => {
   using directory = new TempDirectory('gateway')
   await using broker = await BrokerProcess.start({ dataDir: directory.of('data') })
   const blocks = manualBlocks().filter(({ place, language }) => place.includes('develop/http.md') && language === 'sh')
@@ -23,7 +23,7 @@ test('the curl commands of the manual print what their comments show', async () 
   }
 })
 
-test('the gateway shares its port with the console, rejects strangers, and uses the built-in registry', async () => {
+test('the gateway shares its port with the console, rejects untrusted requests, and uses the built-in registry', async () => {
   using directory = new TempDirectory('gateway')
   await using broker = await BrokerProcess.start({ dataDir: directory.path })
   const statusOf = async (path: string, init: RequestInit = {}): Promise<number> =>

@@ -45,12 +45,12 @@ const CLOSING: Readonly<Record<string, Buffer>> = {
   'a frame of random bytes': framed(Buffer.from('f3b1a7c09d5e2244887766aa01ff', 'hex')),
   'an empty frame': int32(0),
   'an oversized frame': int32(FRAME_BYTES_MAX + 1),
-  'the largest size': int32(0x7fff_ffff),
+  'a frame with the maximum int32 size': int32(0x7fff_ffff),
   'a negative size': int32(-1),
   'an unknown API': framed(headerBytes({ key: 999, version: 0 })),
   'a negative API key': framed(headerBytes({ key: -1, version: 0 })),
-  'a request of a header alone': framed(headerBytes({ key: Metadata.key, version: 1 })),
-  'a count that no frame can hold': framed(
+  'a request with a header but no body': framed(headerBytes({ key: Metadata.key, version: 1 })),
+  'an array length that exceeds any frame': framed(
     Buffer.concat([headerBytes({ key: Metadata.key, version: 1 }), int32(0x7fff_ffff)]),
   ),
   'a truncated Metadata request': halved(encodeRequest(Metadata, 13, HEADER, { topics: [{ name: 'some-topic' }] })),
@@ -58,7 +58,7 @@ const CLOSING: Readonly<Record<string, Buffer>> = {
 }
 
 for (const [kind, bytes] of Object.entries(CLOSING)) {
-  test(`${kind} closes the connection, with one line in the log`, async () => {
+  test(`${kind} closes the connection and is logged once`, async () => {
     await fixture.closesOn(bytes)
     await fixture.servesBystander()
     await fixture.saidOneLine()
@@ -68,25 +68,25 @@ for (const [kind, bytes] of Object.entries(CLOSING)) {
 const REFUSED: Readonly<Record<string, readonly [ErrorName, () => Promise<ErrorName>]>> = {
   'a wrong checksum': ['CORRUPT_MESSAGE', () => produced(bad.wrongCrc())],
   'a broken record': ['INVALID_RECORD', () => produced(bad.brokenRecord())],
-  'a wrong count of records': ['INVALID_RECORD', () => produced(bad.wrongCount())],
+  'a batch with a wrong record count': ['INVALID_RECORD', () => produced(bad.wrongCount())],
   'a batch without records': ['INVALID_RECORD', () => produced(bad.noRecords())],
   'broken compression': ['INVALID_RECORD', () => produced(bad.brokenCompression())],
   'a control batch': ['INVALID_RECORD', () => produced(bad.controlBatch())],
-  'a batch of magic 0': ['INVALID_RECORD', () => produced(bad.oldMagic(0))],
-  'a batch of magic 1': ['INVALID_RECORD', () => produced(bad.oldMagic(1))],
-  'two batches in one': ['INVALID_RECORD', () => produced(bad.twoBatches())],
-  'bytes that are no batch': ['INVALID_RECORD', () => produced(Buffer.from('this is no batch'))],
+  'a batch with magic 0': ['INVALID_RECORD', () => produced(bad.oldMagic(0))],
+  'a batch with magic 1': ['INVALID_RECORD', () => produced(bad.oldMagic(1))],
+  'a second batch for the same partition': ['INVALID_RECORD', () => produced(bad.twoBatches())],
+  'data that is not a record batch': ['INVALID_RECORD', () => produced(Buffer.from('this is no batch'))],
   'a batch that is too large': ['MESSAGE_TOO_LARGE', () => produced(bad.tooLarge())],
   'an unknown topic': ['UNKNOWN_TOPIC_OR_PARTITION', () => produced(batchOf(['value']), 'nowhere')],
   'an unknown topic in Metadata': ['UNKNOWN_TOPIC_OR_PARTITION', () => described('nowhere')],
-  'a bad name in Metadata': ['INVALID_TOPIC_EXCEPTION', () => described('no/such name')],
-  'a bad name in CreateTopics': ['INVALID_TOPIC_EXCEPTION', () => created('no/such name')],
-  'a name of dots': ['INVALID_TOPIC_EXCEPTION', () => created('..')],
-  'a name of 250 characters': ['INVALID_TOPIC_EXCEPTION', () => created('n'.repeat(250))],
+  'an invalid topic name in Metadata': ['INVALID_TOPIC_EXCEPTION', () => described('no/such name')],
+  'an invalid topic name in CreateTopics': ['INVALID_TOPIC_EXCEPTION', () => created('no/such name')],
+  'the topic name ".."': ['INVALID_TOPIC_EXCEPTION', () => created('..')],
+  'a topic name of 250 characters': ['INVALID_TOPIC_EXCEPTION', () => created('n'.repeat(250))],
 }
 
 for (const [kind, [error, provoke]] of Object.entries(REFUSED)) {
-  test(`${kind} is rejected with ${error}, with one line in the log`, async () => {
+  test(`${kind} is rejected with ${error} and logged once`, async () => {
     const { bystander, topic } = fixture
     const endBefore = await endOffset(bystander, topic)
     assert.equal(await provoke(), error)
@@ -96,7 +96,7 @@ for (const [kind, [error, provoke]] of Object.entries(REFUSED)) {
   })
 }
 
-test('a bad batch sent with acks=0 closes the connection, with one line in the log', async () => {
+test('an invalid batch sent with acks=0 closes the connection and is logged once', async () => {
   await using client = await connect(fixture.broker)
   void produce(client, { topic: fixture.topic, acks: 0 }, bad.wrongCrc()).catch(() => {})
   await client.closed
@@ -104,7 +104,7 @@ test('a bad batch sent with acks=0 closes the connection, with one line in the l
   await fixture.saidOneLine()
 })
 
-test('a client that disconnects in the middle of a frame is cleaned up', async () => {
+test('the broker cleans up the connection of a client that disconnects in the middle of a frame', async () => {
   const client = await RawConnection.open(fixture.broker)
   client.write(Buffer.concat([int32(1_000_000), Buffer.alloc(500_000)]))
   client.end()
@@ -113,7 +113,7 @@ test('a client that disconnects in the middle of a frame is cleaned up', async (
   assert.deepEqual(await fixture.newLogLines(), [])
 })
 
-test('no API responds in a version that it does not advertise', async (context) => {
+test('the broker does not respond to any API version that it does not advertise', async (context) => {
   const { apiKeys } = await fixture.bystander.request(ApiVersions, {}, { versionMax: 2 })
   const lastVersions = new Map(apiKeys.map(({ apiKey, maxVersion }) => [apiKey, maxVersion]))
   let count = 0
@@ -122,7 +122,7 @@ test('no API responds in a version that it does not advertise', async (context) 
       if (key === ApiVersions.key) continue
       await fixture.closesOn(framed(headerBytes({ key, version })))
       const lines = await fixture.newLogLines()
-      assert.equal(lines.length, 1, `${name} version ${version} says one line:\n${lines.join('\n')}`)
+      assert.equal(lines.length, 1, `${name} version ${version} is logged exactly once:\n${lines.join('\n')}`)
       count++
     }
   }

@@ -78,7 +78,7 @@ async function fixture(settings: Record<string, string> = {}) {
   return { broker, kafka, connect, queue, events, work, take, fail, letters, ottla, [Symbol.asyncDispose]: dispose }
 }
 
-test('jobs that are added before the first worker run, and delayed ones when they are due', async () => {
+test('jobs added before the first worker starts are run, and delayed jobs are run when they are due', async () => {
   await using it = await fixture()
   await it.queue.add('tomorrow', { at: new Date(Date.now() + DAY_MS) })
   await it.queue.add('now')
@@ -92,7 +92,7 @@ test('jobs that are added before the first worker run, and delayed ones when the
   assert.deepEqual(await it.take(1), [JSON.stringify({ waiting: 0, active: 1, delayed: 1, dead: 0 })])
 })
 
-test('a job of a transaction runs only if it commits', async () => {
+test('a job added in a transaction runs only if the transaction commits', async () => {
   await using it = await fixture()
   const producer = await it.kafka.producer({ transactionalId: 'shop' })
   const aborted = producer.transaction(async (transaction) => {
@@ -104,7 +104,7 @@ test('a job of a transaction runs only if it commits', async () => {
   assert.deepEqual(await it.take(1), ['committed'])
 })
 
-test('after its last attempt a job is a dead letter with its headers and the error', async () => {
+test('a job that fails its last attempt is dead-lettered with its headers and the error', async () => {
   await using it = await fixture()
   await it.queue.add('bad', { headers: [{ key: 'trace', value: '7' }] })
   const attempts: number[] = []
@@ -129,7 +129,7 @@ test('after its last attempt a job is a dead letter with its headers and the err
   assert.deepEqual(await it.queue.counts(), { waiting: 0, active: 0, delayed: null, dead: 1 })
 })
 
-test('an outage of the schema registry uses up no attempt', async () => {
+test('a schema registry outage does not consume a job’s attempts', async () => {
   await using it = await fixture()
   await it.queue.add('good')
   let failuresLeft = 12
@@ -144,7 +144,7 @@ test('an outage of the schema registry uses up no attempt', async () => {
   await Promise.all([working, it.kafka.close()])
 })
 
-test('a job whose schema id the registry does not know gets all its attempts', async () => {
+test('a job with an unknown schema id is retried until its attempts are exhausted', async () => {
   await using it = await fixture()
   await using server = createServer((_, response) => response.writeHead(404).end('{"error_code":40403}'))
   await once(server.listen(0, '127.0.0.1'), 'listening')
@@ -164,7 +164,7 @@ test('a job whose schema id the registry does not know gets all its attempts', a
   await Promise.all([working, kafka.close()])
 })
 
-test('a fatal error ends the worker, and its job keeps all attempts', async () => {
+test('a fatal error stops the worker without consuming an attempt of its job', async () => {
   await using it = await fixture()
   await it.queue.add('good')
   const error = new ProducerFencedError('Fenced')
@@ -175,7 +175,7 @@ test('a fatal error ends the worker, and its job keeps all attempts', async () =
   assert.deepEqual(attempts, [1])
 })
 
-test('an add that may not create the queue names the ACLs, and succeeds once it has them', async () => {
+test('add reports the missing ACLs if it may not create the queue, and succeeds once they are granted', async () => {
   await using it = await fixture({
     'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
     'allow.everyone.if.no.acl.found': 'true',
@@ -204,7 +204,7 @@ test('the broker writes the dead letter if the worker cannot', async () => {
   assert.deepEqual([value, message], ['"bad"', 'Offset rejected by client.'])
 })
 
-test('a job that hangs or cannot be decoded is dead, and the next one runs', async () => {
+test('a job that hangs or cannot be decoded is dead-lettered, and the next job runs', async () => {
   await using it = await fixture()
   await it.queue.add('hangs')
   await (await it.kafka.producer()).send('mails', { value: 'no JSON' })
@@ -222,7 +222,7 @@ test('a job that hangs or cannot be decoded is dead, and the next one runs', asy
   )
 })
 
-test('close waits for a running handler, and stores the jobs that were added before it', async () => {
+test('close waits for a running handler, and stores the jobs that were added before the call', async () => {
   await using it = await fixture()
   await it.queue.add('first')
   const kafka = it.connect()
@@ -238,7 +238,7 @@ test('close waits for a running handler, and stores the jobs that were added bef
   assert.deepEqual(await it.take(3), ['second', 'third', 'fourth'])
 })
 
-test('a handler that close waits for can add to another queue, and queues share one producer', async () => {
+test('a handler can add jobs to another queue while close waits for it, and queues share one producer', async () => {
   await using it = await fixture()
   await it.queue.add('first')
   const kafka = it.connect()
@@ -253,7 +253,7 @@ test('a handler that close waits for can add to another queue, and queues share 
   assert.deepEqual(await it.take(1), ['0 more parts'])
 })
 
-test('a retry deletes letters after each transaction, and never the offsets that a later call may need', async () => {
+test('retrying dead jobs deletes dead letters after each transaction, but keeps the offsets that a later call may need', async () => {
   await using it = await fixture()
   await it.queue.counts()
   const letterOf = (group: string) => {
@@ -269,7 +269,7 @@ test('a retry deletes letters after each transaction, and never the offsets that
   assert.equal(committed?.offset, 1_001)
 })
 
-test('the offsets of an earlier retry do not hide the letters of a recreated topic', async () => {
+test('offsets committed by an earlier retry do not skip the dead letters of a recreated topic', async () => {
   await using it = await fixture()
   for (const value of ['a', 'b']) await it.queue.add(value)
   await it.fail(2)
@@ -297,7 +297,7 @@ test('dead jobs are requeued once, even with two concurrent calls, and dead lett
   assert.equal((await it.queue.retryDead()).retried, 1)
 })
 
-test('a queue keeps the settings of an operator, and rejects what cannot work', async () => {
+test('a queue preserves settings made by an operator, and rejects invalid options', async () => {
   await using it = await fixture()
   const settings = ['--set', 'errors.deadletterqueue.topic.name=dlq.own', '--config', 'share.delivery.count.limit=3']
   assert.match(await it.ottla('group', 'alter', 'mails', ...settings), /^Altered group mails/)

@@ -25,7 +25,7 @@ test('a second broker on the same data directory fails with an error that names 
   const errors = await refusal({ dataDir }, CANNOT_START)
   assert.match(errors, new RegExp(dataDir))
   assert.match(errors, /another broker/)
-  assert.equal(errors.trim().split('\n').length, 1, 'The message is a sentence, no stack')
+  assert.equal(errors.trim().split('\n').length, 1, 'The error is one line, without a stack trace')
   await using client = await connect(first)
   await createTopic(client, { name: 'topic' })
 })
@@ -38,14 +38,14 @@ test('a killed broker leaves no stale lock', async () => {
   assert(second.isRunning)
 })
 
-test('a port in use fails startup with an error that names it', async () => {
+test('startup fails with an error that names the port if the port is in use', async () => {
   await using first = await BrokerProcess.start({ dataDir: directory.of('holder') })
   const errors = await refusal({ dataDir: directory.of('late'), listen: first.bootstrap }, CANNOT_START)
   assert.match(errors, new RegExp(`${first.host}:${first.port}`))
   assert.match(errors, /in use/)
 })
 
-test('advertising 0.0.0.0 is rejected with a remedy', async () => {
+test('rejects 0.0.0.0 as an advertised address, and suggests a fix', async () => {
   const errors = await refusal({ dataDir: directory.of('everywhere'), listen: '0.0.0.0:0' }, WRONG_ARGUMENTS)
   assert.match(errors, /Cannot advertise 0\.0\.0\.0/)
   assert.match(errors, /Set advertised\.listeners=PLAINTEXT:\/\/<.+>/)
@@ -59,14 +59,14 @@ test('a broker that listens on all interfaces advertises the configured address'
   await createTopic(client, { name: 'topic' })
 })
 
-test('an unknown key is rejected, and the closest one is suggested', async () => {
+test('rejects an unknown setting, and suggests the closest known name', async () => {
   const args = ['--set', 'log.retention.huors=1']
   const errors = await refusal({ dataDir: directory.of('unknown'), args }, WRONG_ARGUMENTS)
   assert.match(errors, /Unknown configuration key "log\.retention\.huors"/)
   assert.match(errors, /did you mean "log\.retention\.hours"/)
 })
 
-test('a malformed value is rejected with its key', async () => {
+test('rejects a malformed value with an error that names the setting', async () => {
   const args = ['--set', 'num.partitions=many']
   const errors = await refusal({ dataDir: directory.of('malformed'), args }, WRONG_ARGUMENTS)
   assert.match(errors, /num\.partitions=many/)
@@ -85,16 +85,16 @@ test("Kafka's own server.properties starts a broker, and each ignored key is log
   await using client = await connect({ host: '127.0.0.1', port: broker.port })
   const resources = [{ resourceType: BROKER_RESOURCE, resourceName: '1', configurationKeys: ['log.retention.hours'] }]
   const { results } = await client.request(DescribeConfigs, { resources })
-  assert.equal(results[0]!.configs[0]!.value, '168', 'Node 1 obeys the file')
+  assert.equal(results[0]!.configs[0]!.value, '168', 'Broker 1 applies the setting from the file')
   assert.deepEqual(await broker.stop(), { exitCode: 0, signal: null })
   for (const key of ['controller.quorum.bootstrap.servers', 'num.network.threads', 'num.io.threads']) {
     const lines = broker.logLines.filter((line) => line.includes(` ${key} `))
-    assert.equal(lines.length, 1, `${key} is told once`)
+    assert.equal(lines.length, 1, `${key} is logged once`)
   }
 })
 
 for (const signal of ['SIGTERM', 'SIGINT'] as const) {
-  test(`${signal} stops a broker with exit code 0 and keeps what was written, while clients wait`, async () => {
+  test(`${signal} stops a broker that has pending requests with exit code 0, and loses no records`, async () => {
     const dataDir = directory.of(signal)
     const broker = await BrokerProcess.start({ dataDir })
     const client = await connect(broker)
@@ -109,7 +109,7 @@ for (const signal of ['SIGTERM', 'SIGINT'] as const) {
     await using reader = await connect(next)
     const records = await recordsOf(reader, { topic: 'topic' })
     assert.deepEqual(records, [{ offset: 0, value: 'kept' }])
-    assert.deepEqual(next.logLines, [], 'Nothing needs to be recovered after a stop in good order')
+    assert.deepEqual(next.logLines, [], 'No recovery is needed after a clean shutdown')
   })
 }
 
@@ -139,7 +139,7 @@ async function refusal(options: BrokerProcessOptions, exitCode: number): Promise
     assert.equal(error.exitCode, exitCode)
     return error.errors
   }
-  return assert.fail('The broker has started')
+  return assert.fail('The broker started although startup should have failed')
 }
 
 /** A port that was free a moment ago. The test must choose the port of --http, because the broker does not print it. */

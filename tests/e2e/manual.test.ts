@@ -18,11 +18,11 @@ import { BUILT_OTTLA, REPOSITORY, succeed } from '../support/processes.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
 import { contextFor, HANDLED, MODULES } from './manual-context.ts'
 
-/** manual-languages.test.ts and tests/compat/gateway.test.ts run these. */
+/** The blocks in these languages are run by manual-languages.test.ts and tests/compat/gateway.test.ts. */
 const OTHER_PROGRAMS = ['html', 'python', 'java', 'go']
 /** Commands, settings and output. */
 const NO_PROGRAMS = ['', 'sh', 'properties', 'ini', 'yaml', 'json', 'text']
-/** Its block quotes the broker's source. */
+/** The code block on this page quotes the broker's source. */
 const FOR_CONTRIBUTORS = 'docs/internals/fault-testing.md'
 
 const RUN_MS_MAX = 60_000
@@ -88,7 +88,7 @@ async function runToItsEnd(block: CodeBlock): Promise<void> {
   assert.deepEqual(await closed, [0, null], `Exit code ${child.exitCode}, signal ${child.signalCode}:\n${output}`)
   const groupIds = (await admin.listGroups()).map(({ groupId }) => groupId)
   const members = (await admin.describeGroups(groupIds)).flatMap((group) => group.members)
-  assert.deepEqual(members, [], 'It has not left its group')
+  assert.deepEqual(members, [], 'The example did not leave its group')
 }
 
 const blocks = manualBlocks().filter(({ page }) => page !== FOR_CONTRIBUTORS)
@@ -103,6 +103,6 @@ test('each block of the manual is in a tested language, or is not code', () => {
 
 describe('the examples of the manual', { concurrency: 3 }, () => {
   for (const block of blocks.filter(({ language }) => language === 'ts')) {
-    test(`${block.place} runs to its end`, () => runToItsEnd(block))
+    test(`the example at ${block.place} runs to completion`, () => runToItsEnd(block))
   }
 })

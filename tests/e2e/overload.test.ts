@@ -66,13 +66,13 @@ test('slow readers and large producers stay within the memory budget and starve 
   }
   await servesBystander()
   const errors = await Promise.all(finishers.map(answerOfProducer))
-  assert.deepEqual(new Set(errors.flat()), new Set(['NONE']), 'Every whole request is carried out in the end')
+  assert.deepEqual(new Set(errors.flat()), new Set(['NONE']), 'Every complete request eventually succeeds')
   const peakBytes = peakResidentBytes(broker.pid)
   context.diagnostic(`the broker had at most ${Math.round(peakBytes / MEBIBYTE)} MB resident`)
-  assert(peakBytes < RESIDENT_BYTES_MAX, `${peakBytes} bytes are within ${RESIDENT_BYTES_MAX}`)
+  assert(peakBytes < RESIDENT_BYTES_MAX, `The peak of ${peakBytes} bytes must be below ${RESIDENT_BYTES_MAX}`)
 })
 
-test('a broker that was overloaded serves large reads again', async () => {
+test('a broker serves large fetches again after an overload', async () => {
   await using client = await connect(broker)
   const { error, batches } = await fetchOnce(client, { topic: 'history', offset: 0 })
   assert.equal(error, 'NONE')
@@ -124,6 +124,6 @@ async function servesBystander(): Promise<void> {
     const { error, baseOffset } = await produce(client, { topic: 'steady' }, batchOf([`round ${round}`]))
     assert.equal(error, 'NONE')
     const { batches } = await fetchOnce(client, { topic: 'steady', offset: baseOffset })
-    assert(batches.length > 0, 'What was written is read at once')
+    assert(batches.length > 0, 'A produced record can be fetched immediately')
   }
 }

@@ -100,7 +100,7 @@ async function serve(command: string, ...args: string[]) {
   return { url: /^ready (\S+)/.exec(String(output))![1]!, [Symbol.asyncDispose]: stop }
 }
 
-test('a new service runs in ottla start with the identity of each caller, its settings, log and metrics', async () => {
+test('a new service runs in ottla start with each caller’s identity, and has settings, logging and metrics', async () => {
   const metrics = async () => (await get(`${broker.httpUrl}/metrics`)).text
   assert.doesNotMatch(await metrics(), /ottla_inventory/)
   await checkIdentities(`http://${broker.bootstrap}/inventory/topics`, 'Hosted')
@@ -110,13 +110,13 @@ test('a new service runs in ottla start with the identity of each caller, its se
   assert.match((await get(`http://${broker.bootstrap}/inventory-list`, ALICE)).text, /^<!doctype html>/)
 })
 
-test("it runs alone too, and callers do not get the identity of the command's own credentials", async () => {
+test("a new service also runs standalone, and its callers do not inherit the command's own credentials", async () => {
   await using alone = await serve(ottla, 'inventory', '--set', 'inventory.title=Alone')
   await checkIdentities(`${alone.url}/topics`, 'Alone')
   assert.match((await get(`${alone.url}/metrics`)).text, /^ottla_inventory_listings_total 2$/m)
 })
 
-test('the console runs alone', async () => {
+test('the console runs as a standalone process', async () => {
   writeFileSync(directory.of('console.properties'), 'console.read.only=true\n')
   await using alone = await serve(OTTLA, 'console', '--config-file', directory.of('console.properties'))
   const { user, topics, readOnly } = JSON.parse((await get(`${alone.url}/api/v1/cluster`, ALICE)).text)
@@ -124,14 +124,14 @@ test('the console runs alone', async () => {
   assert.match((await get(alone.url, ALICE)).text, /^<!doctype html>/)
 })
 
-test('a service that cannot load, exits or throws fails only its own requests', async () => {
+test('a service that fails to load, exits or throws affects only its own requests', async () => {
   const statusOf = async (path: string) => (await get(`http://${broker.bootstrap}${path}`, ALICE)).status
   const paths = ['/missing', '/faulty/exit', '/faulty', '/faulty/throw', '/faulty', '/api/v1/topics', '/ready']
   assert.deepEqual(await Array.fromAsync(paths, statusOf), [500, 500, 200, 500, 200, 200, 200])
   assert.match((await get(`${broker.httpUrl}/metrics`)).text, /^ottla_faulty_thread_failures_total 2$/m)
 })
 
-test('a wrong name or setting of a service fails the start', async () => {
+test('startup fails if a service name or a service setting is invalid', async () => {
   const start = ['start', '--data', directory.of('unused'), '--listen', '127.0.0.1:0']
   for (const [command, args, message] of [
     [ottla, [...start, '--set', 'inventory.titel=x'], /did you mean "inventory\.title"/],

@@ -36,7 +36,7 @@ test('a killed broker is restarted, no acknowledged record is lost, and SIGTERM 
   assert.deepEqual(await cluster.stop(), { exitCode: 0, signal: null })
 })
 
-test('all brokers exit with the supervisor, and their data opens in both single-process and multi-process mode', async () => {
+test('all brokers exit with the supervisor, and their data can be reopened in single-process and multi-process mode', async () => {
   const dataDir = directory.of('first')
   const sent = await whileRunning({ dataDir, args: BROKERS }, async (client) => {
     await createTopic(client)

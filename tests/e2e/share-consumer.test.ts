@@ -77,7 +77,7 @@ test('an application acknowledges each record, and unacknowledged records go to 
   }
 })
 
-test('a handler keeps its record beyond the lock duration', async () => {
+test('a handler keeps its record when it runs for longer than the lock duration', async () => {
   const short = { 'group.share.min.record.lock.duration.ms': '3000', 'group.share.record.lock.duration.ms': '3000' }
   await using queue = await fixture(['slow'], short)
   const stop = new AbortController()
@@ -110,7 +110,7 @@ test('consume calls fail if the group cannot be joined', async () => {
   )
 })
 
-test('a failed job is redelivered after its backoff, and its handler is free meanwhile', async () => {
+test('a failed job is redelivered after its backoff, and does not occupy a handler meanwhile', async () => {
   await using queue = await fixture(['a', 'b'])
   await using worker = await queue.kafka.shareConsumer({ group: 'workers', topics: ['jobs'] })
   const [counts, stop]: [number[], AbortController] = [[], new AbortController()]
@@ -122,7 +122,7 @@ test('a failed job is redelivered after its backoff, and its handler is free mea
   assert.deepEqual(counts, [1, 1, 2])
 })
 
-test('an error of the backoff function ends forEach, and its job is released', async () => {
+test('forEach fails and releases the job if the backoff function throws', async () => {
   await using queue = await fixture(['a'])
   await using worker = await queue.kafka.shareConsumer({ group: 'workers', topics: ['jobs'] })
   const [handler, backoffMs] = [() => assert.fail('not now'), () => assert.fail('no such entry')]
@@ -131,7 +131,7 @@ test('an error of the backoff function ends forEach, and its job is released', a
   assert.equal((await next.records().next()).value?.deliveryCount, 2)
 })
 
-test('the lag of a share group omits the finished jobs after a delayed one', async () => {
+test('the lag of a share group excludes finished jobs that follow a delayed job', async () => {
   await using queue = await fixture([])
   const [producer, admin] = [await queue.kafka.producer(), await queue.kafka.admin()]
   // The group has a share setting and no member yet.

@@ -12,7 +12,7 @@ import { waitUntil } from '../support/wait-until.ts'
 const EXAMPLE = `${REPOSITORY}examples/streams/word-count.ts`
 const APPLICATION = 'word-count-lines-counts'
 
-test('the word count continues after a kill, stops cleanly, and can be reset', async (context) => {
+test('the word count example resumes after a kill, shuts down cleanly, and can be reset', async (context) => {
   await using cluster = await TestCluster.start({ topics: [{ name: 'lines', partitions: 2 }, { name: 'counts' }] })
   await using kafka = new Kafka({ brokers: cluster.bootstrap })
   using state = new TempDirectory('word-count')

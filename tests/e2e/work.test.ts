@@ -56,7 +56,7 @@ async function limit(client: Client, first: number, count: number, rate = 1e9): 
 
 const PROMISES: readonly Promised[] = [
   {
-    name: 'a topic is created and deleted among others',
+    name: 'creating and deleting a topic',
     fill: makeTopics,
     change: async (client) => {
       await createTopics(client, [topicOf('of.a_moment')])
@@ -64,7 +64,7 @@ const PROMISES: readonly Promised[] = [
     },
   },
   {
-    name: 'a group gets a setting beside many topics',
+    name: 'changing a group setting',
     fill: makeTopics,
     change: async (client, turn) => {
       const change = { name: 'consumer.session.timeout.ms', operation: 'set', value: `${45_000 + turn}` } as const
@@ -72,19 +72,19 @@ const PROMISES: readonly Promised[] = [
     },
   },
   {
-    name: 'an access control list is added to others',
+    name: 'adding an ACL',
     fill: allow,
     change: async (client, turn) => await allow(client, 1_000_000 + turn, 1),
   },
   {
-    name: 'a quota changes among others',
+    name: 'changing a quota',
     fill: limit,
     change: async (client, turn) => await limit(client, 0, 1, 1e9 + turn),
   },
 ]
 
 for (const { name, fill, change } of PROMISES) {
-  test(`${name} with the same work, whether there are ${FEW} or ${MANY}`, { timeout: 60_000 }, async () => {
+  test(`${name} takes the same work with ${FEW} or ${MANY} unrelated entities`, { timeout: 60_000 }, async () => {
     using counter = await WorkCounter.start()
     await using broker = await Broker.start({ storage: 'memory', port: 0, settings: SETTINGS })
     await using client = await openClient({ bootstrap: broker.bootstrap })
@@ -100,7 +100,7 @@ for (const { name, fill, change } of PROMISES) {
     const few = await measure()
     await fill(client, FEW, MANY - FEW)
     const many = await measure()
-    assert(many < 2 * few, `${many} statements instead of ${few}`)
+    assert(many < 2 * few, `${many} statements ran with many entities, but ${few} with few`)
   })
 }
 

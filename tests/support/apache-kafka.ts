@@ -25,7 +25,7 @@ export const SERVER_JVM: readonly string[] = [
 ]
 
 export interface ApacheKafkaOptions {
-  /** Must exist. The broker keeps its settings and data there. The caller removes it. */
+  /** An existing directory in which the broker stores its settings and data. The caller removes it. */
   readonly directory: string
   /** These override the settings of a single node. Default of `node.id`: 1. */
   readonly settings?: Readonly<Record<string, string>>
@@ -74,7 +74,7 @@ export async function kafkaJars(): Promise<string> {
   const given = process.env['OTTLA_KAFKA_JARS']
   const jars = given ?? (await cachedJars())
   const isThisKafka = readdirSync(jars).includes(`kafka_2.13-${KAFKA_VERSION}.jar`)
-  if (!isThisKafka) throw new Error(`Cannot run: "${jars}" does not hold Apache Kafka ${KAFKA_VERSION}`)
+  if (!isThisKafka) throw new Error(`"${jars}" does not contain the jars of Apache Kafka ${KAFKA_VERSION}`)
   return jars
 }
 
@@ -309,7 +309,7 @@ async function cachedJars(): Promise<string> {
   const partial = join(cache, 'lib-partial')
   const args = ['-q', '-B', '-f', pom, 'dependency:copy-dependencies', `-DoutputDirectory=${partial}`]
   await succeed('mvn', args, { timeoutMs: FETCH_MS_MAX })
-  // The directory gets its final name when all files are in it.
+  // The directory is renamed to its final name only after it contains all files.
   renameSync(partial, jars)
   return jars
 }
@@ -348,7 +348,7 @@ async function sleep(ms: number): Promise<void> {
   await promise
 }
 
-/** Kafka must know its ports before it starts. Both stay in use until both are known, so that they differ. */
+/** Kafka must know its ports before it starts. The first port stays bound until the second is chosen, so that they differ. */
 export async function freePorts(): Promise<Ports> {
   const servers = [createServer(), createServer(), createServer()]
   const [port, controllerPort, morePort] = await Promise.all(

@@ -69,13 +69,13 @@ export class BrokerCluster implements AsyncDisposable {
 
   broker(id: number): BrokerProcess {
     const member = this.#members.get(id)
-    assert(member !== undefined, `There is a broker ${id}`)
+    assert(member !== undefined, `Broker ${id} must exist`)
     return member.process
   }
 
   /**
-   * Restarts a broker with its data, if wanted as another version. Resolves when it serves. Without `listen` it gets
-   * another port, which idle clients do not learn.
+   * Restarts a broker on its data, optionally as another version. Resolves when the broker is ready. Without `listen` it gets a new port,
+   * which idle clients do not discover.
    */
   async restart(id: number, { ottla = OTTLA }: { ottla?: string } = {}): Promise<void> {
     await this.#launch(id, ottla).ready()
@@ -91,7 +91,7 @@ export class BrokerCluster implements AsyncDisposable {
 
   /** Starts another broker. Resolves when it serves. */
   async add(id: number): Promise<void> {
-    assert(!this.#members.has(id), `There is no broker ${id} yet`)
+    assert(!this.#members.has(id), `Broker ${id} must not exist yet`)
     await this.#launch(id, OTTLA).ready()
   }
 
@@ -161,7 +161,7 @@ export async function untilIsr(
       ? { found: states[0]! }
       : { missing: JSON.stringify(states) }
   }
-  return await waitUntil(`the in-sync set ${wanted} of ${topic}`, look, { timeoutMs: waitMs })
+  return await waitUntil(`the ISR of ${topic} to be ${wanted}`, look, { timeoutMs: waitMs })
 }
 
 async function statesOf(client: Client, topic: string): Promise<PartitionState[]> {

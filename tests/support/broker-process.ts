@@ -36,7 +36,7 @@ export class NotReadyError extends Error {
   readonly errors: string
 
   constructor(exitCode: number | null, errors: string) {
-    super(`Cannot use the broker: it ended with exit code ${exitCode} before it was ready\n${errors}`)
+    super(`The broker exited with code ${exitCode} before it was ready\n${errors}`)
     this.exitCode = exitCode
     this.errors = errors
   }
@@ -98,7 +98,7 @@ export class BrokerProcess implements AsyncDisposable {
 
   async ready(): Promise<void> {
     const guard = setTimeout(() => {
-      this.#ready.reject(new Error(`Cannot use the broker: not ready in ${READY_MS_MAX} ms\n${this.#log}`))
+      this.#ready.reject(new Error(`The broker was not ready within ${READY_MS_MAX} ms\n${this.#log}`))
       this.#child.kill('SIGKILL')
     }, READY_MS_MAX)
     try {
@@ -151,7 +151,7 @@ export class BrokerProcess implements AsyncDisposable {
   /** Resolves with the log lines after the first `from` lines, when there are at least `count` of them. */
   async logLinesFrom(from: number, count: number): Promise<string[]> {
     while (this.logLines.length < from + count) {
-      if (!this.isRunning) throw new Error(`The broker ended, its log was:\n${this.#log}`)
+      if (!this.isRunning) throw new Error(`The broker exited. Its log was:\n${this.#log}`)
       const more = deferred<void>()
       this.#logWaiters.add(more.resolve)
       await more.promise
@@ -164,7 +164,7 @@ export class BrokerProcess implements AsyncDisposable {
     this.#child.kill(name)
   }
 
-  /** Asks the broker to stop and waits for its end. */
+  /** Shuts the broker down gracefully, and waits for it to exit. */
   async stop(): Promise<Exit> {
     this.#child.kill('SIGTERM')
     return await this.#exited

@@ -101,8 +101,8 @@ function canInstall(): boolean {
 }
 
 /**
- * The lists of packages are updated only if they do not have the packages: a new container has no lists. A failure is
- * only printed, because the caller checks the tools again.
+ * The package lists are updated only if they lack the packages, as in a new container. A failure is only printed, because the caller checks
+ * the tools again.
  */
 async function install(names: readonly ToolName[]): Promise<void> {
   const packages = packagesOf(names).join(' ')

@@ -15,7 +15,7 @@ const HEARTBEAT_MS = 20
 const ELECTION_MS = 200
 const ERRORS_CHARS_MAX = 100_000
 const PORT_MIN = 10_000
-/** On Linux. Other systems begin higher. */
+/** The start of the ephemeral port range on Linux. On other systems the range starts higher. */
 const EPHEMERAL_PORT_MIN = 32_768
 /** etcd's default ports, for a member that has its own host. */
 const ETCD_PORTS = { clientPort: 2379, peerPort: 2380, securePort: 2381 }
@@ -109,7 +109,7 @@ export class EtcdMember implements AsyncDisposable {
   async serves(): Promise<void> {
     await waitUntil(`etcd at ${this.address} to serve`, async () => {
       if (this.#child?.exitCode !== null) throw new Error(`etcd exited: ${this.#errors}`)
-      return (await isHealthy(this.address)) ? { found: true } : { missing: 'it does not' }
+      return (await isHealthy(this.address)) ? { found: true } : { missing: 'the health check fails' }
     })
   }
 

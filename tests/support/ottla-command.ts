@@ -14,7 +14,7 @@ export interface Expected {
   readonly code?: number
   /** The content of every file that the command reads, and of standard input. */
   readonly file?: string
-  /** Sleeps of the client end at once, so that a long wait is a short test. */
+  /** Whether the client's sleeps return immediately, so that a long wait takes little test time. */
   readonly isHasty?: boolean
   /** The brokers apply the first change, but the response is lost. */
   readonly losesAnswer?: boolean
@@ -77,7 +77,7 @@ function loseFirstChange({ connections }: Client): void {
       const answer = await connection.request(...values)
       if (isLost) return answer
       isLost = true
-      throw new ConnectionClosedError('The answer is lost')
+      throw new ConnectionClosedError('The response was lost')
     }
     return new Proxy(connection, { get: (target, name) => (name === 'request' ? request : Reflect.get(target, name)) })
   }

@@ -33,11 +33,11 @@ export async function recordsOf(
 /** Adds the records of a batch from `offset` on. Returns the offset after them. */
 function take(batch: Buffer, offset: number, records: StoredRecord[]): number {
   const next = batchLastOffset(batch, 0) + 1
-  assert(checkCrc(batch, 0), `The checksum of the batch at ${offset} is right`)
+  assert(checkCrc(batch, 0), `The batch at offset ${offset} has a valid checksum`)
   assert(batchBaseOffset(batch, 0) <= offset && next > offset, `No offset is missing at ${offset}`)
   let expected = batchBaseOffset(batch, 0)
   for (const record of readRecords(batch)) {
-    assert.equal(record.offset, expected++, 'Offsets are dense within a batch')
+    assert.equal(record.offset, expected++, 'Offsets are consecutive within a batch')
     if (record.offset >= offset) records.push({ offset: record.offset, value: String(record.value) })
   }
   assert.equal(expected, next, 'A batch has a record for each of its offsets')

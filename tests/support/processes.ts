@@ -9,7 +9,7 @@ export const REPOSITORY = new URL('../../', import.meta.url).pathname
 export const OTTLA_OF_SOURCES = `${REPOSITORY}packages/cli/bin/ottla`
 /** The command that `npm run build` makes. */
 export const BUILT_OTTLA = `${REPOSITORY}dist/ottla.cjs`
-/** The command under test. `npm test` chooses the one that it has built: it starts a broker with a third of the CPU time. */
+/** The command under test. `npm test` selects the built command, which starts a broker in a third of the CPU time. */
 export const OTTLA = process.env['OTTLA'] ?? OTTLA_OF_SOURCES
 /** Runs a TypeScript file on the Node of this repository. */
 export const NODE26 = `${REPOSITORY}scripts/node26`

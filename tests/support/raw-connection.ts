@@ -53,7 +53,7 @@ export class RawConnection implements Disposable {
     return this.#socket.writableLength
   }
 
-  /** From now on, what the broker sends stays in the kernel. */
+  /** Stops reading, so that the broker's responses stay in the kernel's socket buffers. */
   stopReading(): void {
     this.#socket.pause()
   }

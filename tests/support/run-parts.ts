@@ -14,8 +14,8 @@ export type Named =
   | {
       readonly name: string
       /**
-       * Adds what it does to the steps. Returns what it found, or an empty text if there is nothing to say. Throws
-       * SkipError.
+       * Runs the part, and appends its commands to the steps. Returns its findings, or an empty string if there are none. Throws SkipError
+       * if the part cannot run.
        */
       readonly run: (steps: Step[]) => Promise<string>
     }
@@ -48,11 +48,11 @@ export async function runParts(all: readonly Named[], options: RunPartsOptions):
   return failed === 0 ? 0 : 1
 }
 
-/** Throws if a word chooses no part, because the run would look like a success. */
+/** Throws if a word matches no part, because the run would otherwise look like a success. */
 export function chosenParts<T extends { readonly name: string }>(all: readonly T[], wanted: readonly string[]): T[] {
   for (const word of wanted) {
     if (!all.some(({ name }) => name.includes(word)))
-      throw new Error(`Cannot run "${word}": nothing has it in its name`)
+      throw new Error(`Cannot run "${word}": no part has a name that contains it`)
   }
   return all.filter(({ name }) => wanted.length === 0 || wanted.some((word) => name.includes(word)))
 }

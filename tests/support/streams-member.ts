@@ -47,7 +47,8 @@ export class StreamsMember implements AsyncDisposable {
       codes: ({ errorCode }) => [errorCode],
       retryForMs: ANSWER_MS_MAX,
     })
-    if (reply.errorCode !== 0) throw new Error(`Cannot be a member: ${reply.errorCode} ${reply.errorMessage}`)
+    if (reply.errorCode !== 0)
+      throw new Error(`Cannot join the streams group: ${reply.errorCode} ${reply.errorMessage}`)
     this.#epoch = reply.memberEpoch
     return reply
   }

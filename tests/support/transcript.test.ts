@@ -5,7 +5,7 @@ import { tableText, transcriptText } from './transcript.ts'
 const title = 'Runs'
 const facts = ['Kafka 4.2.1']
 
-test('a transcript has an overview, and each command with its output and exit code', () => {
+test('a transcript contains an overview, and each command with its output and exit code', () => {
   const steps = [
     { command: 'kafka-topics --list', code: 0, output: 'a\nb\n' },
     { command: 'kafka-topics --describe', code: 1, output: '' },
@@ -17,7 +17,7 @@ test('a transcript has an overview, and each command with its output and exit co
   assert.match(text, /```\n\$ kafka-topics --describe\n\(exit code 1\)\n```/)
 })
 
-test('a part without commands is only in the overview, unless it failed', () => {
+test('a part without commands appears only in the overview, unless it failed', () => {
   const waiting = { name: 'groups', outcome: 'waiting', note: 'for groups' } as const
   assert.doesNotMatch(transcriptText({ title, facts, parts: [waiting] }), /##/)
   const failed = { name: 'topics', outcome: 'failed', note: 'two\nlines' } as const
@@ -27,7 +27,7 @@ test('a part without commands is only in the overview, unless it failed', () => 
   )
 })
 
-test('a long output keeps its beginning and its end', () => {
+test('long output is shortened to its beginning and its end', () => {
   const output = Array.from({ length: 100 }, (_, index) => `line ${index}`).join('\n')
   const parts = [{ name: 'long', outcome: 'passed', steps: [{ command: 'x', code: 0, output }] }] as const
   const text = transcriptText({ title, facts, parts })

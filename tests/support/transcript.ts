@@ -12,7 +12,7 @@ export type Outcome = 'passed' | 'failed' | 'skipped' | 'waiting'
 export interface Part {
   readonly name: string
   readonly outcome: Outcome
-  /** The reason if the part failed, was skipped or waits. What it found if it passed. */
+  /** The reason why the part failed, was skipped or is waiting, or its findings if it passed. */
   readonly note?: string
   readonly steps?: readonly Step[]
 }

@@ -1,7 +1,7 @@
 /** Lets a real-time test wait for a condition by polling until a timeout. */
 import { systemClock, systemTimers } from '@ottla/base/time'
 
-/** A guard against a hang, not a measurement. */
+/** The default timeout. It only guards against hangs, and is not a performance bound. */
 const TIMEOUT_MS = 60_000
 const INTERVAL_MS = 50
 
@@ -10,7 +10,7 @@ export type Looked<T> = { readonly found: T } | { readonly missing: string }
 
 export interface WaitOptions {
   readonly timeoutMs?: number | undefined
-  /** Between two checks. */
+  /** The interval between two checks. */
   readonly intervalMs?: number
 }
 

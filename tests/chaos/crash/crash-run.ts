@@ -20,7 +20,7 @@ export const PARTITIONS_DEFAULT = 2
 /** Small segments, so that some kills happen while a new segment is created. */
 const TOPIC_CONFIGS = { 'segment.bytes': '1048576', 'index.interval.bytes': '512' }
 export const UP_MS_MAX_DEFAULT = 150
-/** One of this many starts is killed at a random moment. */
+/** On average, one in this many startups is interrupted by a kill at a random time. */
 const STARTS_PER_CUT = 4
 const START_MS_MAX = 200
 const JOURNAL_PREFIX = '.ottla_journal_'
@@ -36,7 +36,7 @@ export interface CrashRunOptions {
   readonly upMsMax?: number
   /** Settings of the broker: `name=value`. */
   readonly settings?: readonly string[]
-  /** Each kill also loses what was not synced. */
+  /** Whether each kill also discards unsynced data, as a power failure would. */
   readonly losesPower?: boolean
   /** Called after the check that follows each kill. */
   readonly report?: (state: CrashSummary) => void
@@ -46,7 +46,7 @@ export interface CrashSummary {
   readonly kills: number
   /** The number of kills before the broker was ready. */
   readonly killsWhileStarting: number
-  /** The number of kills that left a journal, and of those that left a journal file other than the first. */
+  /** The number of kills that left a journal on disk, and the number that left a journal file other than the first. */
   readonly killsWithJournal: number
   readonly killsAfterTurn: number
   /** The bytes that the kills removed from the segments and the journal. */

@@ -4,7 +4,7 @@ import type { Lane } from './lanes.ts'
 export interface CrashProducer {
   readonly name: string
   readonly lanes: readonly Lane[]
-  /** Called when a broker serves again at the same address. */
+  /** Called when the broker has restarted and accepts requests at the same address. */
   brokerIsBack(): void
   /** Creates no more records. Resolves when all records are acknowledged. Rejects if the producer failed. */
   finish(): Promise<void>

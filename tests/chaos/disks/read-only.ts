@@ -71,11 +71,11 @@ async function coverReadOnly(path: string): Promise<void> {
 
 function partitionIn(path: string): number {
   const name = readdirSync(path).find((one) => one.startsWith(`${TOPIC}-`))
-  assert(name !== undefined, `Partitions go to all log directories, ${path} too`)
+  assert(name !== undefined, `Every log directory, including ${path}, is assigned a partition`)
   return Number(name.slice(TOPIC.length + 1))
 }
 
 /** Ensures that no mount is left on the machine, even after a failure. */
 function refuseSharedMounts(): void {
-  if (process.env[OWN_MOUNTS] === undefined) throw new SkipError('needs unshare, and root, for mounts of its own')
+  if (process.env[OWN_MOUNTS] === undefined) throw new SkipError('needs unshare and root to create a mount namespace')
 }

@@ -81,7 +81,7 @@ async function tooManyOpenFiles(steps: Step[]): Promise<string> {
       begin: () => limit(broker.pid, String(FILES_WHILE_SHORT)),
       meanwhile: async () => {
         const { error } = await fetchOnce(connection, { topic: SPARED, offset: 0 })
-        assert.equal(error, 'NONE', 'What is open can be read')
+        assert.equal(error, 'NONE', 'A segment that is already open can still be read')
       },
       end: () => limit(broker.pid, limitBefore),
     },

@@ -20,7 +20,7 @@ const SLOW_MS = 10_000
 const TOPIC = 'slow'
 /** More than the number of syncs that the broker runs at the same time. */
 const PARTITIONS = 32
-/** The limit for requests that do not wait for the slow disk, on a busy machine. */
+/** The maximum latency of requests that do not wait for the slow disk. It allows for a busy machine. */
 const PROMPT_MS_MAX = 1_000
 
 class SlowDisk extends NodeDisk {
@@ -75,15 +75,22 @@ export async function slowDisk(_steps: Step[]): Promise<string> {
     const backMs = await load.untilAcknowledged(2 * SYNC_MS + PROMPT_MS_MAX)
     await load.stop()
     assert(during.slowestMs >= SYNC_MS, 'No producer is acknowledged before the fsync')
-    assert.deepEqual([during.refused.size, during.acknowledged > 0], [0, true], 'It is late, and no error')
-    assert(askedMs < PROMPT_MS_MAX, `Metadata and reads are prompt, not ${askedMs} ms`)
+    assert.deepEqual(
+      [during.refused.size, during.acknowledged > 0],
+      [0, true],
+      'Produce requests are delayed but do not fail',
+    )
+    assert(
+      askedMs < PROMPT_MS_MAX,
+      `Metadata requests and fetches must not wait for the slow disk, but took ${askedMs} ms`,
+    )
     const kept = await load.checkStored(connection)
     const told = `before: ${before.text}; syncs of ${SYNC_MS} ms for ${SLOW_MS / 1000} s: ${during.text}`
     return `${told}; metadata and reads meanwhile within ${askedMs.toFixed(0)} ms; back after ${(backMs / 1000).toFixed(1)} s; all ${kept} there`
   })
 }
 
-/** Producers to the fast directory get their responses as soon as without a slow one. */
+/** Checks that a slow directory does not delay produce requests for partitions in the fast directory. */
 export async function slowDirectory(_steps: Step[]): Promise<string> {
   using quick = new TempDirectory('quick')
   using slow = new TempDirectory('slow')
@@ -98,7 +105,7 @@ export async function slowDirectory(_steps: Step[]): Promise<string> {
       else await load.stop()
     }
     const [quickLoad] = quickLoads
-    assert(quickLoad !== undefined && slowLoads.length > 0, 'Partitions go to all log directories')
+    assert(quickLoad !== undefined && slowLoads.length > 0, 'Every log directory is assigned a partition')
     await delay(HEALTHY_MS)
     for (const load of [quickLoad, slowLoads[0]!]) load.endPhase()
     disk.slowPath = slow.path

@@ -40,12 +40,12 @@ export async function goThrough(trouble: Trouble, steps: Step[]): Promise<string
   await Promise.all([hit.stop(), spared.stop()])
   assert(broker.isRunning, 'The broker keeps running')
   assert((during.hit.refused.get('KAFKA_STORAGE_ERROR') ?? 0) > 0, 'Clients receive an error')
-  assert.equal(during.spared.refused.size + after.spared.refused.size, 0, 'The other partition is served')
-  assert(during.spared.acknowledged > 0, 'The other partition is served')
+  assert.equal(during.spared.refused.size + after.spared.refused.size, 0, 'The unaffected partition stays available')
+  assert(during.spared.acknowledged > 0, 'The unaffected partition stays available')
   const lines = broker.logLines.slice(linesBefore).filter((line) => LOUD.test(line))
   assert(lines.length > 0, 'The broker logs the fault')
   steps.push({ command: 'warnings and errors of the broker', code: 0, output: lines.join('\n') })
-  const told = `${TROUBLE_MS / 1000} s of it: ${during.hit.text}; beside it ${during.spared.text}`
+  const told = `affected partition during the ${TROUBLE_MS / 1000} s fault: ${during.hit.text}; unaffected partition: ${during.spared.text}`
   return `${told}; back after ${(backMs / 1000).toFixed(1)} s; ${lines.length} warnings and errors logged`
 }
 
@@ -60,7 +60,7 @@ export async function checkKept(broker: BrokerProcess, dataDir: string, loads: r
   await using again = await BrokerProcess.start({ dataDir })
   await using connection = await connect(again)
   for (const load of loads) await load.checkStored(connection)
-  return `${records} acknowledged, all there, also after a restart`
+  return `all ${records} acknowledged records are present, before and after a restart`
 }
 
 function endPhases(hit: SteadyLoad, spared: SteadyLoad) {

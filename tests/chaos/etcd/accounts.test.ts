@@ -34,7 +34,7 @@ const options = { ...(await needs('etcd-server')), timeout: 60_000 }
 const TIMEOUT = { timeoutMs: 5_000 }
 const PREFIX = '/test'
 
-test('a user with read and write access to the prefix alone is sufficient', options, async () => {
+test('the store works with a user that has read and write permission only on its prefix', options, async () => {
   await using etcd = await EtcdMember.start()
   using operator = await Operator.of(etcd)
   const account = await operator.addUserOf(PREFIX)
@@ -62,7 +62,7 @@ test(
     const revision = await committed(store, 'a', '1')
     await store.compact(revision)
     const told = logger.lines.filter(({ level }) => level === 'error')
-    assert.equal(told.length, 2, 'at the start, and when the history is due')
+    assert.equal(told.length, 2, 'The store warns at startup, and again when compaction is due')
     for (const { message } of told) assert.match(message, /compact .* requires the root role/)
   },
 )
@@ -109,7 +109,7 @@ test(
   },
 )
 
-test('a watch that starts after authentication was enabled authenticates', options, async () => {
+test('a watch authenticates if it starts after authentication was enabled', options, async () => {
   await using etcd = await EtcdMember.start()
   using operator = await Operator.of(etcd)
   const account = await operator.addUserOf(PREFIX)
@@ -240,7 +240,7 @@ test('a request that is rejected after a watch discarded the token is retried wi
   const before = proxy.requestBytes
   const asking = channel.ask(RANGE, { key }, TIMEOUT)
   await waitUntil('the request to be sent', async () =>
-    proxy.requestBytes > before ? { found: true } : { missing: 'nothing has passed' },
+    proxy.requestBytes > before ? { found: true } : { missing: 'the proxy has forwarded no request' },
   )
   watch.signOut()
   etcd.resume()

@@ -139,7 +139,7 @@ function ended(told: RegExp): (error: Error) => boolean {
     assert.ok(error instanceof NotReadyError)
     assert.equal(error.exitCode, 1)
     assert.match(error.errors, told)
-    assert.doesNotMatch(error.errors, /\n\s+at /, 'no stack where the message says it all')
+    assert.doesNotMatch(error.errors, /\n\s+at /, 'A self-explanatory error is printed without a stack trace')
     return true
   }
 }

@@ -24,7 +24,7 @@ const DEFRAGMENT = new GrpcSchema(
 const TOPIC = 'kept'
 const ALL = [1, 2, 3]
 const SESSION_MS = 2_000
-/** Longer than a session and the time that brokers need to notice its end. */
+/** Longer than the session timeout plus the time that brokers need to detect the expiry. */
 const SILENCE_MS = 3 * SESSION_MS
 /** Outlasts a restart of etcd, which takes seconds on a busy machine. */
 const LONG_SESSION_MS = 15_000
@@ -102,17 +102,21 @@ test(
   },
 )
 
-test('each of three etcd members may be killed: leaders stay and acknowledge records', options, async (t) => {
-  await using etcd = await startEtcd(3)
-  await underLoad(t, { store: () => place(...etcd.members) }, async ({ client, load }) => {
-    const before = await stateOf(client, TOPIC)
-    for (const member of etcd.members) {
-      await member.restart()
-      await load.more(20)
-    }
-    assert.deepEqual(await stateOf(client, TOPIC), before)
-  })
-})
+test(
+  'leaders keep their partitions and acknowledge records when any one of three etcd members is killed',
+  options,
+  async (t) => {
+    await using etcd = await startEtcd(3)
+    await underLoad(t, { store: () => place(...etcd.members) }, async ({ client, load }) => {
+      const before = await stateOf(client, TOPIC)
+      for (const member of etcd.members) {
+        await member.restart()
+        await load.more(20)
+      }
+      assert.deepEqual(await stateOf(client, TOPIC), before)
+    })
+  },
+)
 
 test(
   'a leader partitioned only from etcd acknowledges nothing on its own, and becomes a follower when it reconnects',
@@ -212,7 +216,7 @@ async function usedByOthers(t: TestContext, cluster: BrokerCluster, silent: numb
   const startMs = systemClock.monotonicMs()
   const others = ALL.filter((id) => id !== silent)
   await using client = await openClient({ bootstrap: others.map((id) => cluster.broker(id).bootstrap).join(',') })
-  await waitUntil(`another leader than ${silent}`, async () => {
+  await waitUntil(`a leader other than ${silent}`, async () => {
     const { leader } = await stateOf(client, TOPIC)
     return others.includes(leader) ? { found: leader } : { missing: `${leader} leads` }
   })
@@ -222,6 +226,6 @@ async function usedByOthers(t: TestContext, cluster: BrokerCluster, silent: numb
   await using load = new Load(client, topic)
   await load.more(20)
   await load.stop()
-  t.diagnostic(`others went on after ${Math.round(systemClock.monotonicMs() - startMs)} ms`)
+  t.diagnostic(`the other clients resumed after ${Math.round(systemClock.monotonicMs() - startMs)} ms`)
   assert.deepEqual(await readValues(client, topic), load.acknowledged)
 }

@@ -32,7 +32,7 @@ async function replaceLeader({ t, cluster, client, load }: Fixture, how: 'kill' 
   assert.ok(after.leaderEpoch > leaderEpoch)
   await cluster.restart(leader)
   const whole = await untilIsr(client, TOPIC, ALL)
-  assert.equal(whole.leader, after.leader, 'who comes back does not lead at once')
+  assert.equal(whole.leader, after.leader, 'A restarted broker does not immediately regain leadership')
   await load.more(20)
 }
 

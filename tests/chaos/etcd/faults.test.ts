@@ -63,7 +63,7 @@ test('if one of three members is paused, requests and watches fail over to anoth
   first!.resume()
 })
 
-test('after the kill of a member and a change of leader, commits continue and leases stay', options, async () => {
+test('commits continue and leases survive after a member is killed and etcd elects a new leader', options, async () => {
   await using cluster = await startEtcd(3)
   await using store = await openStore({ addresses: cluster.members.map(({ address }) => address) })
   const lease = await store.lease(10_000)
@@ -164,7 +164,7 @@ test(
 )
 
 test(
-  'disposing a store is prompt, even while etcd is unavailable and a lease request is pending',
+  'disposing a store returns promptly, even while etcd is unavailable and a lease request is pending',
   options,
   async () => {
     await using etcd = await EtcdMember.start()
@@ -180,7 +180,7 @@ test(
   },
 )
 
-test('a lease that cannot be renewed is lost before etcd deletes its keys', options, async () => {
+test('a lease that cannot be renewed is reported as lost before etcd deletes its keys', options, async () => {
   await using etcd = await EtcdMember.start()
   await using proxy = await TcpProxy.to(etcd.port)
   await using store = await openStore({ addresses: [proxy.address] })
@@ -194,7 +194,7 @@ test('a lease that cannot be renewed is lost before etcd deletes its keys', opti
   proxy.heal()
 })
 
-test('a read can be awaited although other applications write to the same etcd', options, async () => {
+test('a watch reaches the revision of a read even if another application wrote that revision', options, async () => {
   await using etcd = await EtcdMember.start()
   await using ours = await openStore({ addresses: [etcd.address], prefix: '/ours' })
   await using theirs = await openStore({ addresses: [etcd.address], prefix: '/theirs' })

@@ -189,7 +189,7 @@ export class ScaleFixture implements AsyncDisposable {
     this.#lives.delete(id)
   }
 
-  /** For the other brokers this looks like the end of the process. */
+  /** To the other brokers, this looks as if the process had exited. */
   async #kill(id: number): Promise<void> {
     const { store, disk, timers } = this.#lives.get(id)!
     this.#lives.delete(id)

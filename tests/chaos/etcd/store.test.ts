@@ -41,7 +41,7 @@ class StoresOfOneEtcd implements StoreFixture, AsyncDisposable {
     proxy.cut()
     this.#crashed.push(store as EtcdStore)
     const reopened = await this.#openAt(prefix)
-    await waitUntil('leases of the dead to end', async () => {
+    await waitUntil('the leases of dead clients to expire', async () => {
       const { entries } = await reopened.read('~leases/')
       return entries.length === 0 ? { found: entries } : { missing: `${entries.length} are there` }
     })
@@ -81,7 +81,7 @@ class StoresOfOneEtcd implements StoreFixture, AsyncDisposable {
 
   /** Drops the connection after etcd has committed and before its response arrives. */
   async #loseOnce(proxy: TcpProxy, before: number): Promise<void> {
-    await waitUntil('the commit to have its effect', async () => {
+    await waitUntil('the commit to be applied', async () => {
       const now = await this.#revisionNow()
       return now > before ? { found: now } : { missing: `etcd is at ${now}` }
     })

@@ -40,7 +40,7 @@ export class WatchedStore implements MetadataStore {
     return outcome
   }
 
-  /** A broker that asks for the next revision has published the one before. */
+  /** When a broker requests the next revision, it has already published the previous revision. */
   async *watch(after: number, options: { signal: AbortSignal }): AsyncIterable<WatchEvent> {
     this.publishedRevision = after
     const signal = AbortSignal.any([options.signal, this.#cut.signal])

@@ -39,15 +39,15 @@ async function withOlderAnswers(
   assert.equal((await store.read('a')).entries[0]?.value, '3')
   proxy.redirect(older.port)
   const isDoubted = () =>
-    waitUntil('an older answer to be noticed', async () =>
+    waitUntil('the store to detect a stale response', async () =>
       logger.lines.some(({ message }) => /returned a stale revision/.test(message))
         ? { found: true }
-        : { missing: 'no word of it' },
+        : { missing: 'nothing has been reported' },
     )
   await run({ store, etcd, older, proxy, isDoubted })
 }
 
-test('a stale response has no effect', options, async () => {
+test('ignores a single stale response from etcd', options, async () => {
   await withOlderAnswers(systemClock, async ({ store, etcd, proxy, isDoubted }) => {
     const reading = store.read('a')
     await isDoubted()

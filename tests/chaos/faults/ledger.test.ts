@@ -39,11 +39,11 @@ test('reports a record that is lost, duplicated, reordered or redelivered withou
     'k:1 was acknowledged at 0@1, and is at undefined',
     'k:2 was acknowledged at 0@2, and is at undefined',
     'k:2 is stored at 0@2, and was never handled',
-    'k:0 came again after a, without a reason',
+    'k:0 was redelivered without a reason after a received it',
   ])
 })
 
-test('records of a member that lost its partitions may be redelivered', () => {
+test('allows redelivery of the records of a member that lost its partitions', () => {
   const { it, clock } = ledger()
   for (const offset of [0, 1]) it.handled('a', record(offset, `k:${offset}`))
   clock.nowMs = 5

@@ -17,7 +17,7 @@ export class Ledger {
   readonly #nowMs: () => number
   /** By `PARTITION@OFFSET`. */
   readonly #stored = new Map<string, string>()
-  /** Acknowledged, and not handled yet: the place of each value. */
+  /** The partition and offset of each value that was acknowledged but has not been handled yet. */
   readonly #open = new Map<string, string>()
   readonly #handled = new Map<string, Handled>()
   /** The highest number of each key that was handled. */
@@ -30,7 +30,7 @@ export class Ledger {
   readonly #excusedMs = new Map<string, number>()
   /** By partition: the number of unhandled records, and the time of the last progress or since which records have been waiting. */
   readonly #waiting = new Map<number, { count: number; sinceMs: number }>()
-  /** The longest time in which no record of a partition was handled, although there were some. */
+  /** The longest time in which a partition had pending records and none was handled. */
   silenceMs = 0
   failedSends = 0
 
@@ -98,7 +98,7 @@ export class Ledger {
     for (const [value, place] of this.#open) this.#fault(`${value} is stored at ${place}, and was never handled`)
     for (const { value, member, atMs } of this.#repeated)
       if ((this.#excusedMs.get(member) ?? -1) < atMs)
-        this.#fault(`${value} came again after ${member}, without a reason`)
+        this.#fault(`${value} was redelivered without a reason after ${member} received it`)
   }
 
   /** Compares the ledger with the final log. */

@@ -42,7 +42,7 @@ export class Party {
   readonly #numbers = new Array<number>(KEYS).fill(0)
   #memberCount = 0
   #feeding: Promise<void> = Promise.resolve()
-  /** For administration, without faults. */
+  /** A client for admin requests. No faults are injected into its network. */
   readonly client: Client
   readonly networks: UnsteadyNetwork[] = []
 
@@ -95,7 +95,7 @@ export class Party {
     stop.abort(new Error('The member leaves'))
     await reading
     await consumer.leave()
-    // Its last commit may have failed.
+    // The member's last commit may have failed.
     this.#options.ledger.excuse(name)
     await client[Symbol.asyncDispose]()
   }

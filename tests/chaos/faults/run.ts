@@ -19,7 +19,7 @@ const SILENCE_MS_MAX = 90_000
 const FINISH_MS_MAX = 180_000
 const LOOK_MS = 500
 const REST_MS_MAX = 4_000
-/** For connections that are closing. */
+/** The time allowed for connections to finish closing. */
 const END_MS_MAX = 5_000
 
 const { values, positionals } = parseArgs({
@@ -59,7 +59,7 @@ async function run(): Promise<Ledger> {
   while (systemClock.monotonicMs() < endMs) {
     const { name, act } = FAULTS[random.below(FAULTS.length)]!
     say(
-      `${name}; ${ledger.storedCount} stored, ${ledger.openCount} of them not handled, ${ledger.repeatedCount} came again`,
+      `${name}; ${ledger.storedCount} stored, ${ledger.openCount} of them not handled, ${ledger.repeatedCount} redelivered`,
     )
     await act({ cluster, random, party })
     await systemTimers.sleep(random.below(REST_MS_MAX))
@@ -76,10 +76,10 @@ async function run(): Promise<Ledger> {
 const ledger = await run()
 ledger.close()
 if (ledger.silenceMs > SILENCE_MS_MAX)
-  ledger.faults.push(`Nothing of a partition was handled for ${Math.round(ledger.silenceMs / 1000)} s`)
+  ledger.faults.push(`A partition stalled for ${Math.round(ledger.silenceMs / 1000)} s`)
 const { storedCount, handledCount, repeatedCount, failedSends, silenceMs } = ledger
-say(`${storedCount} stored, ${failedSends} sends failed, ${handledCount} handled, ${repeatedCount} came again`)
-say(`the longest time without a handled record of a partition that has some: ${Math.round(silenceMs)} ms`)
+say(`${storedCount} stored, ${failedSends} sends failed, ${handledCount} handled, ${repeatedCount} redelivered`)
+say(`longest stall of a partition with pending records: ${Math.round(silenceMs)} ms`)
 for (const fault of ledger.faults) say(`WRONG: ${fault}`)
 process.exitCode = ledger.faults.length > 0 ? 1 : 0
 

@@ -13,7 +13,7 @@ import { TempDirectory } from '../../support/temp-directory.ts'
 const TOPIC = 'steady'
 const CALL_RECORDS = 1000
 const LOOKS = 10
-/** What V8 compiles and caches in the meantime. */
+/** The allowed growth, which covers the code that V8 compiles and caches during the run. */
 const GROWTH_BYTES_MAX = 8 * 1024 * 1024
 const MEGABYTE = 1e6
 
@@ -46,7 +46,7 @@ async function write(): Promise<void> {
   for (let sent = 0; sent < total; sent += CALL_RECORDS) {
     await producer.writable()
     const sending = producer.sendBatch(TOPIC, records)
-    // The reader must not fall behind: this is no test of the broker's disk.
+    // The consumer must not lag, because this test is not meant to exercise the broker's disk.
     if (sent % (20 * CALL_RECORDS) === 0) await sending
   }
   await producer.flush()

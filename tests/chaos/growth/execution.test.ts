@@ -69,7 +69,7 @@ async function replicasOf(client: Client): Promise<Record<string, readonly numbe
   return Object.fromEntries(state.partitions.map(({ topic, replicas }) => [topic, replicas]))
 }
 
-test('a move of an outdated plan is skipped: a raised replication factor stays, a deleted topic is not an error', {
+test('skips the outdated moves of a plan, so a raised replication factor is preserved and a deleted topic is not an error', {
   timeout: 30_000,
 }, async () => {
   await using it = await fixture(['deleted', 'raised', 'same'])
@@ -84,7 +84,7 @@ test('a move of an outdated plan is skipped: a raised replication factor stays, 
   assert.deepEqual([stale.progress.movesDone, stale.progress.moves], [1, 1])
 })
 
-test('if the remaining moves wait for a missing broker, the run does the others and fails with its id', {
+test('completes the other moves, then fails with the broker’s id, if the remaining moves wait for an offline broker', {
   timeout: 30_000,
 }, async () => {
   await using it = await fixture(['to-the-living', 'to-the-gone'])
@@ -94,7 +94,7 @@ test('if the remaining moves wait for a missing broker, the run does the others 
   assert.deepEqual([running.progress.movesDone, running.runningMoves], [1, 1])
 })
 
-test('the run also fails if a move waits for a missing broker that keeps its replica', {
+test('fails if a move waits for an offline broker that remains a replica', {
   timeout: 30_000,
 }, async () => {
   await using it = await fixture([])
@@ -105,7 +105,7 @@ test('the run also fails if a move waits for a missing broker that keeps its rep
   await assert.rejects(running.run(), /moves are waiting for brokers that are not running: 3\n/)
 })
 
-test('a move that is cancelled meanwhile does not count as done, and no further move starts', {
+test('does not report an externally cancelled move as done, and starts no further moves', {
   timeout: 30_000,
 }, async () => {
   await using it = await fixture(['cancelled'])
@@ -136,7 +136,7 @@ test('a run continues after lost responses and failed connections, and removes i
       if (call !== 13) return connection
       const request = async (...values: unknown[]): Promise<never> => {
         await (connection.request as (...given: unknown[]) => Promise<unknown>)(...values)
-        throw new ConnectionClosedError('The answer is lost')
+        throw new ConnectionClosedError('The response was lost')
       }
       return new Proxy(connection, {
         get: (target, name) => (name === 'request' ? request : Reflect.get(target, name)),
@@ -159,7 +159,7 @@ test('a run continues after lost responses and failed connections, and removes i
   assert.deepEqual([left, running.isThrottled], [[], false])
 })
 
-test('a broker that joined after the plan does not end the run', { timeout: 30_000 }, async () => {
+test('a run continues when a broker joins after the plan was made', { timeout: 30_000 }, async () => {
   await using it = await fixture(['moved'])
   const { state, running } = await readCluster(it.client, { signal })
   const brokers = state.brokers.filter(({ id }) => id !== 3)

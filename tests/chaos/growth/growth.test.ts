@@ -48,7 +48,7 @@ async function interruptedBalance(client: Client, bootstrap: string): Promise<st
 }
 
 test(
-  'a new broker gets its share, another is drained, and producers and consumers do not notice',
+  'rebalancing onto a new broker and draining another broker do not disturb producers and consumers',
   options,
   async () => {
     await using cluster = await BrokerCluster.start({ brokers: 2 })

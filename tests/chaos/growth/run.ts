@@ -123,10 +123,10 @@ async function move(bootstrap: string, args: readonly string[]): Promise<void> {
     ([id, bytes]) => `${id}: ${(bytes / MEGABYTE).toFixed(1)} MB, ${(bytes / MEGABYTE / seconds).toFixed(2)} MB/s`,
   )
   say(`${args.join(' ')}: ${moves.length} moves, rounds ${rounds}, ${seconds.toFixed(1)} s; to ${rates.join('; ')}`)
-  // At the start of each round the throttle allows a second's bytes at once.
+  // At the start of each round, the throttle allows a burst of one second's worth of bytes.
   const allowed = parseRate(values.throttle) * 1.1
   if ([...into.values()].some((bytes) => bytes / (seconds + rounds) > allowed)) {
-    throw new Error('The throttle did not hold')
+    throw new Error('The replication rate exceeded the throttle')
   }
 }
 
@@ -162,6 +162,6 @@ await ours.more(5)
 await ours.stop()
 const count = ours.acknowledged.flat().length
 if (JSON.stringify(ours.read) !== JSON.stringify(ours.acknowledged))
-  throw new Error('Our reader has not read what was acknowledged')
+  throw new Error('Ottla’s consumer did not receive all acknowledged records')
 say(`Our client: ${count} records acknowledged and read, in order, no error`)
 say(`librdkafka: ${await foreign.stop()}`)

@@ -11,7 +11,7 @@ export interface SpreadLoadOptions {
   readonly topic: string
   readonly partitions: number
   readonly recordBytes: number
-  /** Between two records of a partition. Default: 5. */
+  /** The interval between two records of a partition. Default: 5. */
   readonly pauseMs?: number
 }
 
@@ -46,7 +46,7 @@ export class SpreadLoad implements AsyncDisposable {
     const wanted = this.acknowledged.map(({ length }) => length + count)
     await waitUntil('more acknowledgements', async () => {
       const missing = this.acknowledged.filter(({ length }, i) => length < wanted[i]!).length
-      return missing === 0 ? { found: true } : { missing: `${missing} partitions have too few` }
+      return missing === 0 ? { found: true } : { missing: `${missing} partitions have too few acknowledged records` }
     })
   }
 
@@ -55,7 +55,7 @@ export class SpreadLoad implements AsyncDisposable {
     this.#stop.abort(new Error('The load ends'))
     await this.#producing
     this.#isProduced = true
-    await waitUntil('all is read', async () => {
+    await waitUntil('all acknowledged records to be consumed', async () => {
       const missing = this.acknowledged.filter(({ length }, i) => this.read[i]!.length < length).length
       return missing === 0 ? { found: true } : { missing: `${missing} partitions are not read to their end` }
     })

@@ -8,7 +8,7 @@ import type { SteadyTold } from './steady-commands.ts'
 export interface SteadyKind {
   readonly name: string
   readonly command: readonly string[]
-  /** Whether it can read partitions without a group. */
+  /** Whether the client can consume assigned partitions without a group. */
   readonly readsAssigned: boolean
   /** The client's default request timeout in ms, after which it tries another broker. Ottla's client queries others meanwhile. */
   readonly patienceMs?: number

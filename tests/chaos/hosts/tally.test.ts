@@ -9,7 +9,7 @@ test('accepts a log that contains the acknowledged records once and in order', (
   assert.deepEqual(tallyOf({ acked: log(0, 1, 2), stored: log(0, 1, 2, 3), delivered: log(0, 1) }), NOTHING)
 })
 
-test('a missing acknowledged record is lost, and the record at its offset is misplaced', () => {
+test('counts a missing acknowledged record as lost, and the record at its offset as misplaced', () => {
   const tally = tallyOf({ acked: log(0, 1, 2), stored: log(0, 2), delivered: [] })
   assert.deepEqual(tally, { ...NOTHING, lost: 1, misplaced: 2 })
 })
@@ -19,11 +19,11 @@ test('a second copy is counted as a duplicate, not as reordered, regardless of i
   assert.deepEqual(tallyOf({ acked: [], stored: log(0, 1, 2, 1), delivered: [] }), { ...NOTHING, twice: 1 })
 })
 
-test('a record after one with a larger number is reordered', () => {
+test('counts a record as reordered if it follows a record with a larger number', () => {
   assert.deepEqual(tallyOf({ acked: [], stored: log(1, 0, 2), delivered: [] }), { ...NOTHING, reordered: 1 })
 })
 
-test('a delivered record that the log does not contain is misplaced', () => {
+test('counts a delivered record as misplaced if the log does not contain it', () => {
   assert.deepEqual(tallyOf({ acked: [], stored: log(0), delivered: log(0, 1) }), { ...NOTHING, misplaced: 1 })
 })
 

@@ -13,7 +13,7 @@ export interface PartitionTally {
   readonly lost: number
   readonly twice: number
   readonly reordered: number
-  /** Records that were acknowledged or delivered at an offset where the log has another one. */
+  /** Records that were acknowledged or delivered at an offset where the log contains a different record. */
   readonly misplaced: number
 }
 
@@ -67,7 +67,7 @@ export function skips(delivered: readonly Placed[]): number {
   return delivered.filter(({ offset }, i) => offset !== i).length
 }
 
-/** The longest time without one of these moments, from `fromMs` to `untilMs`. */
+/** The longest interval between `fromMs` and `untilMs` that contains none of the given times. */
 export function longestGapMs(
   times: readonly number[],
   { fromMs, untilMs }: { fromMs: number; untilMs: number },

@@ -24,7 +24,7 @@ const MEMBERS: Readonly<Record<string, GroupClient>> = {
   librdkafka: CONFLUENT,
   kafkajs: KAFKAJS,
 }
-/** The defaults of librdkafka and kafkajs that bound how soon another member may take over are of this order. */
+/** This is of the same order as the default timeouts after which another librdkafka or kafkajs member may take over a partition. */
 const MEMBER_TIMES = { sessionTimeoutMs: 10_000, heartbeatMs: 3_000, metadataAgeMs: 300_000 }
 /** A client whose last acknowledgement is older than this is considered stalled. */
 const FLOWING_MS = 500
@@ -135,7 +135,7 @@ class Trial {
     return await waitUntil('coordinators for all groups', async () => {
       const { coordinators } = await connection.request(FindCoordinator, { keyType: 0, coordinatorKeys })
       const fit = coordinators.filter(({ nodeId, errorCode }) => errorCode === 0 && (nodeId === victim) === isVictims)
-      if (fit.length < STEADY_KINDS.length) return { missing: `${fit.length} groups have theirs` }
+      if (fit.length < STEADY_KINDS.length) return { missing: `only ${fit.length} groups have a suitable coordinator` }
       return { found: fit.map(({ key }) => key) }
     })
   }
@@ -171,7 +171,7 @@ function ungiven({ steady, member }: Participant): string[] {
     .map((partition) => `${steady.topic}-${partition} (${member.failures.slice(-200)})`)
 }
 
-/** The victim first, which makes it the leader. */
+/** The victim is listed first, which makes it the leader. */
 function replicasOf({ victim, others }: Scene): number[] {
   return [victim, ...others].slice(0, REPLICAS)
 }

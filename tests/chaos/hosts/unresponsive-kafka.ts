@@ -52,7 +52,7 @@ async function start(id: number, controllerPort: number | null): Promise<ApacheK
 async function flowing(): Promise<void> {
   const isFlowing = ({ acked }: SteadyClient) => (acked.at(-1)?.atMs ?? 0) > systemClock.wallMs() - FLOWING_MS
   await waitUntil(
-    'acknowledgements to everybody',
+    'acknowledgements to every client',
     async () => (clients.every(isFlowing) ? { found: true } : { missing: 'some' }),
     { timeoutMs: RESUME_MS_MAX },
   )

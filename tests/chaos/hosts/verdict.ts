@@ -22,6 +22,6 @@ export function brokenPromises(scenario: Scenario, result: ClientResult): string
     ...Object.entries({ lost, twice, reordered, misplaced, unread })
       .filter(([, count]) => count > 0)
       .map(([what, count]) => `${count} ${what}`),
-    ...(failures.length > 0 ? [`it told of ${failures.length} failures`] : []),
+    ...(failures.length > 0 ? [`the client reported ${failures.length} failures`] : []),
   ]
 }

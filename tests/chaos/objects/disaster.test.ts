@@ -1,4 +1,4 @@
-/** disaster.ts with one broker, and a directory as the object store. */
+/** Runs the scenario of disaster.ts with one broker, and a directory as the object store. */
 import { mkdirSync } from 'node:fs'
 import { test } from 'node:test'
 import { openClient } from '@ottla/client'
@@ -7,7 +7,7 @@ import { BrokerProcess } from '../../support/broker-process.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { recoverFromDisaster } from './disaster.ts'
 
-test('a new cluster serves the committed records of a lost one from its object store', async () => {
+test('a new cluster serves the committed records of a lost cluster from the object store', async () => {
   using directory = new TempDirectory('disaster')
   mkdirSync(directory.of('objects'))
   let clusters = 0

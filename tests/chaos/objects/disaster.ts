@@ -26,7 +26,7 @@ export interface DisasterCluster extends AsyncDisposable {
 }
 
 export interface DisasterOptions {
-  /** As `object.store`. */
+  /** The value of the `object.store` setting. */
   readonly store: string
   readonly replicas: number
   /** When the cluster is lost: after the time that the manual states, or as soon as the object store has everything. */
@@ -121,7 +121,7 @@ async function loseCluster(
     client,
     [0, 1].map((partition) => ({ topic: 'tiered', partition, at: 'last-copied' }) as const),
   )
-  // These are open when the cluster is lost.
+  // These transactions are still open when the cluster is lost.
   const open = new Producer(client, { transactionalId: 'open' })
   const sent = deferred<void>()
   const sendOpen: Parameters<Producer['transaction']>[0] = async (transaction) => {

@@ -139,7 +139,7 @@ async function untilCopied(client: Client): Promise<void> {
     return answers.reduce((sum, { offset }) => sum + offset, 0)
   }
   await waitUntil(
-    'that brokers keep only the newest records',
+    'brokers to retain only the newest records locally',
     async () => {
       const [local, end] = [await ask('local-beginning'), await ask('end')]
       const bytes = (end - local) * RECORD_BYTES

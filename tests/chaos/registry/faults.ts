@@ -78,7 +78,7 @@ async function register(broker: number, variant: string): Promise<void> {
   }
   const one = { subject, schema, id: reply.body.id!, version: reply.body.version! }
   acknowledged.push(one)
-  // A read that waits at a paused broker arrives when that broker has the stalest state.
+  // A read that is queued at a paused broker is processed on resume, when that broker's state is most stale.
   const other = urls[(broker + 1 + random.below(2)) % urls.length]
   void send(`${other}/schemas/ids/${one.id}`).then(
     ({ status, body }) => {

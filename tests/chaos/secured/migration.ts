@@ -29,7 +29,7 @@ await using client = await cluster.openClient([authority])
 await using load = await SteadyLoad.start(cluster, { client, trusted: [authority] })
 let topics = 0
 
-/** Requests for the controller go through each broker. */
+/** A request that must be forwarded to the controller is sent through each broker. */
 async function administrate(): Promise<void> {
   for (const id of BROKER_IDS) {
     await using one = await openClient({

@@ -78,7 +78,7 @@ export class SteadyLoad implements AsyncDisposable {
   async finish(client: Client): Promise<number> {
     await Promise.all(this.#clients.map((one) => one.finish()))
     for (const one of this.#clients) {
-      assert.deepEqual(one.failures, [], `${one.kind.name} had no failure`)
+      assert.deepEqual(one.failures, [], `${one.kind.name} must report no failures`)
       for (const partition of PARTITIONS) await checkPartition(client, { one, partition })
     }
     return this.#clients.reduce((sum, { acked }) => sum + acked.length, 0)

@@ -20,7 +20,7 @@ const PARTITIONS = Array.from({ length: 50 }, (_, partition) => partition)
 const READ_MS_MAX = 60_000
 
 const [revision] = process.argv.slice(2)
-assert.ok(revision !== undefined, 'Name the Git revision to upgrade from')
+assert.ok(revision !== undefined, 'Missing argument: the Git revision to upgrade from')
 using earlier = await Installation.of(revision)
 using directory = new TempDirectory('upgrade-after-crash')
 const dataDir = directory.of('data')
@@ -51,7 +51,7 @@ await continuing.transaction(async (open) => {
   await old.kill()
   const lostBytes = power.fail()
   const journals = readdirSync(dataDir).filter((name) => name.startsWith('.ottla_journal')).length
-  console.log(`The power failure took ${lostBytes} bytes from the segments; journal files: ${journals}`)
+  console.log(`The power failure discarded ${lostBytes} bytes of the segments; journal files: ${journals}`)
   started.use(await BrokerProcess.start({ dataDir, listen: old.bootstrap }))
   await sendToAll(open, 'after')
 })

@@ -68,7 +68,7 @@ async function roundTrip(client: ForeignClient, steps: Step[]): Promise<string> 
   const said = saidIn(output.toString())
   assert(said.ok, said.error)
   assert.equal(said.produced, ALL, 'All records were produced')
-  assert.equal(said.consumed, client.readsAssigned ? ALL : 0, 'All records came back')
+  assert.equal(said.consumed, client.readsAssigned ? ALL : 0, 'All records were consumed')
   await using connection = await connect(broker)
   assert.deepEqual(said.groups, Object.fromEntries(client.groups.map((protocol) => [protocol, ALL])))
   for (const codec of CODECS) {
@@ -80,7 +80,7 @@ async function roundTrip(client: ForeignClient, steps: Step[]): Promise<string> 
 }
 
 function noteOf({ readsAssigned }: ForeignClient, { version, produced, consumed, groups }: Said): string {
-  const read = readsAssigned ? `${consumed} consumed` : 'reads in groups alone'
+  const read = readsAssigned ? `${consumed} consumed` : 'consumes only as a group member'
   const grouped = Object.entries(groups).map(([protocol, count]) => `${count} in ${protocol} groups`)
   return [version, `${produced} produced`, read, ...grouped].join(', ')
 }
@@ -98,7 +98,7 @@ async function checkGroup(connection: BrokerConnection, stored: StoredGroup): Pr
   const request = { statesFilter: [], typesFilter: [] }
   const { groups } = await connection.request(ListGroups, request, { versionMin: TYPES_MIN })
   const { groupState, groupType } = groups.find(({ groupId }) => groupId === name)!
-  assert.equal(groupType, protocol, `Group "${name}" is of its protocol`)
+  assert.equal(groupType, protocol, `Group "${name}" uses the expected group protocol`)
   assert.equal(groupState, 'Empty', `All members of group "${name}" have left`)
   const offsets = await committedOffsets(connection, name)
   const sum = [...offsets.values()].reduce((total, offset) => total + offset, 0)
@@ -125,14 +125,14 @@ function checkPartition({ topic, codec, records }: StoredTopic, partition: numbe
   for (const batch of batches) {
     const found = codecOf(compressionOf(batchAttributes(batch, 0)))
     const isExcused = found === 'none' && batchRecordCount(batch, 0) <= PLAIN_RECORDS_MAX
-    if (!isExcused) assert.equal(found, codec, `The batches of "${topic}-${partition}" carry their codec`)
+    if (!isExcused) assert.equal(found, codec, `The batches of "${topic}-${partition}" use the expected codec`)
     assert(batchProducerId(batch, 0) >= 0, `The batches of "${topic}-${partition}" are an idempotent producer's`)
     for (const record of readRecords(batch)) {
       assert.deepEqual(shown(record), expectedRecord(number, codec), `Record ${number} is stored as it was sent`)
       number += PARTITIONS
     }
   }
-  assert(number >= records && number < records + PARTITIONS, `"${topic}-${partition}" has all its records`)
+  assert(number >= records && number < records + PARTITIONS, `"${topic}-${partition}" contains all its records`)
 }
 
 function shown({ offset, timestamp, key, value, headers }: LogRecord): ShownRecord {

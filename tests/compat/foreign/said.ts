@@ -5,7 +5,7 @@ export interface Said {
   readonly version: string
   readonly produced: number
   readonly consumed: number
-  /** Records that members of groups read, by the protocol of the group. */
+  /** The number of records that group members consumed, by group protocol. */
   readonly groups: Readonly<Record<string, number>>
   readonly ok: boolean
   readonly error: string
@@ -14,7 +14,7 @@ export interface Said {
 /** Parses the last JSON line, because some clients also log to standard output. Throws if there is none, or if it is not a result. */
 export function saidIn(output: string): Said {
   const line = output.split('\n').findLast((text) => text.startsWith('{'))
-  if (line === undefined) throw new Error(`Cannot find a result in what the program printed:\n${output}`)
+  if (line === undefined) throw new Error(`The program printed no result line:\n${output}`)
   const value = JSON.parse(line) as Partial<Said>
   const { client, version, produced, consumed, groups, ok, error = '' } = value
   if (typeof client !== 'string' || typeof version !== 'string' || typeof ok !== 'boolean') throw unreadable(line)
@@ -24,5 +24,5 @@ export function saidIn(output: string): Said {
 }
 
 function unreadable(line: string): Error {
-  return new Error(`Cannot read as a result: ${line}`)
+  return new Error(`Cannot parse the result line: ${line}`)
 }

@@ -10,12 +10,12 @@ import { REPOSITORY, type RunOptions, run } from '../../support/processes.ts'
 import { SkipError } from '../../support/run-parts.ts'
 import type { Step } from '../../support/transcript.ts'
 
-/** Enough for a compiler with a cold cache and one core. It only guards against hangs. */
+/** The build timeout, which allows for a cold cache and a single core. It only guards against hangs. */
 const BUILD_MS_MAX = 1_200_000
 
 const SOURCES = join(REPOSITORY, 'tests/compat/foreign')
 
-/** Starts in half the time. */
+/** These options halve the startup time. */
 export const QUICK_JVM: readonly string[] = ['-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', '-Xmx256M']
 
 /** The command line of a program, without its arguments. */

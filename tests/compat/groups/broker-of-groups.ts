@@ -2,7 +2,7 @@
 import { BrokerProcess } from '../../support/broker-process.ts'
 import { HEARTBEAT_MS, SESSION_MS } from './party.ts'
 
-/** How long a new group waits for more members. Each new member starts this wait again. */
+/** How long a new group waits for more members. Each new member restarts this delay. */
 const INITIAL_REBALANCE_DELAY_MS = 2000
 
 const SETTINGS = {

@@ -7,28 +7,26 @@ export type Rebalance = 'eager' | 'cooperative' | 'consumer'
 export interface GroupClient {
   readonly name: string
   readonly program: (bootstrap: string) => Program
-  /** The names are those of the client. */
+  /** The assignor names are the ones that the client uses. */
   readonly assignors: Readonly<Record<string, Rebalance>>
-  /** Members of one group can subscribe to different topics. */
+  /** Whether members of one group can subscribe to different topics. */
   readonly mixesTopics: boolean
-  /** A member can change its subscription without leaving the group. */
+  /** Whether a member can change its subscription without leaving the group. */
   readonly resubscribes: boolean
-  /** The client can subscribe to a pattern (`^…`), and notices topics that are created or deleted. */
+  /** Whether the client can subscribe to a pattern (`^…`), and detects topics that are created or deleted. */
   readonly followsPatterns: boolean
-  /** The client notices new partitions. Version 2.12 of @platformatic/kafka does not, or ends with an error. */
+  /** Whether the client detects new partitions. Version 2.12 of @platformatic/kafka either misses them or exits with an error. */
   readonly seesPartitions: boolean
-  /**
-   * At each rebalance, members read again from the committed offsets, also in partitions that they keep. Eager members
-   * always do.
-   */
+  /** Whether members rewind to the committed offsets at each rebalance, even in partitions that they keep. Eager members always do. */
   readonly rereads: boolean
   /**
-   * The client commits records before it prints them, so a record may be lost when it ends. These clients get no load.
+   * Whether the client commits records before it prints them, so that a record may be lost when it exits. Such clients are tested without
+   * continuous load.
    */
   readonly commitsEarly: boolean
-  /** A client that follows patterns notices that a topic was deleted. */
+  /** Whether a client with a pattern subscription detects that a topic was deleted. */
   readonly seesDeletions: boolean
-  /** Members keep their membership while the broker is restarted. Members of other clients join again. */
+  /** Whether members keep their membership across a broker restart. Otherwise they rejoin the group. */
   readonly outlivesBroker: boolean
 }
 

@@ -40,7 +40,7 @@ const OFFSETS_TOPIC = '__consumer_offsets'
 const NEWER = { newer: 'clamped' } as const
 
 export class CoordinatorLog {
-  /** The log still names topics that were deleted. */
+  /** The log still refers to topics that have since been deleted. */
   readonly #names = new Map<string, string>()
   #offset = 0
 
@@ -129,7 +129,7 @@ function ownedOf(key: Buffer, value: Buffer | null): Content {
   return { kind: 'owned', group, memberId, partitions }
 }
 
-/** The partitions in the assignment of a classic member. Its format is that of the client. */
+/** The partitions in the assignment of a classic member. The client defines the format of the assignment. */
 export function assignedPartitions(bytes: Buffer): string[] {
   if (bytes.length === 0) return []
   const { assignedPartitions: topics } = decodeVersioned(ConsumerProtocolAssignment, bytes, NEWER)

@@ -51,13 +51,13 @@ const CROWD_CASES = [
 
 const CROWD = 20
 const CROWD_PARTITIONS = 100
-/** The topic does not change, and eighty members that keep asking for its metadata would take most of a core. */
+/** The topic does not change, and frequent metadata refreshes by eighty members would use most of a CPU core. */
 const CROWD_TIMES = { ...QUICK_TIMES, metadataAgeMs: 60_000 }
 const RECORDS = 2
 
 const { skip } = await needs('kcat', 'python3-confluent-kafka')
 
-describe('groups of clients', skip === undefined ? {} : { skip }, () => {
+describe('consumer groups of real clients', skip === undefined ? {} : { skip }, () => {
   const directory = new TempDirectory('groups')
   const parties = new AsyncDisposableStack()
   const lives: GroupLife[] = []
@@ -82,7 +82,7 @@ describe('groups of clients', skip === undefined ? {} : { skip }, () => {
 
   describe('stabilize in the minimum number of rebalances', { concurrency: true }, () => {
     for (const { client, assignor } of CASES) {
-      test(`${client.name}, ${assignor}, when members join, leave and crash, and topics and partitions change`, async () => {
+      test(`${client.name}, ${assignor}: stabilizes after members join, leave or crash, and topics or partitions change`, async () => {
         const group = nameOf('life', client, assignor)
         const life = parties.use(new GroupLife({ observer, bootstrap: broker.bootstrap, group, client, assignor }))
         await life.live()
@@ -139,7 +139,7 @@ describe('groups of clients', skip === undefined ? {} : { skip }, () => {
     })
   })
 
-  test('a group of kafkajs moves to members of Ottla one by one, and gets every record', async () => {
+  test('a kafkajs group receives every record while its members are replaced one by one with Ottla members', async () => {
     const feed = new TopicFeed('moving')
     await createTopic(observer.connection, { name: 'moving', partitions: 6 })
     await using party = partyOf(KAFKAJS, 'RoundRobinAssigner', 'moving')
@@ -177,7 +177,7 @@ describe('groups of clients', skip === undefined ? {} : { skip }, () => {
     for (const party of settled) await party.rests()
   })
 
-  test('resume from their committed offsets, with the same members, after the broker was killed', async () => {
+  test('groups keep their members and resume from their committed offsets after the broker is killed', async () => {
     assert.equal(lives.length, CASES.length)
     await broker.kill()
     broker = await startBrokerOfGroups({ dataDir: directory.of('data'), listen: broker.bootstrap })

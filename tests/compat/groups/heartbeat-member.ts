@@ -1,6 +1,6 @@
 /**
- * A member of a KIP-848 group that reads no records. It subscribes and accepts its assignment. It does what no foreign
- * client here can do, such as subscribing to patterns that the broker evaluates.
+ * A member of a KIP-848 group that subscribes and accepts its assignment, but consumes no records. It covers features that no third-party
+ * client in these tests supports, such as pattern subscriptions that the broker evaluates.
  */
 import { randomUUID } from 'node:crypto'
 import { systemTimers, type Timer } from '@ottla/base/time'
@@ -38,11 +38,11 @@ export class HeartbeatMember implements AsyncDisposable {
     this.#options = options
   }
 
-  /** Resolves when it is a member. The first search for a coordinator creates the offsets topic. */
+  /** Resolves once the member has joined. The first FindCoordinator request creates the offsets topic. */
   static async join(options: HeartbeatMemberOptions): Promise<HeartbeatMember> {
     const member = new HeartbeatMember(options)
     const { connection, group } = options
-    return await waitUntil(`a member join group ${group}`, async () => {
+    return await waitUntil(`a member to join group ${group}`, async () => {
       const request = { coordinatorKeys: [group] }
       const { coordinators } = await connection.request(FindCoordinator, request, { versionMin: SEVERAL_KEYS_MIN })
       if (coordinators[0]!.errorCode === 0) await member.#beat()

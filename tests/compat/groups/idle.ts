@@ -88,7 +88,7 @@ async function main(seconds: number): Promise<number> {
     await party.settled({ partitions: feed.partitions(PARTITIONS), waitMs: START_MS_MAX })
     await getsRecords({ observer, party, feed })
     idle.push({ group, party, feed, roundBefore: party.round })
-    console.log(`${group.name}: ${group.clients.join(', ')} are settled in round ${party.round}`)
+    console.log(`${group.name}: ${group.clients.join(', ')} are stable in round ${party.round}`)
   }
   console.log(`Idle from ${new Date().toISOString()} for ${seconds} s`)
   await systemTimers.sleep(seconds * 1000)

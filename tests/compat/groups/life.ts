@@ -15,7 +15,7 @@ import { TopicFeed } from './topic-feed.ts'
 export interface LifeOptions {
   readonly observer: GroupObserver
   readonly bootstrap: string
-  /** The names of its topics begin with this name too. */
+  /** This name is also the prefix of the group's topic names. */
   readonly group: string
   readonly client: GroupClient
   readonly assignor: string
@@ -29,11 +29,11 @@ const RECORDS = 3
 /** The load runs for this time before the change, in ms. */
 const BEFORE_MS = 200
 /**
- * The smallest and largest number of rounds for each change, by the way in which members rebalance. A round is a
- * generation, or a group epoch of KIP-848. If a partition passes from one member to another, a cooperative group needs
- * a second generation, and KIP-848 does not. Two members are killed together: a classic group notices both at once, or
- * the second one during the rebalance, and KIP-848 has an epoch for each. Members of classic groups look for new
- * partitions themselves. A member that looks later causes another rebalance.
+ * The minimum and maximum number of rounds for each change, by rebalance protocol. A round is a generation, or a KIP-848 group epoch.
+ * Moving a partition between members takes a second generation in a cooperative group, but no second epoch with KIP-848. When two members
+ * are killed together, a classic group detects both at once, or detects the second during the rebalance, whereas KIP-848 uses one epoch for
+ * each. Members of classic groups discover new partitions themselves, so a member that refreshes its metadata later causes another
+ * rebalance.
  */
 const ONE = { least: 1, most: 1 }
 const ONE_OR_TWO = { least: 1, most: 2 }
@@ -90,8 +90,7 @@ export class GroupLife implements AsyncDisposable {
     const { client, observer, bootstrap, group } = this.#options
     const topics = [`${group}.main`, `${group}.other`]
     const [main = '', other = ''] = topics
-    // All members subscribe to the topic that gets more partitions, because in a classic group only the leader looks
-    // for them.
+    // All members subscribe to the topic that gets more partitions, because in a classic group only the leader watches for new partitions.
     await createTopic(observer.connection, { name: main, partitions: PARTITIONS })
     await createTopic(observer.connection, { name: other, partitions: OTHER_PARTITIONS })
     const first = this.#party.start(client.program(bootstrap))
@@ -157,7 +156,7 @@ export class GroupLife implements AsyncDisposable {
     const { least: rounds, most: roundsMax } = this.#roundsOf(what)
     await this.#party.settled({ partitions: this.#owned(), rounds, roundsMax, after: what })
     const tookMs = Math.round(systemClock.monotonicMs() - startMs)
-    log?.(`${group}: ${what} settled after ${tookMs} ms`)
+    log?.(`${group}: stable ${tookMs} ms after ${what}`)
     await (isQuiet ? this.getsRecords() : this.#party.hasAll([this.#main, this.#other]))
     const after = await this.#party.rests()
     this.changes.push({ what, rounds: after.round - round, tookMs })

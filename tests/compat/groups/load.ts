@@ -3,7 +3,7 @@ import { systemTimers } from '@ottla/base/time'
 import type { GroupObserver } from './group-view.ts'
 import type { TopicFeed } from './topic-feed.ts'
 
-/** The pause between two records of a partition. The time that the broker needs comes on top. */
+/** The pause between two records of a partition, in addition to the broker's latency. */
 const PAUSE_MS = 100
 
 export interface Loaded {

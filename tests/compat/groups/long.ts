@@ -53,10 +53,10 @@ async function runKind({ client, assignor }: Kind, options: Surroundings & { liv
       const group = `${title} ${round}`.replace(/[^A-Za-z0-9.-]+/g, '-')
       await using life = new GroupLife({ observer, bootstrap, group, client, assignor })
       await life.live()
-      console.log(`${title}: life ${round} is lived`)
+      console.log(`${title}: lifecycle ${round} completed`)
       if (systemClock.monotonicMs() < livesMs) continue
       const batches = await rest(life, restMs)
-      console.log(`${title}: rested while ${batches} times new records came`)
+      console.log(`${title}: no rebalance during ${batches} batches of new records`)
       return true
     }
   } catch (error) {

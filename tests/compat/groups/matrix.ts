@@ -1,9 +1,9 @@
 /**
- * Tries every client with every protocol and assignor: `npm run interop -- groups [NAME…]`. Only rows
- * whose names contain a NAME run. In each row, twenty members share a hundred partitions, a group goes through its life
- * under load (life.ts), and a group with a pattern follows topics that are created and deleted (pattern-life.ts).
- * Prints the rounds of each change as a Markdown table. The exit code is 1 if something failed. Needs `java` with
- * Kafka's jars, and `python3` with `venv`. Without them it omits their clients, and says so.
+ * Tests every client with every protocol and assignor: `npm run interop -- groups [NAME…]`. Runs only the rows whose names contain a NAME.
+ * In each row, twenty members share a hundred partitions, a group runs its lifecycle under load (life.ts), and a group with a pattern
+ * subscription tracks topics that are created and deleted (pattern-life.ts). Prints the rounds of each change as a Markdown table, and
+ * exits with 1 if anything failed. Needs `java` with Kafka's jars, and `python3` with `venv`. If they are missing, the clients that need
+ * them are skipped with a notice.
  */
 import assert from 'node:assert/strict'
 import { systemTimers } from '@ottla/base/time'

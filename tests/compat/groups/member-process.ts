@@ -1,6 +1,6 @@
 /**
- * A process of a client with members of groups, and the records that they received. The process reads commands and
- * prints records as lines of JSON (clients/member-commands.ts).
+ * A client process that runs group members, with the records that they received. The process reads commands and prints records as JSON
+ * lines (clients/member-commands.ts).
  */
 import { type ChildProcessByStdio, spawn } from 'node:child_process'
 import type { Readable, Writable } from 'node:stream'
@@ -42,7 +42,7 @@ export class MemberProcess implements AsyncDisposable {
     alive.add(this.#child)
     this.#child.stdout.on('data', (chunk: Buffer) => this.#take(chunk.toString()))
     this.#child.stderr.on('data', (chunk: Buffer) => this.#complain(chunk.toString()))
-    // A process that was killed takes no more commands.
+    // A killed process cannot receive commands.
     this.#child.stdin.on('error', () => {})
     this.#child.on('error', (error) => this.#complain(error.message))
     this.#child.on('close', () => {

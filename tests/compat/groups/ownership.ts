@@ -5,7 +5,7 @@
  */
 import type { GroupEvent } from './coordinator-log.ts'
 
-/** A time in which a member owned a partition. It may read what was not committed at the start. */
+/** A period in which a member owned a partition. The member may receive any record that was uncommitted at the start of the period. */
 interface Span {
   readonly clientId: string
   readonly fromOffset: number
@@ -21,7 +21,7 @@ export class Ownership {
   /** For the classic protocol, by client id. */
   #generation: ReadonlyMap<string, readonly string[]> = new Map()
   readonly #rereads: boolean
-  /** One sentence for each fault. */
+  /** A description of each violation. */
   readonly faults: string[] = []
   /** With the timestamps of the log. */
   readonly rounds: { readonly round: number; readonly timestampMs: number }[] = []
@@ -67,7 +67,7 @@ export class Ownership {
       const before = this.#rereads ? [] : (this.#generation.get(clientId) ?? [])
       for (const partition of partitions) {
         const other = taken.get(partition)
-        if (other !== undefined) this.faults.push(`${partition} is given to ${other} and to ${clientId}`)
+        if (other !== undefined) this.faults.push(`${partition} is assigned to both ${other} and ${clientId}`)
         taken.set(partition, clientId)
         if (!before.includes(partition)) this.#begin(partition, clientId)
       }
@@ -89,7 +89,7 @@ export class Ownership {
   #checkFree(partition: string, memberId: string): void {
     for (const [other, owned] of this.#owned)
       if (other !== memberId && owned.has(partition))
-        this.faults.push(`${partition} is given to ${memberId} while ${other} has it`)
+        this.faults.push(`${partition} is assigned to ${memberId} while ${other} still owns it`)
   }
 
   #begin(partition: string, clientId: string): void {

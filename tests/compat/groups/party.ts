@@ -21,7 +21,7 @@ export const QUICK_TIMES: MemberTimes = {
   metadataAgeMs: METADATA_AGE_MS,
 }
 
-/** The number of faults in an error message. */
+/** The maximum number of violations that an error message lists. */
 const FAULTS_SHOWN_MAX = 5
 
 export interface PartyOptions {
@@ -37,7 +37,7 @@ export interface PartyOptions {
 }
 
 export interface Settled {
-  /** The change before, for the error message. */
+  /** The preceding change, which the error message mentions. */
   readonly after?: string
   /** All partitions that must have an owner, as `topic-partition`. */
   readonly partitions: readonly string[]
@@ -127,7 +127,7 @@ export class Party implements AsyncDisposable {
     const most = rounds === undefined ? view.round : this.#round + (roundsMax ?? rounds)
     assert(
       view.round <= most,
-      `Group ${group} settles in the fewest rounds after ${after}: in ${view.round}, not ${most}`,
+      `Group ${group} stabilized in round ${view.round} after ${after}, but the limit is round ${most}`,
     )
     this.#round = view.round
     this.#roundMax = Math.max(most, view.round)
@@ -161,7 +161,11 @@ export class Party implements AsyncDisposable {
     await this.#options.observer.catchUp()
     const faults = [...this.#ownership.faults, ...this.#deliveries.faults(this.#ownership)]
     const some = faults.slice(0, FAULTS_SHOWN_MAX)
-    assert.deepEqual(some, [], `Group ${this.#options.group} gets each record once: ${faults.length} faults`)
+    assert.deepEqual(
+      some,
+      [],
+      `Group ${this.#options.group} must receive each record once, but there are ${faults.length} violations`,
+    )
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -174,11 +178,11 @@ export class Party implements AsyncDisposable {
   }
 
   async #untilDelivered(values: readonly string[]): Promise<void> {
-    await waitUntil(`${values.length} records at group ${this.#options.group}`, async () => {
+    await waitUntil(`group ${this.#options.group} to receive ${values.length} records`, async () => {
       this.#deliveries.take(this.#processes)
       const missing = this.#deliveries.missing(values)
       if (missing.length === 0) return { found: true }
-      return { missing: `${missing.length} are missing, as ${missing[0]} ${this.#failures()}` }
+      return { missing: `${missing.length} are missing, such as ${missing[0]} ${this.#failures()}` }
     })
   }
 
@@ -224,8 +228,8 @@ interface Account {
 }
 
 /**
- * Records what the members of a group received, and finds faults: records that are missing, and records that came too
- * often, because the member did not own the partition or the record was already committed.
+ * Records what the members of a group received, and detects violations: missing records, and records that were delivered although the
+ * member did not own the partition or the record was already committed.
  */
 class Deliveries {
   readonly #taken = new Map<MemberProcess, number>()
@@ -252,13 +256,13 @@ class Deliveries {
     return values.filter((value) => !this.#values.has(value))
   }
 
-  /** One sentence for each fault. `ownership` must have read the coordinator's log to its end. */
+  /** Returns a description of each violation. `ownership` must have read the coordinator's log to its end. */
   faults(ownership: Ownership): string[] {
     return [...this.#accounts.values()]
       .filter((account) => account.times > ownership.deliveriesMax(account.member, account))
       .map((account) => {
         const max = ownership.deliveriesMax(account.member, account)
-        return `${account.partition}@${account.offset} came ${account.times} times to ${account.member}, not ${max}`
+        return `${account.partition}@${account.offset} was delivered ${account.times} times to ${account.member}, but ${max} are allowed`
       })
   }
 

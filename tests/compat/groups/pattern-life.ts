@@ -1,6 +1,6 @@
 /**
- * The life of one group under continuous load whose members subscribe to a pattern: a matching topic is created, and
- * another one is deleted. The group must notice each change in the smallest number of rounds, and receive every record.
+ * The lifecycle of a group with a pattern subscription under continuous load: one matching topic is created, and another is deleted. The
+ * group must adapt to each change in the minimum number of rounds, and receive every record.
  */
 import { systemClock } from '@ottla/base/time'
 import { createTopic } from '../../support/requests.ts'
@@ -13,13 +13,13 @@ import { TopicFeed } from './topic-feed.ts'
 
 const PARTITIONS = 2
 /**
- * Members of classic groups look for topics themselves. In the worst case the group rebalances once for each of the two
- * members, and a cooperative group once more to hand over partitions. For KIP-848 the broker notices the topic.
+ * Members of classic groups discover topics themselves. In the worst case the group rebalances once for each of the two members, and a
+ * cooperative group rebalances once more to hand over partitions. With KIP-848 the broker detects the topic.
  */
 const ROUNDS_MAX: Readonly<Record<Rebalance, number>> = { eager: 2, cooperative: 3, consumer: 1 }
 /**
- * For KIP-848 a deleted topic changes the group's metadata at once. It leaves the resolved pattern when the broker resolves that again,
- * which happens if any topic has been created, and at most every 10 s. That is a second epoch.
+ * With KIP-848, deleting a topic changes the group's metadata immediately. The topic is removed from the resolved pattern only when the
+ * broker resolves the pattern again, which it does after any topic was created, at most every 10 s. That removal takes a second epoch.
  */
 export const DELETION_EPOCHS_MAX = 2
 

@@ -1,8 +1,8 @@
 /**
- * Shows from which offset @platformatic/kafka reads partitions that it takes over: `npm run interop --
- * groups-takeover [ottla|kafka] [consumer|classic] [LIVES]`. Its groups go through their lives (life.ts)
- * behind a relay. If a member receives a record that it must not receive, the program prints all frames between this
- * member and the broker about the partition, and ends with exit code 1. Needs `java` and Kafka's jars for Apache Kafka.
+ * Shows the offset from which @platformatic/kafka consumes a newly assigned partition: `npm run interop -- groups-takeover [ottla|kafka]
+ * [consumer|classic] [LIVES]`. The groups run their lifecycles (life.ts) through a proxy. If a member receives a record that it must not
+ * receive, the program prints all frames that the member and the broker exchanged about the partition, and exits with 1. Running against
+ * Apache Kafka needs `java` and Kafka's jars.
  */
 
 import type { RequestOf, ResponseOf } from '@ottla/protocol'
@@ -67,11 +67,13 @@ async function main(): Promise<number> {
     await using life = new GroupLife(options)
     try {
       await life.live()
-      console.log(`life ${index} is lived: ${JSON.stringify(life.changes)}, ${life.repeated} came again uncommitted`)
+      console.log(
+        `lifecycle ${index} completed: ${JSON.stringify(life.changes)}, ${life.repeated} uncommitted records redelivered`,
+      )
     } catch (error) {
       const message = error instanceof Error ? error.message : String(error)
-      console.log(`life ${index} failed: ${message}`)
-      const about = /'(\S+)-(\d+)@\d+ came \d+ times to (\S+),/.exec(message)
+      console.log(`lifecycle ${index} failed: ${message}`)
+      const about = /'(\S+)-(\d+)@\d+ was delivered \d+ times to (\S+),/.exec(message)
       if (about === null) return 1
       const [, topic = '', partition, clientId = ''] = about
       for (const line of linesAbout(tap.passed, { topic, partition: Number(partition), clientId })) console.log(line)
@@ -113,13 +115,13 @@ function saidAbout({ api, request, response }: Passed, place: Place & { topicId:
   if (api.name === 'Fetch' && isAsked) {
     const topics = (request as RequestOf<typeof Fetch>).topics.filter((topic) => topic.topicId === topicId)
     const found = topics.flatMap(({ partitions }) => partitions).find((one) => one.partition === partition)
-    return found === undefined ? null : `asks from offset ${found.fetchOffset} on`
+    return found === undefined ? null : `fetches from offset ${found.fetchOffset}`
   }
   if (api.name === 'OffsetFetch') {
     if (isAsked) return 'asks'
     const topics = (response as ResponseOf<typeof OffsetFetch>).groups.flatMap((group) => group.topics)
     const found = partitionsOf(topics, name).find(({ partitionIndex }) => partitionIndex === partition)
-    return found === undefined ? 'answers without it' : `answers with offset ${found.committedOffset}`
+    return found === undefined ? 'response omits the partition' : `returns offset ${found.committedOffset}`
   }
   if (api.name === 'OffsetCommit' && isAsked) {
     const topics = (request as RequestOf<typeof OffsetCommit>).topics.filter((topic) => {

@@ -26,11 +26,7 @@ export class TopicFeed {
       const first = this.ends.get(name) ?? 0
       const values = Array.from({ length: records }, (_, index) => `${name}@${first + index}`)
       const { error, baseOffset } = await produce(connection, { topic: this.#topic, partition }, batchOf(values))
-      assert.deepEqual(
-        { error, baseOffset },
-        { error: 'NONE', baseOffset: first },
-        `${name} is written by its feed alone`,
-      )
+      assert.deepEqual({ error, baseOffset }, { error: 'NONE', baseOffset: first }, `Only this feed writes to ${name}`)
       this.values.push(...values)
       this.ends.set(name, first + records)
     }

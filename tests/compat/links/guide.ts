@@ -79,7 +79,7 @@ console.log(`Passed: ${paid} paid orders, each once`)
 /** Runs the next block of the page, once for each environment. */
 async function follow(expected: string, environments: readonly Record<string, string>[] = [{}]): Promise<void> {
   const block = blocks.shift()!
-  assert.ok(block.includes(expected), `The next commands of the page have "${expected}": ${block}`)
+  assert.ok(block.includes(expected), `The next code block of the page must contain "${expected}": ${block}`)
   const script = block.replaceAll('kafka1:9092', kafka.bootstrap).replaceAll('new:9092', ottla.bootstrap)
   for (const environment of environments) {
     const env = { PATH: `${directory.of('bin')}:${process.env['PATH']}`, ...environment }
@@ -88,7 +88,7 @@ async function follow(expected: string, environments: readonly Record<string, st
   }
 }
 
-/** What an operator has before the first step: users, their files, and the topics and ACLs of the application. */
+/** Creates what an operator has before the first step: users, their credential files, and the application's topics and ACLs. */
 async function prepare(): Promise<void> {
   mkdirSync(directory.of('bin'))
   symlinkSync(await realpath(OTTLA), directory.of('bin', 'ottla'))

@@ -181,7 +181,7 @@ async function clientsAtHand(): Promise<GroupClient[]> {
   return [...clients, ...java]
 }
 
-/** Resolves with the ends of all partitions in the source when they are copied. */
+/** Waits until all partitions are mirrored, and resolves with their end offsets in the source. */
 async function untilCopied(there: Client, here: Client): Promise<Map<string, number>> {
   const topics = (await listTopics(there)).filter(({ isInternal }) => !isInternal)
   const queries = topics.flatMap(({ name: topic, partitions }) =>
@@ -193,7 +193,7 @@ async function untilCopied(there: Client, here: Client): Promise<Map<string, num
     const left = mirrors.filter(({ topic, partition, endOffset }) => endOffset < ends.get(`${topic} ${partition}`)!)
     return mirrors.length === ends.size && left.length === 0 ? { found: true } : { missing: JSON.stringify(left) }
   }
-  await waitUntil('The copy is complete', isCopied, { timeoutMs: WAIT_MS })
+  await waitUntil('mirroring to complete', isCopied, { timeoutMs: WAIT_MS })
   return ends
 }
 
@@ -208,7 +208,7 @@ async function untilRead(wanted: readonly string[], before: Groups, after: Group
   }
   const isRead = async () =>
     left().length === 0 ? { found: true } : { missing: `${left().join('\n')}\n${after.failures}` }
-  await waitUntil('Each group has each record', isRead, { timeoutMs: WAIT_MS })
+  await waitUntil('each group to receive each record', isRead, { timeoutMs: WAIT_MS })
   for (const [group, values] of before.delivered) {
     const all = [...values, ...after.delivered.get(group)!]
     console.log(`${group}: ${all.length} records, ${all.length - new Set(all).size} of them twice`)

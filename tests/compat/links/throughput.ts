@@ -59,7 +59,7 @@ type Costs = Readonly<Record<string, () => number>>
 
 const readings = (costs: Costs): number[] => Object.values(costs).map((read) => read())
 
-/** The time of a copy is that from the first record that arrives to the last one. */
+/** Mirroring is timed from the arrival of the first record to the arrival of the last record. */
 async function measure(what: string, costs: Costs, act: () => Promise<void>): Promise<void> {
   const [before, beganMs] = [readings(costs), performance.now()]
   await act()
@@ -72,7 +72,7 @@ async function measure(what: string, costs: Costs, act: () => Promise<void>): Pr
 async function untilBegun(client: Client, isAlive: () => boolean): Promise<void> {
   const hasBegun = async (): Promise<boolean> => {
     if ((await countAt(client).catch(() => 0)) > 0) return true
-    if (!isAlive()) throw new Error('The copy has ended without a record')
+    if (!isAlive()) throw new Error('Mirroring ended before any record was copied')
     return false
   }
   await waitUntil('the first copied record', hasBegun, { timeoutMs: Infinity, intervalMs: 20 })

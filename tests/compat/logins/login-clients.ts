@@ -22,7 +22,7 @@ export interface LoginClient {
   readonly mechanisms: readonly Mechanism[]
   /** Makes the client ready. Throws SkipError. */
   readonly ready?: () => Promise<void>
-  /** Writes the text to the topic, and resolves with what the topic has. */
+  /** Produces the text to the topic, and resolves with the topic's contents. */
   readonly exchange: (login: Login, topic: string, text: string) => Promise<readonly string[]>
   /** Tries to use the broker. Resolves with the client's own error as soon as the client reports it. */
   readonly refusal: (login: Login) => Promise<string>
@@ -160,7 +160,7 @@ const kcatWords = ({ bootstrap, mechanism, ca, username, password }: Login): str
 
 const KCAT: LoginClient = {
   name: 'kcat',
-  // It can create only unsigned tokens, and has no setting for others.
+  // This client can create only unsigned tokens, and has no setting to supply another token.
   mechanisms: MECHANISMS.filter((name) => name !== 'OAUTHBEARER'),
   exchange: async (login, topic, text) => {
     await succeed('kcat', [...kcatWords(login), '-P', '-t', topic], { input: `${text}\n` })

@@ -12,7 +12,7 @@ export interface Trial {
 }
 
 export interface TrialResult {
-  /** From the start of the client until it had written and read. */
+  /** The time from the client's start until it had produced and consumed a record. */
   readonly exchangeMs: number
   /** The time from the client's start until it reported its error. */
   readonly refusedMs: number

@@ -22,7 +22,7 @@ export interface Login {
   readonly password: string
   /** A token from the identity provider, for OAUTHBEARER. */
   readonly token: string
-  /** Where clients that fetch their token get the same one. */
+  /** The endpoint from which clients that fetch their own token obtain the same token. */
   readonly tokenUrl: string
   /** The path of a Kafka client properties file with the same credentials. */
   readonly properties: string
@@ -31,7 +31,7 @@ export interface Login {
 const USER = PROVIDER_CLIENT.id
 const PASSWORD = 'right-secret'
 const WRONG = 'wrong-secret'
-/** None of them may be in the log. */
+/** The secrets that must not appear in the log. */
 const SECRETS: readonly string[] = [PASSWORD, WRONG, PROVIDER_CLIENT.secret]
 const MODULES = 'org.apache.kafka.common.security'
 

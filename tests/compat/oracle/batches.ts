@@ -19,7 +19,7 @@ import {
 
 /** 2024-01-01. */
 export const TIME_MS = 1_704_067_200_000
-/** Scenario records are less than this far past the fixed time. A broker's clock is further. */
+/** The timestamps of scenario records are less than this far after the fixed time. A broker's clock is always later. */
 const YEAR_MS = 31_536_000_000
 
 export interface BatchText extends BatchFields {

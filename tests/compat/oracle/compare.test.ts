@@ -5,30 +5,30 @@ import { differences } from './compare.ts'
 const paths = (kafka: unknown, ottla: unknown) => differences([kafka], [ottla]).map(({ path }) => path)
 
 describe('comparing replies', () => {
-  test('equal responses have no difference', () => {
+  test('reports no difference for equal responses', () => {
     const reply = { errorCode: 'NONE', topics: [{ name: '@a', partitions: [] }], clusterId: null }
     assert.deepEqual(paths(reply, structuredClone(reply)), [])
   })
 
-  test('a difference is named by the path of its fields', () => {
+  test('identifies a difference by its field path', () => {
     const reply = (errorCode: string) => ({ topics: [{ name: '@a', partitions: [{ index: 0, errorCode }] }] })
     assert.deepEqual(differences([reply('NONE')], [reply('INVALID_RECORD')]), [
       { path: 'step 1: topics[@a].partitions[0].errorCode', kafka: 'NONE', ottla: 'INVALID_RECORD' },
     ])
   })
 
-  test('a field that one side lacks is absent there', () => {
+  test('reports a field as absent if only one response contains it', () => {
     const [one, two] = [[{ name: 'a' }], [{ name: 'a' }, { name: 'b' }]]
     assert.deepEqual(differences([one], [two]), [{ path: 'step 1:[b]', kafka: '<absent>', ottla: { name: 'b' } }])
     assert.deepEqual(differences([two], [one]), [{ path: 'step 1:[b]', kafka: { name: 'b' }, ottla: '<absent>' }])
     assert.deepEqual(paths({ a: null }, {}), ['step 1: a'])
   })
 
-  test('another order of the same elements is one difference', () => {
+  test('reports the same elements in a different order as a single difference', () => {
     assert.deepEqual(paths([{ name: 'a' }, { name: 'b' }], [{ name: 'b' }, { name: 'a' }]), ['step 1: order'])
   })
 
-  test('lists whose elements have no names are compared by position and length', () => {
+  test('compares lists of unnamed elements by position and length', () => {
     assert.deepEqual(paths([1, 2], [1, 3]), ['step 1:[1]'])
     assert.deepEqual(paths([1, 2], [1]), ['step 1:'])
   })

@@ -1,7 +1,4 @@
-/**
- * Compares the responses of two brokers and names the differences. Elements of lists are matched by their names, if they
- * have names.
- */
+/** Compares the responses of two brokers and reports the differences. List elements are matched by name if they have one. */
 
 export interface Difference {
   /** `step 3: topics[@a].errorCode` */

@@ -39,7 +39,7 @@ const OWN_FEATURE: readonly KeptDifference[] = [
   { api: 'ApiVersions', path: /(supportedFeatures|finalizedFeatures)\[ottla\.metadata\]$/, kafka: [ABSENT] },
 ].map((kept) => ({ reason: 'Ottla’s own feature', ...kept }))
 
-/** The consumer has finished the record before. */
+/** The consumer has already finished the preceding record. */
 const TOO_LATE: readonly KeptDifference[] = [
   { api: 'ShareFetch', scenario: /^records are delivered once/, path: /^step 11: .*acknowledgeError(Code|Message)$/ },
   { api: 'ShareAcknowledge', scenario: /^acknowledgements that cannot be$/, path: /^step 22: .*errorCode$/ },

@@ -9,7 +9,7 @@ import type { Target } from './run.ts'
 import { warmUp } from './warm-up.ts'
 
 const JVM = ['-Xmx512m', `-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls=${PROVIDER_KEYS}`]
-/** Requests see a change of metadata only some milliseconds after its response. */
+/** A metadata change becomes visible to other requests only a few milliseconds after its response. */
 const SETTLE_MS = 120
 
 /** The class of a plug-in, which this directory has as source. */

@@ -1,4 +1,4 @@
-/** What one run learns from responses: the ids of its topics, sessions and producers. Replaces them by symbols. */
+/** Collects the topic, session and producer ids that one run learns from responses, and replaces them with symbols. */
 import type { At } from './scenario.ts'
 
 const TOPIC_OF_A_RUN = /^o-\d+-/
@@ -11,7 +11,7 @@ const UNKNOWN_ID = 'b3R0bGFfdW5rbm93bl9pZA'
 export class Learnt implements At {
   readonly version: number
   readonly #prefix: string
-  /** Texts that only this broker has, such as its directory, with their symbols. */
+  /** Strings that are specific to this broker, such as its directory, with the symbols that replace them. */
   readonly #places: readonly (readonly [string, string])[]
   readonly #ids = new Map<string, string>()
   readonly #sessions: number[] = []
@@ -105,7 +105,7 @@ export class Learnt implements At {
     if (typeof producerId === 'number' && producerId >= 0 && 'ongoingTxnProducerId' in fields) {
       positionIn(this.#producers, producerId)
     }
-    // Only what a member learns about itself counts. Lists of members have no fixed order.
+    // Member ids are learnt only from responses to the member itself, because member lists have no fixed order.
     if ('generationId' in fields || 'heartbeatIntervalMs' in fields) this.#learnMember(fields as { memberId?: unknown })
     this.learn(Object.values(others))
   }

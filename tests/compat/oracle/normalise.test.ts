@@ -17,8 +17,8 @@ function shown(api: AnyApi, reply: object): unknown {
   return normalised(api, reply, learnt)
 }
 
-describe('what may differ between brokers', () => {
-  test('topic ids are replaced by their topics', () => {
+describe('normalization of values that may differ between brokers', () => {
+  test('replaces topic ids with the symbolic names of their topics', () => {
     const reply = (topicId: string) => ({ topics: [{ name: 'o-3-x-v1-a', topicId, errorCode: 0 }] })
     assert.deepEqual(shown(Metadata, reply(ID)), shown(Metadata, reply(OTHER_ID)))
     assert.deepEqual(shown(Metadata, reply(ID)), {
@@ -26,7 +26,7 @@ describe('what may differ between brokers', () => {
     })
   })
 
-  test('errors are shown by name, and messages only by whether they exist', () => {
+  test('shows error codes by name, and shows only whether an error message is present', () => {
     const reply = shown(Metadata, {
       errorCode: 3,
       errorMessage: 'why',
@@ -39,27 +39,27 @@ describe('what may differ between brokers', () => {
     })
   })
 
-  test('times of the broker are shown as now, and times from the scenario as their value', () => {
+  test('shows broker timestamps as "now", and preserves timestamps that the scenario chose', () => {
     const reply = (timestamp: number) => shown(ListOffsets, { topics: [{ partitions: [{ timestamp }] }] })
     assert.deepEqual(reply(TIME_MS + 5), { topics: [{ partitions: [{ timestamp: '+5' }] }] })
     assert.deepEqual(reply(TIME_MS + 10 ** 11), { topics: [{ partitions: [{ timestamp: '<now>' }] }] })
     assert.deepEqual(reply(-1), { topics: [{ partitions: [{ timestamp: -1 }] }] })
   })
 
-  test('topics of other runs are omitted, and lists without a fixed order are sorted', () => {
+  test('omits the topics of other runs, and sorts lists whose order is unspecified', () => {
     const topics = ['o-3-x-v1-b', 'o-3-x-v2-a', 'o-3-x-v1-a', '__consumer_offsets'].map((name) => ({ name }))
     assert.deepEqual(shown(Metadata, { topics }), {
       topics: [{ name: '@a' }, { name: '@b' }, { name: '__consumer_offsets' }],
     })
   })
 
-  test('records are shown one by one, and an incomplete batch is omitted', () => {
+  test('decodes batches into individual records, and omits an incomplete batch', () => {
     const records = Buffer.concat([batch({ records: [{ key: 'k', value: 'v' }] }), batch().subarray(0, -1)])
     const [told, ...others] = (shown(Fetch, { records }) as { records: { records: string[] }[] }).records
     assert.deepEqual([told!.records, others], [['0 +0 k:v'], []])
   })
 
-  test('sessions are numbered in the order in which they appear', () => {
+  test('numbers fetch sessions in order of appearance', () => {
     assert.deepEqual(shown(Fetch, { sessionId: 77 }), { sessionId: '<session 0>' })
     assert.deepEqual(shown(Fetch, { sessionId: 0 }), { sessionId: 0 })
   })

@@ -1,7 +1,6 @@
 /**
- * The only place that says what may differ between two brokers: ids, times, addresses, the wording of messages, and the
- * order of some lists. It turns a response into JSON with symbols for these. After that, two responses are equal, or they
- * have a difference.
+ * Defines everything that may differ between two brokers: ids, times, addresses, the wording of messages, and the order of some lists.
+ * Converts a response to JSON in which symbols replace these values, so that any remaining inequality is a real difference.
  */
 import { type AnyApi, errorName, ZERO_UUID } from '@ottla/protocol'
 import { shownBatches, TIME_MS } from './batches.ts'
@@ -130,7 +129,7 @@ const RULES: Readonly<Record<string, Rule>> = {
   producerId: (value, learnt) => learnt.producerSymbol(value as number),
 }
 
-/** Fields that Ottla's brokers add for each other, with the values that clients of Kafka may get. They skip such fields. */
+/** Fields that Ottla's brokers add for each other, with the values that Kafka clients may receive. Kafka clients skip such fields. */
 const OWN_FIELDS: Readonly<Record<string, readonly unknown[]>> = {
   cleanOffset: [-1],
   compactedOffset: [-1],
@@ -157,7 +156,7 @@ function normalisedValue(value: unknown, place: Place): unknown {
   if (typeof value === 'bigint') return String(value)
   if (typeof value === 'string') return place.learnt.shown(value)
   if (Buffer.isBuffer(value)) {
-    // The data that group members exchange are their own. Scenarios use text.
+    // The data that group members exchange are opaque to the broker. Scenarios use text.
     if (!place.path.endsWith('records')) return place.learnt.shown(value.toString('latin1'))
     return normalisedValue(shownBatches(value), place)
   }
@@ -187,7 +186,7 @@ function isOfThisRun(value: unknown, { api, path, learnt }: Place): boolean {
   return api === 'ListGroups' && path === 'groups' ? learnt.isOwn((value as { groupId: string }).groupId) : true
 }
 
-/** Any fixed order is good. In most elements the names of topics and partitions come first. */
+/** Any deterministic order works. Most elements begin with their topic name and partition. */
 function byText(left: unknown, right: unknown): number {
   const [a, b] = [sortKey(left), sortKey(right)]
   return a < b ? -1 : a > b ? 1 : 0

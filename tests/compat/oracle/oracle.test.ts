@@ -48,7 +48,8 @@ for (const [api, scenarios] of Map.groupBy(SCENARIOS, ({ api }) => api)) {
       for (const broker of brokers.values()) await broker[Symbol.asyncDispose]()
     })
 
-    test('the recording is from this version of Kafka', () => assert.equal(recording.kafkaVersion, KAFKA_VERSION))
+    test('the recording was made with the pinned Kafka version', () =>
+      assert.equal(recording.kafkaVersion, KAFKA_VERSION))
 
     for (const [turn, scenario] of scenarios.entries()) {
       test(scenario.name, async () => {
@@ -61,12 +62,12 @@ for (const [api, scenarios] of Map.groupBy(SCENARIOS, ({ api }) => api)) {
 }
 
 describe('the oracle’s consistency', () => {
-  test('each scenario has its own name', () => {
+  test('scenario names are unique', () => {
     const names = SCENARIOS.map(({ api, name }) => `${api.name}: ${name}`)
     assert.equal(new Set(names).size, names.length)
   })
 
-  test('scenarios cover only rules of rules.md', () => assert.deepEqual(unknownIds(), []))
+  test('scenarios refer only to rules that exist in rules.md', () => assert.deepEqual(unknownIds(), []))
 
   test('the number of rules without a scenario does not grow', () => {
     assert.ok(uncoveredIds().length <= UNCOVERED_MAX, `${uncoveredIds().length} rules are not covered`)
@@ -74,7 +75,7 @@ describe('the oracle’s consistency', () => {
 
   test('only rules without a scenario are listed in waits-for.ts', () => assert.deepEqual(staleWaits(), []))
 
-  test('each version of each API got a valid and an invalid request', async () => {
+  test('each version of each API is tested with a valid and an invalid request', async () => {
     const missing: string[] = []
     for (const { api, versions } of await apisOfBoth()) {
       const scenarios = SCENARIOS.filter((scenario) => scenario.api === api)
@@ -89,7 +90,7 @@ describe('the oracle’s consistency', () => {
     assert.deepEqual(missing, CANNOT_BE_ASKED)
   })
 
-  test('each permission that Kafka requires is denied once, for every API that both serve', async () => {
+  test('a scenario denies each permission that Kafka requires, for every API that both brokers support', async () => {
     const missing = (await apisOfBoth()).flatMap(({ api }) => {
       const rights = rightsOf(api.name)?.filter((right) => !isDeniedOnce(api, right)) ?? ['is not in kafka-acls.ts']
       return rights.map((right) => `${api.name}: ${right}`)
@@ -169,7 +170,7 @@ async function unexplained(
 
 const nameOf = ({ name }: AnyApi): string => name
 
-/** As JSON returns it: for example without fields that are undefined. */
+/** Returns the value after a JSON round trip, which drops undefined fields, for example. */
 function asRecorded(outcomes: readonly unknown[]): readonly unknown[] {
   return JSON.parse(JSON.stringify(outcomes)) as readonly unknown[]
 }

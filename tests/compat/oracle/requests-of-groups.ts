@@ -1,6 +1,6 @@
 /**
- * Requests for groups, as a simple client sends them. Defaults: group `@g`, and member `#0`, which is the first member
- * id that the broker made.
+ * Group requests as a simple client sends them. Defaults: group `@g`, and member `#0`, which is the first member id that the broker
+ * generated.
  */
 
 import { ConsumerProtocolSubscription, encodeVersioned, type RequestInputOf } from '@ottla/protocol'
@@ -80,7 +80,7 @@ export function sync(text: SyncText = {}, options: StepOptions = {}): AskStep {
   return ask(SyncGroup, request, options)
 }
 
-/** One member is alone in its group, in the first generation, and has its assignment. */
+/** The steps that create a group with a single member that has its assignment in the first generation. */
 export function settled(text: JoinText = {}): AskStep[] {
   const { groupId = '@g', protocolType = 'consumer', protocols } = text
   const protocolName = protocols?.[0]?.[0] ?? 'range'
@@ -138,7 +138,7 @@ export interface FetchOffsetsText {
   readonly partitions?: readonly (readonly [topic: string, partition: number])[] | null
 }
 
-/** For one group. The request fits every version. */
+/** A request for one group, which is valid in every version. */
 export function fetchOffsets(text: FetchOffsetsText = {}, options: StepOptions = {}): AskStep {
   const { groupId = '@g', memberId = null, memberEpoch = -1, requireStable = false, partitions = null } = text
   const topics =

@@ -1,6 +1,4 @@
-/**
- * Turns a scenario's value into the bytes of a request: puts in names, and omits fields that the version lacks.
- */
+/** Encodes a scenario's request: substitutes the symbolic names, and omits fields that the version lacks. */
 import { type AnyApi, encodeRequest, type FieldType, isPresent, type Table } from '@ottla/protocol'
 import type { At } from './scenario.ts'
 

@@ -20,15 +20,15 @@ import { type AskStep, ask, type RawStep, type Scenario, type StepOptions } from
 export interface Target {
   readonly host: string
   readonly port: number
-  /** Texts that only this broker has, with their symbols. */
+  /** Strings that are specific to this broker, with the symbols that replace them. */
   readonly places: readonly (readonly [string, string])[]
   /** The time until requests see a change; 0 if they see it before its response. */
   readonly settleMs: number
 }
 
-/** The versions of steps for other APIs: the last versions that name topics, if newer ones do not. */
+/** The versions that steps for other APIs use. If newer versions identify topics by id, this is the last version with topic names. */
 const AUXILIARY_VERSIONS: Readonly<Record<string, number>> = { Produce: 12, Fetch: 12 }
-/** After these requests the broker may need its settleMs. */
+/** After these requests, the broker may need up to `settleMs` to apply the change. */
 const CHANGES = [19, 20, 30, 31, 33, 37, 38, 39, 40, 44, 51]
 /** The timeout for a broker to respond or close the connection. It guards against hangs; only incomplete frames wait for it to expire. */
 const WAIT_MS_MAX = 5_000
@@ -44,7 +44,7 @@ const TAKEN_IN_MS = 8
 /** The connection for requests that are not steps of the scenario, such as creating topics. */
 const SETUP = 'setup'
 
-/** The connection that shows whether the broker has read what the others have sent. */
+/** The connection used to check that the broker has read what was sent on the other connections. */
 const PROBE = 'probe'
 
 /** The connection that comes from another address than all others. */
@@ -103,7 +103,7 @@ class Run implements Disposable {
     const made = (await this.#ask(ask(CreateTopics, { topics }, { on, version: 7 }))) as { topics: object[] }
     const refused = made.topics.filter((topic) => (topic as { errorCode: string }).errorCode !== 'NONE')
     if (refused.length > 0)
-      throw new Error(`Cannot make topics of "${this.#scenario.name}": ${JSON.stringify(refused)}`)
+      throw new Error(`Cannot create the topics of "${this.#scenario.name}": ${JSON.stringify(refused)}`)
     const wanted = { topics: topics.map(({ name }) => ({ name })), allowAutoTopicCreation: false }
     await this.#ask(ask(Metadata, wanted, { on, version: 12, until: allLed as never }))
     // Metadata may name a leader a moment before that broker knows that it leads.
@@ -112,7 +112,7 @@ class Run implements Disposable {
       partitions: Array.from({ length: partitions }, (_, partitionIndex) => ({ partitionIndex, timestamp: -1 })),
     }))
     await this.#ask(ask(ListOffsets, { replicaId: -1, topics: ends }, { on, version: 7, until: allFound as never }))
-    // Coordinators learn of new topics last, and no request shows when.
+    // Coordinators are the last to learn of new topics, and no request reveals when they have.
     if (['groups', 'shares', 'transactions', 'guarded'].includes(this.#scenario.profile ?? 'plain'))
       await wait(this.#target.settleMs)
   }

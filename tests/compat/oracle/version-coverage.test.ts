@@ -17,24 +17,24 @@ function asked(step: Step, outcome: unknown): [well: boolean, badly: boolean] {
   return [well.has(9), badly.has(9)]
 }
 
-describe('versions of an API', () => {
-  test('a response without an error counts as a valid request, all other responses as an invalid one', () => {
+describe('coverage of API versions', () => {
+  test('classifies a request as valid if its response has no error, and as invalid otherwise', () => {
     assert.deepEqual(asked(OWN, GOOD), [true, false])
     assert.deepEqual(asked(OWN, REFUSED), [false, true])
     assert.deepEqual(asked(OWN, CLOSED), [false, true])
   })
 
-  test('a missing response counts as neither', () => {
+  test('classifies a request without a response as neither valid nor invalid', () => {
     assert.deepEqual(asked(OWN, NOTHING), [false, false])
   })
 
-  test('steps for other APIs or in other versions do not count', () => {
+  test('ignores steps that use another API or another version', () => {
     assert.deepEqual(asked(ask(ApiVersions, {} as never), GOOD), [false, false])
     assert.deepEqual(asked(ask(Metadata, { topics: [] }, { version: 12 }), GOOD), [false, false])
     assert.deepEqual(asked(raw(Buffer.alloc(0)), CLOSED), [false, false])
   })
 
-  test('raw bytes count if their response is read', () => {
+  test('includes a step that sends raw bytes if its response is decoded', () => {
     const step = raw(Buffer.alloc(0), { replies: [{ api: Metadata }] })
     assert.deepEqual(asked(step, [{ correlationId: 5, reply: GOOD }]), [true, false])
     assert.deepEqual(asked(step, [CLOSED]), [false, true])
@@ -42,7 +42,7 @@ describe('versions of an API', () => {
     assert.deepEqual(asked(other, [CLOSED]), [false, false])
   })
 
-  test('only versions count that both brokers advertise and one of them serves', () => {
+  test('includes only versions that both brokers advertise and at least one of them serves', () => {
     const range = (apiKey: number, minVersion: number, maxVersion: number) => ({ apiKey, minVersion, maxVersion })
     const ours = { apiKeys: [range(0, 0, 12), range(3, 2, 13), range(18, 0, 4)] }
     const theirs = { apiKeys: [range(0, 0, 5), range(3, 0, 4), range(16, 0, 5)] }

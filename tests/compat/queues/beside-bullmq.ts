@@ -19,12 +19,15 @@ const { values } = parseArgs({
     concurrency: { type: 'string', default: '1,50' },
   },
 })
-/** Each step ends after this time, or when it has had all jobs. */
+/** Each step ends after this time, or when all jobs have been processed. */
 const STEP_MS = Number(values.seconds) * 1000
 const JOBS_MAX = Number(values.jobs)
 const HANDLER_MS = Number(values['handler-ms'])
 const CONCURRENCIES = values.concurrency.split(',').map(Number)
-assert.ok(STEP_MS > 0 && JOBS_MAX > 0 && CONCURRENCIES.every((count) => count >= 1), 'The options are positive numbers')
+assert.ok(
+  STEP_MS > 0 && JOBS_MAX > 0 && CONCURRENCIES.every((count) => count >= 1),
+  'The options must be positive numbers',
+)
 
 const WORKER_COUNTS = [1, 10]
 const ADDED_AT_ONCE = 1000

@@ -10,7 +10,7 @@ import type { JobClient, JobServer } from './job-clients.ts'
 export const BULLMQ_VERSION = '6.9.0'
 const IOREDIS = 'ioredis@5'
 
-/** What the comparison uses of BullMQ. */
+/** The part of BullMQ's API that the comparison uses. */
 interface BullMq {
   Queue: new (
     name: string,
@@ -40,7 +40,7 @@ export async function startBullMq(directory: string, { synced }: { synced: boole
   let log = ''
   child.stdout.on('data', (chunk) => (log += chunk))
   while (!log.includes('Ready to accept connections')) {
-    if (child.exitCode !== null) throw new Error(`redis-server has ended:\n${log}`)
+    if (child.exitCode !== null) throw new Error(`redis-server exited:\n${log}`)
     await Promise.race([once(child.stdout, 'data'), closed])
   }
   const connection = { host: '127.0.0.1', port }

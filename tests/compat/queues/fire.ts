@@ -40,7 +40,7 @@ const RECORDS_A_TURN = 10
 const LOOK_MS = 250
 const KILL_REST_MS_MAX = 8_000
 const ABSENCE_MS_MAX = 2_000
-/** By then, a killed broker has left the ISRs. */
+/** After this time, a killed broker has been removed from the ISRs. */
 const NOTICED_MS_MAX = 5_000
 const STORIES_MAX = 5
 /** Measured from the last fault. A killed member is removed after 45 s, but its records are released immediately. */
@@ -255,15 +255,18 @@ async function run(): Promise<readonly string[]> {
   const log = await readTopic(client, TOPIC)
   const letters = (await readTopic(client, LETTERS)).map(letterOf)
   say(
-    `${log.length} records, ${ledger.deliveryCount} deliveries, ${ledger.finishedCount} accepted or rejected for certain, ${letters.length} dead letters`,
+    `${log.length} records, ${ledger.deliveryCount} deliveries, ` +
+      `${ledger.finishedCount} confirmed as accepted or rejected, ${letters.length} dead letters`,
   )
   const inLog = new Set(log.map(({ partition, offset }) => `${partition}@${offset}`))
   const missing = acknowledged.filter(({ partition, offset }) => !inLog.has(`${partition}@${offset}`))
   const faults = ledger.faults({ log, letters })
   for (const line of storiesOf(ledger, faults)) say(line)
   return [
-    ...(isEmpty ? [] : ['The queue does not become empty']),
-    ...missing.map(({ partition, offset }) => `${partition}@${offset} was acknowledged to the producer, and is gone`),
+    ...(isEmpty ? [] : ['The queue did not drain']),
+    ...missing.map(
+      ({ partition, offset }) => `${partition}@${offset} was acknowledged to the producer, but is missing from the log`,
+    ),
     ...faults,
   ]
 }

@@ -1,4 +1,4 @@
-/** What beside-bullmq.ts needs of a job queue, and Ottla's side of it. */
+/** The job queue interface that beside-bullmq.ts uses, and its implementation for Ottla. */
 import { formats } from '@ottla/client'
 import { Kafka } from '@ottla/client/kafka'
 import { BrokerProcess } from '../../support/broker-process.ts'
@@ -21,7 +21,7 @@ export interface JobServer extends AsyncDisposable {
   connect(queue: string): JobClient
 }
 
-/** One broker with its defaults: an fsync before each response. */
+/** Starts one broker with default settings, so it fsyncs before each response. */
 export async function startOttla(dataDir: string): Promise<JobServer> {
   const broker = await BrokerProcess.start({ dataDir })
   const connect = (name: string): JobClient => {

@@ -3,9 +3,9 @@ import { Kafka } from '@ottla/client/kafka'
 import type { JobQueue } from './job-queue.ts'
 
 const PARTITIONS = 6
-/** Records that a worker takes at a time. RabbitMQ's workers take as many. */
+/** The number of records that a worker fetches at a time. RabbitMQ's workers prefetch the same number. */
 export const TAKEN_MAX = 100
-/** Records that wait for their confirmation at one time. */
+/** The maximum number of unacknowledged records in flight. */
 const UNCONFIRMED_MAX = 10_000
 
 export async function kafkaQueue(bootstrap: string, name: string): Promise<JobQueue> {
@@ -27,7 +27,7 @@ export async function kafkaQueue(bootstrap: string, name: string): Promise<JobQu
     },
     async work(workers, onJob) {
       for (let i = 0; i < workers; i++) {
-        // As a worker in a process of its own, each has its own connections.
+        // Each worker has its own connections, as it would in a separate process.
         const own = new Kafka({ brokers: bootstrap })
         clients.push(own)
         const worker = await own.shareConsumer({ group: name, topics: [name], recordsMax: TAKEN_MAX })

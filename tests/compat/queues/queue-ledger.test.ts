@@ -5,7 +5,7 @@ import type { Decision } from './queue-words.ts'
 
 const PLACE = { partition: 0, offset: 7 }
 
-/** A ledger with one record. Its partition has the leader epoch 0, and from `leaderChangeMs` on another one. */
+/** A ledger with one record. Its partition has leader epoch 0 until `leaderChangeMs`, and a different epoch afterwards. */
 function fixture({ leaderChangeMs = Infinity } = {}) {
   const ledger = new QueueLedger({ deliveriesMax: 5 })
   for (let atMs = 0; atMs < 60_000; atMs += 200) ledger.leaders([atMs < leaderChangeMs ? 0 : 1], atMs)
@@ -33,13 +33,13 @@ test('accepts a record that is redelivered after a release, a lock timeout and a
   assert.deepEqual(queue.faults(), [])
 })
 
-test('an unfinished record is lost, unless it was archived at the delivery limit', () => {
+test('reports an unfinished record as lost, unless it was archived at the delivery limit', () => {
   const queue = fixture()
   queue.got('a', 1_000)
   assert.deepEqual(queue.faults(), ['0@7 was lost after 1 deliveries'])
   assert.deepEqual(queue.faults([{ count: 5, isRejected: false, atMs: 9_000 }]), [])
   assert.deepEqual(queue.faults([{ count: 4, isRejected: false, atMs: 9_000 }]), [
-    '0@7 was given up after 4 deliveries',
+    '0@7 was archived after 4 deliveries',
   ])
 })
 
@@ -50,25 +50,28 @@ test('redelivery of an accepted record is a violation, unless a new leader did n
     queue.said('a', 'accept', 1_100)
     queue.stored('a', 1_200)
     queue.got('b', 1_300, 2)
-    assert.deepEqual(queue.faults(), leaderChangeMs === Infinity ? ['0@7 came to b after a had finished it'] : [])
+    assert.deepEqual(
+      queue.faults(),
+      leaderChangeMs === Infinity ? ['0@7 was delivered to b after a had finished it'] : [],
+    )
     queue.said('b', 'accept', 1_400)
     queue.stored('b', 1_500)
     assert.ok(queue.faults().includes('0@7 was finished by a and b'))
   }
 })
 
-test('a record is held by one consumer at a time while the leader does not change', () => {
+test('reports a record that two consumers hold at once, unless the leader changed', () => {
   for (const leaderChangeMs of [Infinity, 2_000]) {
     const queue = fixture({ leaderChangeMs })
     queue.got('a', 1_000)
     queue.got('b', 3_000)
     queue.said('b', 'accept', 3_100)
     queue.stored('b', 3_200)
-    assert.deepEqual(queue.faults(), leaderChangeMs === Infinity ? ['0@7 was with a and b at a time'] : [])
+    assert.deepEqual(queue.faults(), leaderChangeMs === Infinity ? ['0@7 was held by a and b at the same time'] : [])
   }
 })
 
-test('a rejected record has one dead letter, an accepted one has none', () => {
+test('requires exactly one dead letter for a rejected record, and none for an accepted record', () => {
   const letter = { count: 1, isRejected: true, atMs: 1_200 }
   for (const decision of ['reject', 'accept'] as const) {
     const queue = fixture()
@@ -79,6 +82,6 @@ test('a rejected record has one dead letter, an accepted one has none', () => {
     if (decision === 'reject') {
       assert.deepEqual([without, one], [['0@7 was rejected by a, and has no dead letter'], []])
       assert.deepEqual(two, ['0@7 has two dead letters'])
-    } else assert.deepEqual([without, one], [[], ['0@7 was accepted by a, and given up']])
+    } else assert.deepEqual([without, one], [[], ['0@7 was accepted by a, but also archived']])
   }
 })

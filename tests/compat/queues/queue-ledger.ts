@@ -42,7 +42,7 @@ export class QueueLedger {
   /** By record. */
   readonly #deliveries = new Map<string, Delivery[]>()
   readonly #byId = new Map<string, Delivery>()
-  /** By consumer: when it has lost its records, in this order. */
+  /** The times at which each consumer lost its records, in order. */
   readonly #cuts = new Map<string, Cut[]>()
   readonly #leaders: { readonly atMs: number; readonly epochs: readonly (number | null)[] }[] = []
 
@@ -54,7 +54,7 @@ export class QueueLedger {
     return this.#deliveries.values().reduce((sum, all) => sum + all.length, 0)
   }
 
-  /** How many records were accepted or rejected for certain. */
+  /** The number of records whose acceptance or rejection was confirmed. */
   get finishedCount(): number {
     return this.#deliveries.values().reduce((sum, all) => sum + (all.some(isFinal) ? 1 : 0), 0)
   }
@@ -84,7 +84,7 @@ export class QueueLedger {
     this.#leaders.push({ atMs, epochs })
   }
 
-  /** At the end, with all records of the log and all dead letters. */
+  /** Call at the end, with all records of the log and all dead letters. */
   faults({ log, letters }: { readonly log: readonly QueuePlace[]; readonly letters: readonly Letter[] }): string[] {
     const lettersOf = Map.groupBy(letters, keyOf)
     const faults = log.flatMap((place) => {
@@ -118,7 +118,7 @@ export class QueueLedger {
       // If a leader crashes after writing the dead letter, the next leader delivers the record again.
       return accepted !== undefined && this.#hasKeptLeader(partition, atMs, accepted.storedMs)
     })
-    if (isBoth) yield `was accepted by ${accepted!.by}, and given up`
+    if (isBoth) yield `was accepted by ${accepted!.by}, but also archived`
     const rejected = final.find(({ decision }) => decision === 'reject')
     if (rejected !== undefined && letters.length === 0) yield `was rejected by ${rejected.by}, and has no dead letter`
   }
@@ -131,15 +131,15 @@ export class QueueLedger {
         const isOver = isFinal(one) && next.gotMs > one.storedMs
         const isHeld = next.gotMs < this.#heldUntilMs(one)
         if (!(isOver || isHeld) || !this.#hasKeptLeader(one.place.partition, one.gotMs, next.gotMs)) continue
-        if (isOver) yield `came to ${next.by} after ${one.by} had finished it`
-        else yield `was with ${one.by} and ${next.by} at a time`
+        if (isOver) yield `was delivered to ${next.by} after ${one.by} had finished it`
+        else yield `was held by ${one.by} and ${next.by} at the same time`
       }
     }
   }
 
   *#letterFaults(letters: readonly Letter[]): Generator<string> {
     for (const { count, isRejected } of letters) {
-      if (!isRejected && count !== this.#deliveriesMax) yield `was given up after ${count} deliveries`
+      if (!isRejected && count !== this.#deliveriesMax) yield `was archived after ${count} deliveries`
     }
     const [first, second] = letters
     if (second === undefined) return

@@ -12,7 +12,7 @@ import { installedModule } from './installed-module.ts'
 import type { JobQueue, QueueServer } from './job-queue.ts'
 import { TAKEN_MAX } from './kafka-queue.ts'
 
-/** The command on the PATH changes the user, and hides the process. */
+/** The wrapper on the PATH is not used, because it switches to another user and hides the server process. */
 const SERVER = '/usr/lib/rabbitmq/bin/rabbitmq-server'
 const CLIENT = 'amqplib'
 const CLIENT_VERSION = '2.4.4'
@@ -20,7 +20,7 @@ const CLIENT_VERSION = '2.4.4'
 const READY_MS_MAX = 180_000
 const UNCONFIRMED_MAX = 10_000
 
-/** What the comparison uses of amqplib. */
+/** The part of amqplib's API that the comparison uses. */
 interface Channel {
   assertQueue(name: string, options: object): Promise<unknown>
   prefetch(count: number): Promise<unknown>
@@ -64,7 +64,7 @@ export async function startRabbitMq(directory: string, type: QueueType): Promise
   })
   const url = `amqp://guest:guest@127.0.0.1:${port}`
   const isServing = async (): Promise<boolean> => {
-    if (child.exitCode !== null) throw new Error('RabbitMQ does not start')
+    if (child.exitCode !== null) throw new Error('RabbitMQ exited during startup')
     const first = await amqp.connect(url).catch(() => null)
     await first?.close()
     return first !== null

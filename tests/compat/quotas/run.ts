@@ -66,7 +66,7 @@ async function bytesOf(client: Client, topic: string): Promise<number> {
   return answer.topics[0]!.partitions[0]!.offset * GREEDY_RECORD_BYTES
 }
 
-/** Writes and reads for a while, and returns how long the records took. */
+/** Produces and consumes for a while, and returns the latencies of the records. */
 async function notice(client: Client, forMs: number): Promise<string> {
   await using producer = new Producer(client)
   const assignments = [{ topic: 'other', partition: 0, from: 'end' } as const]

@@ -42,7 +42,7 @@ export const FOREIGN_SERIALIZERS: readonly ForeignSerializer[] = [
   {
     name: 'kafkajs @kafkajs/confluent-schema-registry',
     isConfluent: false,
-    // It accepts only named Avro schemas, uses only the first message of a file, and cannot resolve a well-known import.
+    // This package accepts only named Avro schemas, uses only the first message of a file, and cannot resolve a well-known import.
     skips: ['avro-text', 'protobuf', 'protobuf-nested', 'protobuf-well-known'],
     ready: (steps) => npmProgram('kafkajs-registry', 'schemas.js', { steps, env: {} }),
   },

@@ -1,4 +1,4 @@
-/** Records that Confluent's serializers have written (run.ts). The test needs none of them. */
+/** Tests against recorded output of Confluent's serializers (see run.ts). The serializers need not be installed. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
@@ -17,7 +17,7 @@ const registry = new SchemaRegistry({ url: 'http://recorded', ports })
 
 for (const recording of recordings) {
   const { by, name, header } = recording
-  test(`${name} of ${by}${header === null ? '' : ', with its schema in a header'}, is read, and written in the same way`, async () => {
+  test(`decodes and re-encodes ${name} as written by ${by}${header === null ? '' : ', with its schema in a header'}`, async () => {
     const one = SCHEMA_CASES.find((candidate) => candidate.name === name)!
     fake.intercept = (question) => (question.startsWith('GET') ? { status: 200, body: recording.schema } : null)
     for (const schema of [one.schema, 'latest']) {
@@ -33,6 +33,6 @@ for (const recording of recordings) {
   })
 }
 
-test('there are records of each kind, from both packages', () => {
+test('the recording contains records of each kind from both packages', () => {
   assert.equal(recordings.length, 2 * 2 * SCHEMA_CASES.length)
 })

@@ -76,7 +76,7 @@ async function registerImports(
   return references
 }
 
-/** Ottla reads with its own schema, and with the writer's. */
+/** Ottla decodes each record with its own reader schema, and with the writer's schema. */
 function formatsOf(registry: SchemaRegistry, of: SchemaCase, references: readonly SchemaReference[]) {
   return [formatOf(registry, of, { references }), formatOf(registry, { ...of, schema: 'latest' })]
 }

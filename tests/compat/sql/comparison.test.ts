@@ -5,7 +5,7 @@ import { BrokerProcess } from '../../support/broker-process.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { compare } from './comparison.ts'
 
-test('ten queries on JSON, Avro and Protobuf topics give what DuckDB gives on a file', async () => {
+test('ten queries on JSON, Avro and Protobuf topics return the same results as DuckDB on a file', async () => {
   using directory = new TempDirectory('sql')
   await using broker = await BrokerProcess.start({ dataDir: directory.of('data') })
   const { exportedSums } = await compare(broker.bootstrap, { count: 4_000, divides: false, directory, log: () => {} })

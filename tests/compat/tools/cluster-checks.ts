@@ -40,7 +40,7 @@ async function changedFeatures(session: ToolSession): Promise<void> {
   await group(1)
   const beyond = await session.refused('kafka-features', ['upgrade', '--feature', 'group.version=2'])
   assert.match(beyond, /group\.version to level 2: the supported levels are 0 to 1/)
-  // For a release, the tool names all features, also those that Ottla does not have.
+  // When given a release, the tool lists all features, including those that Ottla does not support.
   const release = await session.refused('kafka-features', ['upgrade', '--release-version', '4.2'])
   assert.match(release, /Cannot set feature [\w.]+ to level \d: the feature is not supported/)
 }

@@ -141,12 +141,12 @@ async function continuedByKafka(
   await write(connection)
   const written = await read(connection)
   await untilCheckpoint(kafka.dataDirectory, from + KEYS)
-  session.note("compacted on by Kafka's cleaner", readFileSync(`${kafka.dataDirectory}/${CHECKPOINT}`, 'utf8'))
+  session.note("compacted further by Kafka's cleaner", readFileSync(`${kafka.dataDirectory}/${CHECKPOINT}`, 'utf8'))
   const continued = await read(connection)
   assert.deepEqual(newestOf(continued), newestOf(written))
   await kafka.stop()
   const said = complaints(readFileSync(log, 'utf8'), TOPIC)
-  assert.deepEqual(said, [], "Kafka's log has nothing to say against the files")
+  assert.deepEqual(said, [], 'Kafka logs no warning or error about the files')
   return continued
 }
 

@@ -14,8 +14,7 @@ const PARTITIONS = 3
 const RECORDS = 40
 const ALL = PARTITIONS * RECORDS
 /**
- * The first of two members stops after this many records. This is never the end of a partition, in whatever order it
- * fetches.
+ * The first of two members stops after this many records. It never stops exactly at the end of a partition, regardless of the fetch order.
  */
 const FIRST_RECORDS = 50
 const PERF_RECORDS = 9_000
@@ -44,9 +43,13 @@ async function halves(session: ToolSession, protocol: GroupProtocol): Promise<vo
   }
   const first = await member(FIRST_RECORDS)
   assert.equal(first.length, FIRST_RECORDS, 'The first member reads the requested number of records')
-  assert.equal(await committed(session, topic), FIRST_RECORDS, 'What it has read is committed, and no more')
+  assert.equal(
+    await committed(session, topic),
+    FIRST_RECORDS,
+    'The first member commits exactly the records that it read',
+  )
   const second = await member(ALL - FIRST_RECORDS)
-  assert.deepEqual([...first, ...second].toSorted(), values, 'Both together read each record once')
+  assert.deepEqual([...first, ...second].toSorted(), values, 'The two members together read each record once')
   assert.deepEqual(await member(1, 3_000), [], 'The group has read everything')
 }
 

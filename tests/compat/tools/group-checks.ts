@@ -101,7 +101,11 @@ async function resetOffsets(session: ToolSession): Promise<void> {
     const args = ['--reset-offsets', '--group', group, '--topic', group, ...form, '--execute']
     const said = rowsIn(await groups(session, args))
     assert.deepEqual(said.map(newOffset), offsets, `reset-offsets ${form.join(' ')}`)
-    assert.deepEqual(await committed(session, group), offsets, `reset-offsets ${form.join(' ')} is kept`)
+    assert.deepEqual(
+      await committed(session, group),
+      offsets,
+      `reset-offsets ${form.join(' ')} commits the new offsets`,
+    )
   }
   const one = ['--reset-offsets', '--group', group, '--topic', `${group}:1`, '--to-offset', '2']
   assert.deepEqual(rowsIn(await groups(session, [...one, '--dry-run'])).map(newOffset), [2])

@@ -40,7 +40,7 @@ export class IdempotentProducer {
     const batches = Array.from({ length: count }, () => this.#batch())
     const answers = await Promise.all(batches.map((batch) => this.#produce(connection, batch)))
     for (const [index, { error, message, baseOffset }] of answers.entries()) {
-      assert.equal(error, 'NONE', `An idempotent producer can go on: ${message}`)
+      assert.equal(error, 'NONE', `The idempotent producer must be able to continue: ${message}`)
       if (this.#newest !== null) assert(baseOffset >= this.#newest.offset + BATCH_RECORDS, 'Offsets ascend')
       this.#newest = { bytes: batches[index]!, offset: baseOffset }
     }
@@ -48,7 +48,7 @@ export class IdempotentProducer {
 
   /** Resends the latest batch, and returns the broker's response. */
   async resendNewest(connection: BrokerConnection): Promise<'duplicate' | Produced> {
-    assert(this.#newest !== null, 'Something was sent')
+    assert(this.#newest !== null, 'A batch was sent before')
     const answer = await this.#produce(connection, this.#newest.bytes)
     return answer.error === 'NONE' && answer.baseOffset === this.#newest.offset ? 'duplicate' : answer
   }
@@ -56,7 +56,7 @@ export class IdempotentProducer {
   #batch(): Buffer {
     const builder = new BatchBuilder()
     const baseSequence = this.#nextSequence
-    // Kafka forgets a producer whose newest record is a day old, by the timestamp of the record.
+    // Kafka expires a producer's state when the timestamp of its newest record is a day old.
     for (let number = 0; number < BATCH_RECORDS; number++) {
       builder.append({ timestampMs: systemClock.wallMs(), key: null, value: `of producer ${baseSequence + number}` })
     }
@@ -71,8 +71,8 @@ export class IdempotentProducer {
 }
 
 /**
- * Uses up the producer ids that a log knows from another cluster. Each cluster counts from 0. A new producer with an
- * old id would be taken for the old producer, and would be out of sequence.
+ * Skips the producer ids that a log copied from another cluster already contains. Each cluster assigns ids from 0, so a new producer could
+ * otherwise be mistaken for an old one, and its batches would be out of sequence.
  */
 export async function passForeignIds(connection: BrokerConnection, count: number): Promise<void> {
   for (let passed = 0; passed < count; passed++) await newProducerId(connection)
@@ -84,7 +84,11 @@ export async function newProducerId(connection: BrokerConnection): Promise<numbe
   for (let tries = 0; tries < ID_TRIES_MAX; tries++) {
     const { errorCode, producerId } = await connection.request(InitProducerId, request)
     if (errorCode === NONE) return producerId
-    assert.equal(errorName(errorCode), 'COORDINATOR_LOAD_IN_PROGRESS', 'A broker gives producers their ids')
+    assert.equal(
+      errorName(errorCode),
+      'COORDINATOR_LOAD_IN_PROGRESS',
+      'InitProducerId may fail only with a retriable error',
+    )
     const { promise, resolve } = deferred<void>()
     setTimeout(resolve, ID_RETRY_MS)
     await promise

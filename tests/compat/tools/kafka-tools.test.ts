@@ -3,13 +3,13 @@ import { test } from 'node:test'
 import { complaints } from './kafka-log.ts'
 import { toolWords } from './kafka-tools.ts'
 
-test('each tool gets the address of the broker at the place where it expects it', () => {
+test('passes the broker address to each tool at the argument position that the tool expects', () => {
   assert.deepEqual(toolWords('kafka-topics', ['--list'], 'h:1'), ['--bootstrap-server', 'h:1', '--list'])
   assert.deepEqual(toolWords('kafka-cluster', ['cluster-id'], 'h:1'), ['cluster-id', '--bootstrap-server', 'h:1'])
   assert.deepEqual(toolWords('kafka-dump-log', ['--files', 'x'], 'h:1'), ['--files', 'x'])
 })
 
-test('complaints are only the warnings and errors of Kafka about the files of a topic', () => {
+test('extracts only the warnings and errors about a topic’s files from Kafka’s log', () => {
   const log = [
     '[main] INFO kafka.log.LogManager - Loading shared-log-0',
     '[main] WARN kafka.server.KafkaConfig - something about the network',

@@ -55,7 +55,7 @@ async function logsAreValid(session: ToolSession, logs: readonly string[]): Prom
   for (const log of logs) {
     for (const batch of dumpedEntries(await session.succeed('kafka-dump-log', ['--files', log]), 'baseOffset')) {
       assert.equal(batch.get('isvalid'), 'true')
-      assert.equal(Number(batch.get('baseOffset')), next, 'Batches follow one another')
+      assert.equal(Number(batch.get('baseOffset')), next, 'The offsets of consecutive batches are contiguous')
       next = Number(batch.get('lastOffset')) + 1
       codecs.add(batch.get('compresscodec')!)
     }
@@ -78,7 +78,7 @@ async function snapshotIsRead(session: ToolSession, snapshot: string): Promise<v
     assert.deepEqual(
       ends,
       ends.toSorted((a, b) => a - b),
-      'The newest batch comes last: Kafka believes that one',
+      'The newest batch is listed last, because Kafka relies on the last entry',
     )
   }
 }

@@ -1,7 +1,6 @@
 /**
- * kafka-reassign-partitions, kafka-leader-election and kafka-cluster unregister on a cluster of one broker. What they
- * ask for is already so, or is impossible. The simulator tests moves between brokers, and programs that are run by hand
- * (tests/README.md).
+ * Tests kafka-reassign-partitions, kafka-leader-election and kafka-cluster unregister on a single broker, where each request is either a
+ * no-op or impossible. Moves between brokers are tested by the simulator and by the manual tests (tests/README.md).
  */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
@@ -29,7 +28,7 @@ async function reassign(session: ToolSession): Promise<void> {
   ])
   const [current, proposal] = proposed.split('\n').filter((line) => line.startsWith('{'))
   const places = (plan: string) => plan.replaceAll(/"log_dirs":\[[^\]]*\]/g, '')
-  assert.equal(places(current!), places(proposal!), 'it is where it is to be')
+  assert.equal(places(current!), places(proposal!), 'The proposed assignment equals the current one')
   const plan = ['--reassignment-json-file', fileOf(session, 'plan.json', JSON.parse(proposal!))]
   const executed = await session.succeed(TOOL, ['--execute', ...plan])
   assert.match(executed, /Successfully started partition reassignments for reassigned-0,reassigned-1/)

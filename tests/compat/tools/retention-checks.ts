@@ -19,7 +19,7 @@ const QUICK = ['log.initial.task.delay.ms', 'log.retention.check.interval.ms', '
 const QUICK_ARGS = QUICK.flatMap((name) => ['--set', `${name}=200`])
 /** The files of a topic are deleted a moment after the topic. */
 const GONE_MS_MAX = 10_000
-/** The start of a tool takes longer than a check of the broker. More tries are only needed on a busy machine. */
+/** Starting a tool takes longer than the broker's retention check interval, so retries are needed only on a busy machine. */
 const TRIES_MAX = 10
 
 export const RETENTION_CHECKS: readonly ToolCheck[] = [{ name: 'kafka-configs: what retention keeps', run: retention }]
@@ -69,7 +69,7 @@ async function placesOf(session: ToolSession): Promise<number[]> {
 
 async function starts(session: ToolSession, offset: number): Promise<void> {
   for (let tries = 0; tries < TRIES_MAX; tries++) if ((await placesOf(session))[0] === offset) return
-  assert.fail(`The log of ${TOPIC} does not come to start at ${offset}`)
+  assert.fail(`The log start offset of ${TOPIC} did not reach ${offset}`)
 }
 
 async function isGone({ dataDir }: ToolSession): Promise<void> {

@@ -99,7 +99,11 @@ async function continuedByKafka(
   assert.deepEqual(served, written.batches, 'Kafka serves what Ottla served')
   const here = session.at(kafka, kafka.dataDirectory)
   await allValuesConsumed(here, served)
-  assert.equal(await producer.resendNewest(connection), 'duplicate', 'Kafka knows the newest batch of a producer')
+  assert.equal(
+    await producer.resendNewest(connection),
+    'duplicate',
+    'Kafka recognizes a producer’s latest batch as a duplicate',
+  )
   await producer.send(connection, BATCHES)
   await passForeignIds(connection, PRODUCERS_MAX)
   await perf(here, ['compression.type=lz4'])
@@ -111,7 +115,7 @@ async function continuedByKafka(
   await kafka.stop()
   const said = complaints(readFileSync(log, 'utf8'), TOPIC)
   session.note("warnings and errors of Kafka's log about the topic", said.join('\n'))
-  assert.deepEqual(said, [], "Kafka's log has nothing to say against the files")
+  assert.deepEqual(said, [], 'Kafka logs no warning or error about the files')
   return { batches }
 }
 
@@ -124,13 +128,17 @@ async function servedByOttla(
   await using connection = await connect(broker)
   const served = await allBatches(connection, TOPIC, PARTITIONS)
   assert.deepEqual(served, continued.batches, 'Ottla serves what Kafka served')
-  assert.equal(await producer.resendNewest(connection), 'duplicate', 'Ottla knows the newest batch of a producer')
+  assert.equal(
+    await producer.resendNewest(connection),
+    'duplicate',
+    'Ottla recognizes a producer’s latest batch as a duplicate',
+  )
   await producer.send(connection, BATCHES)
   await passForeignIds(connection, PRODUCERS_MAX)
   await perf(session.at(broker, dataDir), ['compression.type=zstd'])
   const said = broker.logLines.filter((line) => /"level":"(warn|error)"/.test(line))
   session.note("warnings and errors of Ottla's log", said.join('\n'))
-  assert.deepEqual(said, [], "Ottla's log has nothing to say against the files")
+  assert.deepEqual(said, [], 'Ottla logs no warning or error about the files')
   await broker.stop()
 }
 

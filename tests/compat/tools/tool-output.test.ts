@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { dumpedEntries, jsonLines, offsetsIn, rowsIn, withoutLoggerNotice } from './tool-output.ts'
 
-test('offsets are found by partition; a partition without an offset is omitted', () => {
+test('parses offsets by partition, and omits a partition without an offset', () => {
   assert.deepEqual(
     offsetsIn('t:0:3\nt:1:\nother:2:9\nt:2:0\n', 't'),
     new Map([
@@ -12,7 +12,7 @@ test('offsets are found by partition; a partition without an offset is omitted',
   )
 })
 
-test('the fields of a dumped entry are read, whatever is printed between them', () => {
+test('parses the fields of a kafka-dump-log entry, regardless of the text between them', () => {
   const output = 'Dumping x\nLog starting offset: 0\nbaseOffset: 0 count: 15 isvalid: true\n| offset: 0 baseOffset: 7\n'
   const [batch, ...more] = dumpedEntries(output, 'baseOffset')
   assert.deepEqual(more, [])
@@ -26,11 +26,11 @@ test('the fields of a dumped entry are read, whatever is printed between them', 
   )
 })
 
-test('only JSON lines are read as JSON', () => {
+test('parses the JSON lines of the output and ignores other lines', () => {
   assert.deepEqual(jsonLines('Querying\n{"a":1}\n\n{"b":2}\n'), [{ a: 1 }, { b: 2 }])
 })
 
-test('a table is found after other lines, and its cells are named by the columns', () => {
+test('finds a table after unrelated lines, and keys its cells by column name', () => {
   const output =
     "\nConsumer group 'g' has no active members.\n\nGROUP  STATE  #MEMBERS\ng      Empty  0\nh      Stable\n"
   assert.deepEqual(rowsIn(output), [
@@ -40,6 +40,6 @@ test('a table is found after other lines, and its cells are named by the columns
   assert.deepEqual(rowsIn('\nError: no such group\n'), [])
 })
 
-test('only the notice about the missing logger is removed', () => {
+test('removes only the SLF4J notice about the missing logger', () => {
   assert.equal(withoutLoggerNotice('SLF4J: Failed\nProcessed 3\nSLF4J: See\n'), 'Processed 3\n')
 })

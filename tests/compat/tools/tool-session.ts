@@ -47,7 +47,7 @@ export class ToolSession {
   /** Returns the standard output. The tool must end with exit code 0. */
   async succeed(tool: KafkaTool, args: readonly string[], input?: string): Promise<string> {
     const { code, stdout, stderr } = await this.#run(tool, args, input)
-    assert.equal(code, 0, `${tool} ${args.join(' ')} succeeds, it said:\n${stdout}${stderr}`)
+    assert.equal(code, 0, `${tool} ${args.join(' ')} must succeed. Its output:\n${stdout}${stderr}`)
     return stdout
   }
 

@@ -82,8 +82,8 @@ async function configure(rest: string, file: string): Promise<void> {
   const request = { method: 'PUT', headers: { 'content-type': 'application/json' }, body: JSON.stringify(config) }
   const look = async () => {
     const answer = await fetch(`${rest}/connectors/lines/config`, request).catch(() => null)
-    if (answer === null) return { missing: 'it does not answer' }
+    if (answer === null) return { missing: 'the worker does not respond' }
     return answer.ok ? { found: true } : { missing: await answer.text() }
   }
-  await waitUntil('that Connect has taken the connector', look, { timeoutMs: WAIT_MS_MAX })
+  await waitUntil('Connect to accept the connector', look, { timeoutMs: WAIT_MS_MAX })
 }

@@ -49,7 +49,10 @@ export class Copier implements AsyncDisposable {
     this.#start()
   }
 
-  /** The next process starts at once. False if the newest process was killed before, and has not ended yet. */
+  /**
+   * Kills the process, and its replacement starts immediately. Returns false if the newest process was already killed and has not exited
+   * yet.
+   */
   kill(): boolean {
     return this.#newest?.killed === false && this.#newest.kill('SIGKILL')
   }

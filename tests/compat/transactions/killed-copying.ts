@@ -26,7 +26,7 @@ const PARTITIONS = 3
 const RECORDS = 150
 /** The number of records per batch to one partition. */
 const BATCH = 10
-/** Between two batches. */
+/** The interval between two batches. */
 const PAUSE_MS = 50
 /** Only guards against hangs. */
 const COPIED_MS_MAX = 90_000
@@ -49,7 +49,7 @@ export interface KilledCopyingOptions {
   /** Starts new rounds for this long, regardless of `rounds`. */
   readonly minutes?: number
   readonly seed: number
-  /** Victims; all when empty. */
+  /** The kinds of victims to kill. An empty list means all kinds. */
   readonly only?: readonly string[]
   /** Receives one line per round. */
   readonly tell?: (line: string) => void
@@ -80,8 +80,8 @@ interface Fixture {
 }
 
 /**
- * The first program copies the source, each other one copies the copy before it. Throws if a round is wrong, and names the file
- * with the logs of all processes.
+ * The first program copies the source, and each later program copies the previous program's output. Throws if a round produces wrong
+ * output; the error names the file with the logs of all processes.
  */
 export async function copyUnderKills(
   programs: readonly CopierProgram[],
@@ -126,7 +126,7 @@ async function copyRounds(fixture: Fixture, options: KilledCopyingOptions): Prom
   const { rounds, minutes, tell = () => {} } = options
   const readings = topics.map((topic) => new Reading(client, topic, PARTITIONS))
   await using producer = new Producer(client)
-  // The first kills must not come before the applications work.
+  // The first kills must wait until the applications are processing records.
   await write(producer, { round: 0, records: BATCH })
   await untilCopied(readings, BATCH)
   const endMs = performance.now() + (minutes ?? 0) * 60_000
@@ -142,7 +142,7 @@ async function copyRounds(fixture: Fixture, options: KilledCopyingOptions): Prom
     kills.log.push(line)
     tell(line)
   }
-  // New readers must find the same as the readers that were there during the kills.
+  // New consumers must read the same records as the consumers that ran during the kills.
   const [input, ...copies] = topics.map((topic) => new Reading(client, topic, PARTITIONS))
   await untilCopied([input!, ...copies], BATCH + round * RECORDS)
   for (const copy of copies) assert.deepEqual(copy.values, input!.values)
@@ -162,9 +162,9 @@ async function untilCopied(readings: readonly Reading[], records: number): Promi
     const counts = readings.map(({ count }) => count)
     return counts.every((count) => count === records)
       ? { found: true }
-      : { missing: `of ${records} records the topics have ${counts}` }
+      : { missing: `the topics contain ${counts} of ${records} records` }
   }
-  await waitUntil('that all is copied', look, { timeoutMs: COPIED_MS_MAX })
+  await waitUntil('all records to be copied', look, { timeoutMs: COPIED_MS_MAX })
 }
 
 /** The last stable offsets, at which open transactions block consumers. */
@@ -193,9 +193,9 @@ async function write(producer: Producer, { round, records }: { round: number; re
 
 /** In ms since 1970, by the clocks of the coordinators. */
 interface TransactionTimes {
-  /** The first partition was added. */
+  /** When the first partition was added to the transaction. */
   readonly startMs: number
-  /** The decision to end it was stored. */
+  /** When the decision to end the transaction was stored. */
   readonly endMs: number
   readonly isCommitted: boolean
 }

@@ -7,7 +7,7 @@ import { copyUnderKills, isInTransaction } from './killed-copying.ts'
 import { VICTIMS } from './random-kills.ts'
 
 const ROUNDS = 3
-/** An outage takes too long for a test. */
+/** The outage fault is omitted because it takes too long for a test. */
 const only = VICTIMS.filter((victim) => victim !== 'outage')
 /** With this seed the application, a leader and both coordinators are killed. */
 const SEED = 299
@@ -20,7 +20,7 @@ test(
   `transactional copies by ${clients.join(' and then ')} equal the input although clients, leaders and coordinators are killed`,
   options,
   async (t) => {
-    // A process that runs when the test fails is ended with this one.
+    // If the test fails, any child process that still runs is killed when this process exits.
     process.setMaxListeners(0)
     const programs = clients.map((wanted) => COPIERS.find(({ name }) => name === wanted)!)
     const result = await copyUnderKills(programs, {
@@ -33,6 +33,6 @@ test(
     t.diagnostic(`${result.transactions.length} transactions, ${aborted} of them aborted`)
     const hits = result.kills.filter((kill) => isInTransaction(kill, result)).length
     t.diagnostic(`${hits} of ${result.kills.length} kills hit an open transaction`)
-    assert(aborted < result.transactions.length, 'Some transactions are committed')
+    assert(aborted < result.transactions.length, 'At least one transaction is committed')
   },
 )

@@ -28,7 +28,7 @@ const obstacle = isForKafkaToo ? kafkaObstacle() : 'OTTLA_KAFKA_JARS is not set'
 const stack = new AsyncDisposableStack()
 after(async () => await stack.disposeAsync())
 
-/** Each is started by its first test, and serves the others too. */
+/** Each broker is started by the first test that needs it, and is reused by the later tests. */
 const CLUSTERS = {
   Ottla: {
     skip: false,

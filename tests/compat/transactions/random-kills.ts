@@ -8,7 +8,7 @@ import type { Copier } from './copiers.ts'
 
 /** Kills come within this time from the start of a round. */
 const KILLS_WITHIN_MS = 700
-/** Longer than the producers of the applications try to deliver (`DELIVERY_MS` in their programs). */
+/** Longer than the delivery timeout of the applications' producers (`DELIVERY_MS` in their programs). */
 const OUTAGE_MS = 9_000
 /**
  * For a newer application, nothing is killed: a second process takes over from the first. In an outage, all brokers but one are paused, and
@@ -33,7 +33,7 @@ interface RandomKillsOptions {
   readonly client: Client
   readonly cluster: BrokerCluster
   readonly applications: readonly Application[]
-  /** Victims; all when empty. */
+  /** The kinds of victims to kill. An empty list means all kinds. */
   readonly only: readonly string[]
   readonly topics: readonly string[]
   /** The number of each topic's partitions. */

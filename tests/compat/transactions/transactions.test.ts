@@ -8,7 +8,7 @@ import { CONFLUENT, runBasics } from './basics.ts'
 
 const options = { ...(await needs('python3-confluent-kafka')), timeout: 60_000 }
 
-test('librdkafka copies in transactions, and is fenced by a newer producer', options, async () => {
+test('librdkafka copies a topic transactionally, and is fenced by a newer producer', options, async () => {
   using directory = new TempDirectory('transactions')
   const args = ['--set', 'group.initial.rebalance.delay.ms=0']
   await using broker = await BrokerProcess.start({ dataDir: directory.path, args })

@@ -12,7 +12,7 @@ const broker = await Broker.start({ storage: 'memory', port: 0, settings })
 const ottla = ottlaAt(broker.bootstrap)
 after(() => broker[Symbol.asyncDispose]())
 
-test('ACLs are added, listed by the names that they match, and removed', async () => {
+test('ACLs can be added, listed by a resource name that they match, and removed', async () => {
   const reading = ['--topic', 'orders', '--group', 'g', '--allow', 'read']
   const added = await ottla(['acl', 'add', 'User:alice', ...reading])
   assert.match(added, /User:alice +allow +read +topic +orders +\*\n.*group +g/)
@@ -35,7 +35,7 @@ test('ACLs are added, listed by the names that they match, and removed', async (
   assert.doesNotMatch(left, /alice/)
 })
 
-test('an ACL without effect is rejected with a suggestion', async () => {
+test('rejects an ACL that would have no effect, and suggests an alternative', async () => {
   const refused = (...args: string[]) => ottla(['acl', 'add', ...args], { code: 2 })
   assert.match(await refused('alice', '--topic', 't', '--allow', 'read'), /use User:alice/)
   assert.match(await refused('User:a', '--allow', 'read'), /--topic, --group/)
@@ -47,7 +47,7 @@ test('an ACL without effect is rejected with a suggestion', async () => {
   assert.match(await refused('User:a', '--topic', 't', '--allow', 'eat'), /not a known operation/)
 })
 
-test('an ACL that can match nothing is rejected with the intended form, but can be removed', async () => {
+test('rejects an ACL that can never match and suggests the correct form, but allows removing such an ACL', async () => {
   const add = async (code: number, ...args: string[]) => await ottla(['acl', 'add', 'User:a', ...args], { code })
   assert.match(await add(2, '--deny', 'write', '-t', 'pay*'), /names that begin with pay: --topic pay --prefix/)
   assert.match(await add(2, '--deny', 'write', '-t', 'pay*', '--prefix'), /--topic pay --prefix/)
@@ -64,7 +64,7 @@ test('an ACL that can match nothing is rejected with the intended form, but can 
   assert.match(await ottla(['acl', 'remove', 'user:test', '-t', 'pay*']), /No ACL matches: nothing was removed/)
 })
 
-test('reset-offsets with permission for only some offsets reports which ones it set', async () => {
+test('reset-offsets reports which offsets it set when the user is authorized for only some of them', async () => {
   const { 'authorizer.class.name': authorizer } = settings
   const open = { 'authorizer.class.name': authorizer, 'allow.everyone.if.no.acl.found': 'true' }
   await using other = await Broker.start({ storage: 'memory', port: 0, settings: open })

@@ -58,7 +58,7 @@ test('an error shared by several parts of a request is reported once, with a rem
   assert.match(missing, /"no1"[\s\S]*"no2"/)
 })
 
-test('existing resources are shown before the error about missing ones', async () => {
+test('a command prints the resources that exist before it reports those that are missing', async () => {
   await topicWithRecords('known')
   await alterGroupOffsets(client, 'known', { offsets: [{ topic: 'known', partition: 0, offset: 1 }] })
   assert.match(
@@ -80,7 +80,7 @@ test('disks shows the replicas of each broker, and a running broker cannot be un
   await ottla(['broker', 'unregister', '1'], { code: 1 })
 })
 
-test('offsets are found by position and time, and records before an offset are deleted', async () => {
+test('offsets can be looked up by position and time, and records before an offset can be deleted', async () => {
   await topicWithRecords('old')
   assert.match(await ottla(['topic', 'offsets', 'old']), /old +0 +10/)
   assert.match(
@@ -166,7 +166,7 @@ test('moves --cancel removes the throttle that an interrupted command has left',
   assert.doesNotMatch(await ottla(['broker', 'describe', '1']), /throttled/)
 })
 
-test('committed offsets are exported in the form that reset-offsets reads, and deleted', async () => {
+test('committed offsets can be exported in the format that reset-offsets reads, and can be deleted', async () => {
   await topicWithRecords('read')
   await alterGroupOffsets(client, 'g', { offsets: [{ topic: 'read', partition: 0, offset: 7 }] })
   const file = await ottla(['group', 'export-offsets', 'g'])
@@ -178,7 +178,7 @@ test('committed offsets are exported in the form that reset-offsets reads, and d
   assert.equal(await ottla(['group', 'export-offsets', 'copy']), file)
   assert.match(await ottla(['group', 'describe', 'g']), /read +0 +7 +10 +3/)
   await ottla(['topic', 'delete-records', 'read', '--before', 'end'])
-  assert.match(await ottla(['group', 'describe', 'g']), /read +0 +7 +10 +0/, 'nothing is left to be read')
+  assert.match(await ottla(['group', 'describe', 'g']), /read +0 +7 +10 +0/, 'The lag is 0')
   await ottla(['group', 'delete-offsets', 'g', '--topic', 'read:0'])
   await ottla(['group', 'delete-offsets', 'g', '--topic', 'read'], { code: 4 })
 })
@@ -238,7 +238,7 @@ test('with --dry-run, delete commands show what they would delete, and delete no
 test('a change whose response was lost is applied once, and reported as successful', async () => {
   const lost = async (...args: string[]): Promise<string> => await ottla(args, { losesAnswer: true, file: 'secret' })
   assert.match(await lost('topic', 'create', 'unheard', '-p', '2'), /^Created topic unheard with 2 partitions, /)
-  // Every broker has known this topic for long.
+  // This topic was created long enough ago that every broker knows it.
   await ottla(['topic', 'create', 'earlier'])
   assert.match(await ottla(['topic', 'create', 'earlier'], { code: 5, losesAnswer: true }), /TOPIC_ALREADY_EXISTS/)
   assert.equal(await lost('topic', 'add-partitions', 'unheard', '-t', '3'), 'Topic unheard has 3 partitions now\n')
@@ -254,7 +254,7 @@ test('a change whose response was lost is applied once, and reported as successf
   assert.match(deleted, /^Deleted topic unheard\nottla: Cannot delete topic "typo": it does not exist/)
 })
 
-test('while a broker is down, commands show partial results, and report what is waiting for it', async () => {
+test('while a broker is down, commands show partial results and report which operations wait for the broker', async () => {
   await createTopics(client, [{ name: 'parted', assignments: [[1], [2]] }])
   await cluster.brokers[1]![Symbol.asyncDispose]()
   const told = await ottla(['topic', 'offsets', 'parted'], { code: 1, isHasty: true })

@@ -42,7 +42,7 @@ async function fill(directory: TempDirectory): Promise<void> {
   })
 }
 
-test('a damaged object store without names is verified, rebuilt, and attached from another store', async () => {
+test('a damaged object store that lacks topic names can be verified, rebuilt, and attached from another store', async () => {
   using directory = new TempDirectory('bucket')
   await fill(directory)
   await using broker = await startOn(directory.of('new'), directory.of('new-data'))
@@ -89,7 +89,7 @@ test('a damaged object store without names is verified, rebuilt, and attached fr
   await ottla(['bucket', 'restore', store, key, '--as', 'one'])
   assert.deepEqual(await read('one'), ['2'])
 
-  // A topic that exists is not attached yet if its leader cannot find its records.
+  // An existing topic is not considered attached while its leader cannot find its records.
   for (const path of globSync(directory.of('new/*/*/0/manifest.ndjson'))) writeFileSync(path, '{')
   assert.match(await ottla(named, { code: 1 }), /Cannot attach topic "copy": Cannot read .*manifest/)
 })

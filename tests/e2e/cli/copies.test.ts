@@ -42,7 +42,7 @@ test('topic create --like copies partitions and settings from another cluster, i
   assert.match(await ottla(['topic', 'create', 'x', '--like-config', 'f'], { code: 2 }), /--like-config needs --like/)
 })
 
-test('a group resumes after its last record in a copy with different offsets', async () => {
+test('a migrated group resumes after its last consumed record, although the copied topic has different offsets', async () => {
   await createTopics(client, [{ name: 'sales', partitions: 4 }])
   await using producer = new Producer(client)
   const records = (partition: number, count: number) =>
@@ -72,7 +72,7 @@ test('a group resumes after its last record in a copy with different offsets', a
     [2, 0, 20],
     [3, 0, 0],
   ])
-  // Records of the same time as the last one that was read may not have been read.
+  // Records with the same timestamp as the last consumed record may still be unread.
   const last = copied.split('\n').findLast((line) => line.includes('"partition":1'))!
   await ottla(['produce', 'sales', '--json'], { file: last })
   const again = JSON.parse(await ottla(reset, { file })).offsets

@@ -79,7 +79,7 @@ async function member(client: Client, options: Partial<GroupConsumerOptions>, se
 }
 
 for (const protocol of ['classic', 'consumer'] as const) {
-  test(`${protocol}: a second member gets its share, and no record is lost or read twice`, {
+  test(`${protocol}: a second member is assigned some partitions, and no record is lost or read twice`, {
     timeout: 60_000,
   }, async () => {
     await using it = await fixture()
@@ -111,7 +111,7 @@ for (const protocol of ['classic', 'consumer'] as const) {
     assert.deepEqual([group?.state, group?.members.length], ['Empty', 0])
   })
 
-  test(`${protocol}: records without a committed offset are read again, the others are not`, {
+  test(`${protocol}: uncommitted records are redelivered, and committed records are not`, {
     timeout: 60_000,
   }, async () => {
     await using it = await fixture()
@@ -133,7 +133,7 @@ for (const protocol of ['classic', 'consumer'] as const) {
   })
 }
 
-test('auto uses the consumer protocol if the broker supports it; the broker applies a pattern', {
+test('auto selects the consumer protocol if the broker supports it, and the broker resolves a pattern subscription', {
   timeout: 60_000,
 }, async () => {
   await using it = await fixture()
@@ -149,7 +149,7 @@ test('auto uses the consumer protocol if the broker supports it; the broker appl
   await reading
 })
 
-test('classic: topics and partitions that are created later are read too', { timeout: 60_000 }, async () => {
+test('classic: a member also consumes topics and partitions that are created later', { timeout: 60_000 }, async () => {
   await using it = await fixture()
   const { consumer, reading } = await member(it.client, { pattern: 't|later-.*', protocol: 'classic' }, [])
   await waitUntil('the assignment', () => consumer.assignment.length === PARTITIONS)
@@ -163,7 +163,7 @@ test('classic: topics and partitions that are created later are read too', { tim
 })
 
 for (const protocol of ['classic', 'consumer'] as const) {
-  test(`${protocol}: an admin removes a member and deletes offsets, but not those that a member reads`, {
+  test(`${protocol}: an admin can remove a member and delete offsets, except for topics that a member consumes`, {
     timeout: 60_000,
   }, async () => {
     await using it = await fixture()
@@ -233,7 +233,7 @@ async function output(bootstrap: string, args: readonly string[], files: Readonl
   return run.text()
 }
 
-test('consume --group commits the records that it wrote, leaves when interrupted, and continues there', {
+test('consume --group commits the printed records, leaves the group when interrupted, and resumes from the commit', {
   timeout: 60_000,
 }, async () => {
   await using it = await fixture()
@@ -293,7 +293,7 @@ test('consume --group --count commits exactly the records that it wrote', { time
   assert.equal(new Set([...first, ...second]).size, 30)
 })
 
-test('reset-offsets shows its plan, changes nothing without --execute, and sets offsets with it', {
+test('reset-offsets prints its plan, and changes offsets only with --execute', {
   timeout: 60_000,
 }, async () => {
   await using it = await fixture()
@@ -351,7 +351,7 @@ test('reset-offsets shows its plan, changes nothing without --execute, and sets 
   assert.equal(again.trim().split('\n').length, 12)
 })
 
-test('groups are listed, and deleted with their offsets; an unknown group is exit code 4', {
+test('groups can be listed and deleted with their offsets, and an unknown group causes exit code 4', {
   timeout: 60_000,
 }, async () => {
   await using it = await fixture()

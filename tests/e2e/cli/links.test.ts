@@ -46,7 +46,7 @@ test('a link mirrors topics until they are promoted, after which they accept wri
   assert.equal(await here(['link', 'delete', 'old']), 'Deleted link old.\n')
 })
 
-test('a failed mirror is promoted only with --now, and the command says so', async () => {
+test('promoting a failed mirror requires --now, and the error says so', async () => {
   await there(['topic', 'create', 'bills'])
   await there(['produce', 'bills', '--quiet'], { file: 'a\n' })
   await here(['link', 'create', 'broken', '--from', source!.bootstrap, '--topics', 'bills'])
@@ -64,7 +64,7 @@ test('a failed mirror is promoted only with --now, and the command says so', asy
   await here(['link', 'delete', 'broken'])
 })
 
-test('an unmirrored topic is shown, and blocks promotion until it is accepted by name', async () => {
+test('an unmirrored topic is reported, and blocks promotion until the operator accepts it by name', async () => {
   await there(['topic', 'create', 'pl-a', 'pl-x.y'])
   await here(['topic', 'create', 'pl-x_y'])
   const created = await here(['link', 'create', 'partial', '--from', source!.bootstrap, '--topics', 'pl-*,pl.*'])
@@ -81,7 +81,7 @@ test('an unmirrored topic is shown, and blocks promotion until it is accepted by
   assert.match(await here(['link', 'delete', 'partial']), difference)
 })
 
-test('altering a link changes only the given settings, and rejects an address without a cluster', async () => {
+test('altering a link changes only the given settings, and rejects an address at which no cluster responds', async () => {
   await here(['link', 'create', 'changed', '--from', source!.bootstrap, '--topics', 'none*'])
   assert.match(await here(['link', 'alter', 'changed'], { code: 2 }), /Specify what to change/)
   assert.equal(await here(['link', 'alter', 'changed', '--topics', 'late*']), 'Changed link changed.\n')

@@ -70,7 +70,7 @@ test('lines that were read before an interruption are stored, and their number i
   assert.match(done.said, /Interrupted[\s\S]*2 of 2 records were stored/)
 })
 
-test('a record may be as large as its topic allows', { timeout: 30_000 }, async () => {
+test('accepts a record up to the maximum size that its topic allows', { timeout: 30_000 }, async () => {
   const line = Buffer.from(`{"value":"${'a'.repeat(4_000_000)}"}\n`)
   const input = async function* () {
     yield line

@@ -26,7 +26,7 @@ test('quotas are set, shown with their remaining limits, and removed', async () 
   assert.match(left, /\(every other\) +c +- +5 B\/s/)
 })
 
-test('addresses have a quota for new connections', async () => {
+test('a connection rate quota can be set for IP addresses', async () => {
   await ottla(['quota', 'set', '--address', '10.0.0.1', '--connections', '20'])
   const changed = await ottla(['quota', 'set', '--every-address', '--connections', '500'])
   assert.equal(changed, 'ADDRESS        CONNECTIONS\n(every other)  500/s\n')
@@ -37,7 +37,7 @@ test('addresses have a quota for new connections', async () => {
   ])
 })
 
-test('a quota for an impossible name is rejected, but can be removed', async () => {
+test('rejects a quota for an invalid entity name, but allows removing such a quota', async () => {
   const refused = async (...args: string[]) => await ottla(['quota', 'set', ...args], { code: 2 })
   assert.match(await refused('--user', '<default>', '--fetch', '1MB'), /use --every-user/)
   assert.match(await refused('--user', 'User:alice', '--fetch', '1MB'), /use --user alice/)

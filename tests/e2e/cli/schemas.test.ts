@@ -22,7 +22,7 @@ function avro(fields: Readonly<Record<string, unknown>>): string {
   )
 }
 
-test('a schema is registered from any encoding, checked, shown and deleted', async () => {
+test('a schema can be registered from a file in any text encoding, checked, shown and deleted', async () => {
   const text = avro({ book: 'string' })
   const windows = file('windows.json', Buffer.from(`\ufeff${text.replaceAll('\n', '\r\n')}`, 'utf16le'))
   assert.match(await ottla(['schema', 'register', 'a/b', windows]), /^a\/b +1 +\d+$/m)
@@ -40,7 +40,7 @@ test('a schema is registered from any encoding, checked, shown and deleted', asy
   await ottla(['schema', 'check', 'a/b', changed, '--registry', `http://${cluster.bootstrap}/other`], { code: 3 })
 })
 
-test('the imports of a .proto file are registered with it, and checked with it after both have changed', async () => {
+test('registers a .proto file together with its imports, and checks compatibility after both have changed', async () => {
   const money = (fields: string): string => file('money.proto', `syntax = "proto3"; package shop; ${fields}`)
   const invoice = (fields: string): string =>
     file(
@@ -67,7 +67,7 @@ test('the imports of a .proto file are registered with it, and checked with it a
   assert.equal(JSON.parse(await ottla(['schema', 'list', 'money.proto', '--json'])).length, 1)
 })
 
-test('produce encodes JSON and names an invalid line, and consume decodes only what has a schema', async () => {
+test('produce encodes JSON and reports an invalid line, and consume decodes only records that have a schema', async () => {
   await ottla(['schema', 'register', 'orders-value', file('order.avsc', avro({ id: 'long', cover: 'bytes' }))])
   const input =
     '{"key":"k","value":{"id":9223372036854775807,"cover":{"base64":"aGk="}}}\n\n{"value":null}\n{"value":{"id":"x"}}\n'

@@ -105,7 +105,7 @@ await fill(
   3,
 )
 
-test('topics are tables in joins, CTEs and subqueries, whatever the case of their names', async () => {
+test('topics can be used as tables in joins, CTEs and subqueries, with case-insensitive names', async () => {
   const table = await ottla(['sql', 'select country, sum(total) as total from orders group by 1 order by 1'])
   assert.equal(table, 'country  total\nDE         3.5\nFR         4.0\n')
   const script = `
@@ -129,7 +129,7 @@ test('topics are tables in joins, CTEs and subqueries, whatever the case of thei
   assert.equal(await ottla(['sql', '--format', 'csv'], { file: '\ufeffselect 1 as a;\r\n\r\n;' }), 'a\n1\n')
 })
 
-test('JSON keeps late fields, changed types, all digits, and names that collide', async () => {
+test('JSON columns preserve fields that appear late, values of mixed types, all digits, and colliding names', async () => {
   await fill('loose', [
     '{"big":9007199254740993,"huge":18446744073709551617,"fine":1.1,"v":1,"o":{"a":[1]},"__proto__":1}',
     '\ufeff {\r\n"fine":0.12345678901234567890123,"v":"x","V":2,"_key":3,"o":{"b":"é"}}\n',
@@ -145,7 +145,7 @@ test('JSON keeps late fields, changed types, all digits, and names that collide'
   assert.deepEqual(await csv('select late from events where _partition = 0 and _offset = 0'), ['late'])
 })
 
-test('a number keeps its digits, whatever else its column holds', async () => {
+test('a number keeps its precision regardless of the other values in its column', async () => {
   await fill('digits', [
     '{"a":9007199254740993,"b":0.10000000000000001,"c":0.10000000000000001}',
     '{"a":1e3,"b":0.123456789012345678,"c":1.5}',
@@ -153,14 +153,14 @@ test('a number keeps its digits, whatever else its column holds', async () => {
   assert.equal((await csv('select a, b, typeof(c) from digits'))[2], '9007199254740993,0.100000000000000010,DOUBLE')
 })
 
-test('a name is a field of the topic, even if the narrowed range lacks that field', async () => {
+test('a column name resolves to a field of the topic, even if no record in the scanned range has that field', async () => {
   await fill('sparse', ['{"n":1}', '{"n":2,"user":"ada","id":1}'])
   assert.deepEqual(await csv('select count(user) as n from sparse where _offset = 0'), ['n', '0'])
   const query = 'select count(*) as n from orders where id in (select id from sparse where _offset = 0)'
   assert.deepEqual(await csv(query), ['n', '0'])
 })
 
-test('a table function, a macro or a renamed view reads the whole topic beside a narrowed reference', async () => {
+test('a table function, macro or renamed view scans the whole topic even if another reference is filtered', async () => {
   const narrowed = 'orders o where o._offset = 0'
   assert.deepEqual(await csv(`select sum(count) as n from histogram(orders, country), ${narrowed}`), ['n', '3'])
   const macro = 'create macro size(t) as (select count(*) from query_table(t))'
@@ -169,7 +169,7 @@ test('a table function, a macro or a renamed view reads the whole topic beside a
   assert.deepEqual(await csv(`${view}; select count(*) as n from b`), ['n', '3'])
 })
 
-test('records that do not fit are counted, reported and available, and add no column', async () => {
+test('records that do not fit the table are counted, reported and queryable, and add no column', async () => {
   const unknownId = Buffer.from([0, 0, 0, 9, 9, 1])
   await fill('dirty', ['{"a":1}', '{"a":"x","b":', 'text', unknownId, { value: null }, '{"a":2}'])
   const lines = await csv(`select ${VALUES} from dirty where a > 0`)
@@ -184,7 +184,7 @@ test('records that do not fit are counted, reported and available, and add no co
   assert.doesNotMatch(await ottla(['sql', 'from dirty', '--strict', ...REGISTRY], { code: 1 }), /_offset/)
 })
 
-test('Avro has the columns of all its schema versions, with logical types', async () => {
+test('an Avro table has the columns of all its schema versions, with their logical types', async () => {
   const record = (fields: object) => ({
     type: 'record',
     name: 'R',
@@ -231,7 +231,7 @@ test('Avro has the columns of all its schema versions, with logical types', asyn
   assert.deepEqual(await csv('select count(total) as n from unwritten'), ['n', '0'])
 })
 
-test('Protobuf and JSON Schema give typed columns, and an unusable registry fails the query', async () => {
+test('Protobuf and JSON Schema produce typed columns, and the query fails if the registry cannot be used', async () => {
   const schema = `syntax = "proto3"; import "google/protobuf/timestamp.proto";
     message M { uint64 id = 1; enum E { A = 0; B = 1; } E e = 2; map<int32, string> m = 3; repeated sint32 r = 4;
       google.protobuf.Timestamp created_at = 5; }`
@@ -260,7 +260,7 @@ test('Protobuf and JSON Schema give typed columns, and an unusable registry fail
   assert.match(denied, /Cannot get the schema ids\/\d+: The registry responded with 401/)
 })
 
-test('latest has the last value of each key, without deleted keys', async () => {
+test('a latest table contains the last value of each key, and omits deleted keys', async () => {
   const writes = [
     ['a', 1],
     ['b', 2],
@@ -278,7 +278,7 @@ test('latest has the last value of each key, without deleted keys', async () => 
   assert.deepEqual(await csv('select n from latest.compacted where _offset <= 2'), ['n', '3'])
 })
 
-test('a table has no records of aborted or open transactions', async () => {
+test('a table excludes the records of aborted and open transactions', async () => {
   await fill('ledger', [])
   await using writer = new Producer(client, { transactionalId: 'sql' })
   await writer.transaction((transaction) => transaction.send('ledger', { value: '{"n":1}' }))
@@ -293,7 +293,7 @@ test('a table has no records of aborted or open transactions', async () => {
   })
 })
 
-test('conditions narrow the scan, and never change the result', async () => {
+test('predicate pushdown narrows the scan and never changes the result', async () => {
   let fetched = 0
   const onProgress = ({ records }: { records: number }): void => {
     fetched = records
@@ -361,7 +361,7 @@ test('records that are deleted during a scan are reported', async () => {
   assert.equal(last, '119')
 })
 
-test('text stays text in a terminal, a spreadsheet and JSON', async () => {
+test('text values are escaped for terminal, spreadsheet and JSON output', async () => {
   const query = `select '=1+1' as "@a", -1 as n, '' as e, null as z, 'a,"b"' as q, chr(27) || chr(155) as c`
   assert.deepEqual(await csv(query), [`'@a,n,e,z,q,c`, `'=1+1,-1,"",,"a,""b""",\x1b\x9b`])
   assert.match((await csv(query, '--keep-formulas'))[1]!, /^=1/)
@@ -369,7 +369,7 @@ test('text stays text in a terminal, a spreadsheet and JSON', async () => {
   assert.match((await jsonl(query))[0]!, /"c":"\\u001b\\u009b"/i)
 })
 
-test('an export is exact, and a failed one leaves the target and no other file', async () => {
+test('an export is lossless, and a failed export leaves the target unchanged and no temporary file', async () => {
   const [folder, temp] = [directory.of('export'), directory.of("it's [temp]")]
   for (const path of [folder, temp]) mkdirSync(path)
   const [parquet, text] = [`${folder}/a.parquet`, `${folder}/a.csv`]
@@ -391,11 +391,11 @@ test('statements that would download an extension are rejected', async () => {
   ])
 })
 
-test('no setting discards the order of a result', async () => {
+test('rejects a setting that would discard the order of results', async () => {
   assert.match(await ottla(['sql', 'set preserve_insertion_order = false'], { code: 1 }), /locked/)
 })
 
-test('the prompt continues after an error and after Ctrl+C', async () => {
+test('the interactive prompt continues after an error and after Ctrl+C', async () => {
   const endless = 'select sum(hash(range)) from range(1e15::bigint);'
   const lines = [
     'select count(*) as n',

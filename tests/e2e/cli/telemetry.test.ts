@@ -8,7 +8,7 @@ const broker = await Broker.start({ storage: 'memory', port: 0 })
 const ottla = ottlaAt(broker.bootstrap)
 after(() => broker[Symbol.asyncDispose]())
 
-test('subscriptions for the metrics of clients are set, changed, shown and deleted', async () => {
+test('client metrics subscriptions can be created, changed, shown and deleted', async () => {
   await ottla(['telemetry', 'set', 'lag', '--metrics', 'org.apache.kafka.consumer.,a.b', '--interval', 'PT30S'])
   const changed = await ottla([
     ...['telemetry', 'set', 'lag', '--match', 'client_id=app-.*', '--match', 'client_software_name=librdkafka'],

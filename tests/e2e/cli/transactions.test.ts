@@ -114,7 +114,7 @@ async function mixedRecords(topic: string): Promise<string[]> {
   return ['committed 1', 'plain 1', 'committed 2', 'plain 2']
 }
 
-test('records of aborted and open transactions do not become valid through an export and an import', async () => {
+test('exporting and importing a topic does not turn records of aborted or open transactions into committed records', async () => {
   const valid = await mixedRecords('exported')
   const open = await openTransaction('exported-late', 'exported')
   await using plain = new Producer(client)
@@ -142,7 +142,7 @@ test('records of aborted and open transactions do not become valid through an ex
   assert.equal(await ottla(['consume', 'imported', '--format', '%k %h;', '--count', '1']), 'k h=1;')
   await open.end()
   const all = await ottla(['consume', 'exported', '--json', '--isolation', 'read_uncommitted'])
-  assert.doesNotMatch(all, /transaction/, 'who asks for an isolation level gets it')
+  assert.doesNotMatch(all, /transaction/, 'An explicit isolation level is honoured')
 })
 
 test('--from -N returns N records, regardless of offset gaps', async () => {
@@ -160,7 +160,7 @@ test('--from -N returns N records, regardless of offset gaps', async () => {
   assert.match(await ottla(['consume', 'newest', '--group', 'g', '--count', '3']), /^committed 2\naborted 2\nplain 2\n/)
 })
 
-test('consume --json --follow waits for open transactions, says so, and marks what was aborted', async () => {
+test('consume --json --follow reports that it waits for open transactions, and marks aborted records', async () => {
   await createTopic('followed')
   await leaveOpen('followed')
   const waiting = deferred<void>()
@@ -186,13 +186,17 @@ test('a hanging transaction is found and aborted, and read_committed consumers r
   assert.deepEqual(await find('--broker', '1'), found)
   assert.deepEqual(await find('--broker', '2'), [])
   assert.deepEqual(await find('--topic', 'hanging:1'), [])
-  assert.deepEqual(await find('--topic', 'hanging', '--max-transaction-timeout', '120'), [], 'it may still be ended')
+  assert.deepEqual(
+    await find('--topic', 'hanging', '--max-transaction-timeout', '120'),
+    [],
+    'The transaction has not timed out yet',
+  )
   assert.match(await ottla(['transaction', 'find-hanging', '--topic', 'hanging']), /hanging +0 +0 .* 60\nTo abort/)
   const abort = ['transaction', 'abort', 'hanging:0', '--start-offset', String(startOffset)]
   assert.match(await ottla(abort), /hanging +0 +0 [\s\S]*Nothing was changed: add --execute/)
   assert.equal(await stableEnd('hanging'), startOffset)
   assert.match(await ottla([...abort, '--execute']), /hanging +0 +0 [\s\S]*The transaction is aborted\.\n$/)
-  assert.equal(await stableEnd('hanging'), startOffset + 2, 'behind the abort marker')
+  assert.equal(await stableEnd('hanging'), startOffset + 2, 'The last stable offset is after the abort marker')
   assert.deepEqual(await find('--topic', 'hanging'), [])
   assert.match(await ottla(abort, { code: 4 }), /No open transaction/)
 })
@@ -256,7 +260,7 @@ test('no transaction is reported as certainly hanging while a coordinator is una
   )
 })
 
-test('an abort is reported only if the partition confirms it, even after a lost response or without a leader', async () => {
+test('reports an abort only if the partition confirms it, even when a response is lost or there is no leader', async () => {
   const { broker, open, time } = await fakeCluster()
   await time.run(HOUR_MS)
   const led = metadataAnswer({ names: ['t'], partitions: 1 })

@@ -9,8 +9,8 @@ import { commandsOfInput, type JoinCommand, tell } from './member-commands.ts'
 
 const [bootstrap = ''] = process.argv.slice(2)
 /**
- * If this process is killed, the kcat processes end too. They write to this process's output themselves, line by line,
- * so that no record is lost that they have printed and committed.
+ * If this process is killed, the kcat processes exit too. They write directly to this process's output, line by line, so that no record
+ * that they have printed and committed is lost.
  */
 const KCAT = ['--pdeathsig', 'KILL', 'stdbuf', '--output=L', 'kcat']
 

@@ -39,7 +39,7 @@ async function obey(command: Command): Promise<void> {
   await subscribe(member, command)
 }
 
-/** Closes a stream when none of its topics is wanted anymore. Before, a stream keeps all of its topics. */
+/** Closes a stream once none of its topics is subscribed anymore. Until then, the stream keeps all of its topics. */
 async function subscribe(member: Member, { member: name, topics }: { member: string; topics: readonly string[] }) {
   const held = member.streams.flatMap((stream) => stream.topics)
   const added = topics.filter((topic) => !held.includes(topic))

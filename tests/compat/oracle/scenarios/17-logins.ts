@@ -79,7 +79,7 @@ const HANDSHAKES: readonly Scenario[] = [
   scenario(SaslHandshake, 'several questions for versions before a login', {
     ...COVERS,
     steps: [
-      // Names of software must have letters, digits, dots or dashes.
+      // Client software names may contain only letters, digits, dots and dashes.
       ask(ApiVersions, { clientSoftwareName: '?', clientSoftwareVersion: '1' }, { on: 'bad first', version: 3 }),
       ask(ApiVersions, {}, { on: 'bad first', version: 0 }),
       ...[

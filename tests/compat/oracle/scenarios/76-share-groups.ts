@@ -19,7 +19,7 @@ import { commit, enter, nextFully } from '../requests-of-groups.ts'
 import { type AskStep, ask, type Scenario, type ScenarioText, type StepOptions, scenario } from '../scenario.ts'
 
 const a = { a: { partitions: 2 } }
-/** The share coordinator knows a state by the id of its topic, so each run has its own. */
+/** The share coordinator keys its state by topic id, so each run has separate state. */
 const GROUP = 'share-states'
 
 /** Requests for the scenario's API are sent in all its versions. */
@@ -45,7 +45,7 @@ function beat(text: Beat = {}, options: StepOptions = {}): AskStep {
 
 const joining = (text: Beat = {}): AskStep => beat({ subscribedTopicNames: ['@a'], ...text })
 
-/** Kafka begins to share partitions a moment after the first heartbeat. */
+/** Kafka initializes the share-partitions shortly after the first heartbeat. */
 const untilAssigned = (text: Beat = {}): AskStep => {
   const until = (reply: { assignment: { topicPartitions: unknown[] } | null }): boolean =>
     (reply.assignment?.topicPartitions.length ?? 0) > 0
