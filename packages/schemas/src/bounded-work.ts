@@ -2,9 +2,9 @@
 import { type Finding, InvalidSchemaError, type ReferencedSchema } from './definition.ts'
 
 export const STEPS_MAX = 2_000_000
-/** Bounds the call stack, which references can make deeper than the text is nested. */
+/** Limits the recursion depth, which references can make greater than the nesting depth of the text. */
 export const DEPTH_MAX = 500
-/** For errors and for warnings, each. */
+/** The maximum number of reported findings, applied separately to errors and to warnings. */
 export const FINDINGS_MAX = 20
 /** The number of characters or simple comparisons that cost one step. */
 const ITEMS_PER_STEP = 16

@@ -31,7 +31,7 @@ export class ByteReader {
     return this.#bytes[this.skip(1)]!
   }
 
-  /** The byte at this distance from the position, which does not advance. Undefined beyond the end. */
+  /** Returns the byte at this distance from the current position without advancing, or undefined beyond the end. */
   peek(distance = 0): number | undefined {
     return this.#bytes[this.#at + distance]
   }
@@ -56,7 +56,7 @@ export class ByteReader {
     return text
   }
 
-  /** Little-endian, like `double`. */
+  /** Reads a 32-bit float, which is little-endian like `double`. */
   float(): number {
     return this.#bytes.readFloatLE(this.skip(4))
   }
@@ -92,7 +92,7 @@ export class ByteReader {
     throw new FormatError('an integer has more than 64 bits')
   }
 
-  /** Called before the items of a list are read. */
+  /** Throws if a list declares more items than the bytes can hold. Call it before reading the items. */
   expect(items: number): number {
     this.#itemsLeft -= items
     if (!(this.#itemsLeft >= 0)) throw new FormatError('a list has more items than the bytes can hold')
@@ -113,7 +113,7 @@ export class ByteReader {
   }
 }
 
-/** Seven bytes and more may still hold a safe integer. */
+/** Returns a number if possible, because a varint of seven or more bytes may still be a safe integer. */
 function exact(value: bigint): number | bigint {
   const number = Number(value)
   return Number.isSafeInteger(number) ? number : value

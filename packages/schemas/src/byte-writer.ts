@@ -1,7 +1,7 @@
 /** Writes numbers and strings into a growing buffer. */
 
 const BYTES_START = 1_024
-/** A larger buffer is released after use. */
+/** The largest buffer that is kept for reuse. A larger buffer is released after use. */
 const KEPT_BYTES_MAX = 65_536
 /** The maximum encoded size of a 64-bit integer. */
 const INTEGER_BYTES_MAX = 10
@@ -18,7 +18,7 @@ export class ByteWriter {
   /** An integer of at most 64 bits, zigzag-encoded. */
   zigzag(value: number | bigint): void {
     this.#room(INTEGER_BYTES_MAX)
-    // Twice the value is exact up to here.
+    // Zigzag encoding doubles the value, which is exact in floating point below this bound.
     if (typeof value === 'number' && Math.abs(value) < 2 ** 52) {
       let rest = value >= 0 ? value * 2 : -value * 2 - 1
       for (; rest >= 128; rest = Math.floor(rest / 128)) this.#buffer[this.#at++] = (rest % 128) + 128

@@ -40,7 +40,7 @@ export interface SchemaDefinition {
   readonly text: string
   /** Returns the text to store with normalization. */
   normalizedText(): string
-  /** Returns a key for lookups. It is equal exactly for schemas that must get one id, if their references are equal too. */
+  /** Returns a lookup key. Two schemas with equal references must get the same id if and only if their keys are equal. */
   identity(): string
   /** Returns the text for the query parameter `format`, or `text` for a format that the type does not have. */
   format(name: string): string

@@ -1,4 +1,4 @@
-/** Checks that the writers of all formats share: each rejects values that would be read back as something else. */
+/** Validation shared by the encoders of all formats. Each check rejects values that would decode to a different value. */
 import { ValueError, wrongType } from './value-error.ts'
 
 export type Properties = Readonly<Record<string, unknown>>
@@ -18,7 +18,7 @@ export function hasProperties(value: unknown): value is Properties {
   const tag = tagOf(value)
   if (CONTAINERS.has(tag) || ArrayBuffer.isView(value) || typeof (value as Properties)['then'] === 'function')
     return false
-  // A class of the application may have a tag or an iterator, too.
+  // An application's own class may also have a tag or an iterator, so any object with enumerable properties is accepted.
   return (tag === 'Object' && !(Symbol.iterator in value)) || Object.keys(value).length > 0
 }
 
@@ -35,7 +35,9 @@ export function utf8Text(value: unknown): string {
   return value
 }
 
-/** A float rounds to 24 bits by definition. It must not turn a number into infinity or zero. */
+/**
+ * Rounding to a float's 24 bits of precision is accepted, but a number that would overflow to infinity or underflow to zero is rejected.
+ */
 export function float32(value: unknown): number {
   if (typeof value !== 'number') throw wrongType('a number', value)
   const rounded = Math.fround(value)

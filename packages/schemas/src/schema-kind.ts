@@ -10,7 +10,7 @@ export interface ReferencedSchema {
 }
 
 export interface RegisteredSchema {
-  /** One of SchemaType, or another one that this registry has. */
+  /** A value of SchemaType, or a custom type that the registry supports. */
   readonly type: string
   readonly text: string
   /** In dependency order: a schema follows those that it references. */
@@ -30,7 +30,7 @@ export interface SchemaWriter {
   readonly recordName: string | null
   /** The bytes between the id and the value: the Protobuf message indexes. */
   readonly place: Uint8Array
-  /** True if another text of the same schema can have other indexes. The indexes of the registry's text then apply. */
+  /** Whether the message indexes can differ between texts of the same schema. If so, the indexes of the registry's text are used. */
   readonly placeDependsOnText?: boolean
   /** Throws an error that describes the mismatch. */
   encode(value: unknown): Uint8Array
@@ -49,7 +49,7 @@ export interface SchemaKind {
   reader(written: RegisteredSchema): Decode
 }
 
-/** A registered schema cannot be compiled. Its records are not at fault. */
+/** Thrown if a registered schema cannot be compiled. The records that use the schema may still be valid. */
 export class InvalidSchemaError extends Error {}
 
 /** Returns what `compile` returns. Throws InvalidSchemaError. */

@@ -19,7 +19,7 @@ const TEXTS: Readonly<Record<StoredTime['of'], { readonly pattern: RegExp; reado
  * time outside the calendar range stays a number.
  */
 export function instantText(time: number | bigint, digits: SecondDigits): string {
-  // The usual case needs no bigint.
+  // This fast path avoids bigint arithmetic for the common case of milliseconds.
   if (digits === 3 && typeof time === 'number') return formatIsoTime(time)
   const value = BigInt(time)
   const inSecond = 10n ** BigInt(digits)

@@ -28,7 +28,7 @@ export interface ValueMaker<T> {
   map(names: readonly string[], values: readonly T[]): T
   /** Called once for each type. The values come in the order of the names. */
   record(names: readonly string[]): (values: readonly T[]) => T
-  /** A value that is labelled with its type, because other branches of its union look alike. */
+  /** Builds a value that is wrapped in its type name, because it could otherwise be mistaken for another branch of its union. */
   named(type: string, value: T): T
 }
 

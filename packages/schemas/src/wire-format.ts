@@ -23,9 +23,9 @@ interface RecordPart {
 }
 
 export interface SchemaMark {
-  /** Like `readSchema` returns it. */
+  /** The schema id, in the form that `readSchema` returns. */
   readonly schema: string
-  /** Positioned after the id. */
+  /** A reader that is positioned after the schema id. */
   readonly head: ByteReader
   readonly body: ByteReader
 }
@@ -43,7 +43,7 @@ export function readMark(bytes: Buffer, { part, headers }: RecordPart): SchemaMa
   return { schema, head, body: header == null ? head : new ByteReader(bytes) }
 }
 
-/** `ids/17`, or `guids/…`: the end of the path at which the registry has the schema. Throws FormatError. */
+/** Reads the schema id, and returns the suffix of its registry URL: `ids/17` or `guids/…`. Throws FormatError if there is no id. */
 export function readSchema(head: ByteReader): string {
   const kind = head.left === 0 ? -1 : head.byte()
   const id = kind === ID && head.left >= PREFIX_BYTES - 1 ? head.take(PREFIX_BYTES - 1).readInt32BE() : 0

@@ -27,7 +27,10 @@ export function checkAvro(reader: TypeUse, writer: TypeUse, budget: WorkBudget):
 
 class Comparison {
   readonly #budget: WorkBudget
-  /** By reader and writer. A pair that is being compared has no findings, which ends the recursion of recursive types. */
+  /**
+   * The cached findings by reader type and writer type. A pair whose comparison is in progress has no findings, which terminates recursive
+   * types.
+   */
   readonly #results = new Map<DeclaredType, Map<DeclaredType, Findings>>()
   readonly #branchIndexes = new Map<Union, Map<string, DeclaredType[]>>()
 
@@ -156,7 +159,7 @@ function compareMeaning(reader: JsonObject, writer: JsonObject, path: string): F
   const read = meaningOf(reader)
   const written = meaningOf(writer)
   if (read === written) return []
-  // A date or a UUID may be declared later, but the bytes of a decimal are useless without its scale.
+  // Adding or removing a date or UUID logical type is harmless, but the bytes of a decimal are meaningless without its scale.
   if ((read === null || written === null) && !(read ?? written)!.startsWith('decimal')) return []
   const problem = `The writer's ${written ?? 'plain value'} is read as ${read ?? 'a plain value'} without conversion`
   return [warningAt(path, 'LOGICAL_TYPE_CHANGED', `${problem}, which changes its value. Add a new field instead`)]

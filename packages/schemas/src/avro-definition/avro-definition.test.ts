@@ -23,7 +23,7 @@ function assertInvalid(parse: () => unknown, message: RegExp): void {
   assert.throws(parse, (error) => error instanceof InvalidSchemaError && message.test(error.message), String(message))
 }
 
-test('the stored text has the key order and the numbers of Java', () => {
+test('prints the stored schema text with the same key order and number format as the Java library', () => {
   const given = `\uFEFF{ "aliases": ["Old"], "z": 1e3, "1": "\\u001f", // A comment.\r
     "fields": [{ "default": 9223372036854775807, "type": { "type": "long" }, "name": "__proto__" },
       { "name": "b", "order": "IGNORE", "type": "double", "default": "NaN", "x": 0.00012 }],
@@ -42,7 +42,7 @@ test('normalization sorts properties and aliases, and preserves docs', () => {
   assert.equal(schema.normalizedText(), sorted)
 })
 
-test('an invalid schema is rejected with its place and rule', () => {
+test('rejects an invalid schema with an error that names the location and the violated rule', () => {
   const kind = { type: 'enum', name: 'Kind', symbols: ['A'] }
   const cases: [unknown, RegExp][] = [
     [record({ 'a-b': 'int' }), /at Order: the field name "a-b" must start with a letter/],
@@ -66,7 +66,7 @@ test('a default may match any union branch, and a stored schema may have an inva
   assert.equal(parseDefinition('AVRO', text, [], { isStored: true }).text, text)
 })
 
-test('a referenced type is stored as its name, and inlined by the format resolved', () => {
+test('stores a referenced type by name, and inlines it in the "resolved" format', () => {
   const item = '{"type":"record","name":"Item","namespace":"a","fields":[{"name":"next","type":["null","Item"]}]}'
   const references = [{ name: 'a.Item', text: item }]
   const text = JSON.stringify(record({ item: 'a.Item' }))
@@ -92,7 +92,7 @@ test('each incompatible change is reported with its rule and field', () => {
   ])
 })
 
-test('promotions, aliases, defaults and recursive types are compatible', () => {
+test('treats type promotions, aliases, defaults and recursive types as compatible', () => {
   assert.deepEqual(findings(['null', 'double'], 'int'), [])
   assert.deepEqual(findings(withField({ type: 'bytes', aliases: ['key'] }), record({ key: 'string' })), [])
   assert.deepEqual(findings(withField({ type: 'int', default: 0 }), record({}, 'other.Order')), [])
@@ -100,7 +100,7 @@ test('promotions, aliases, defaults and recursive types are compatible', () => {
   assert.deepEqual(findings(record({ next: ['null', 'Order'] }), record({ next: ['Order'], id: 'int' })), [])
 })
 
-test('another decimal scale or timestamp unit is a warning', () => {
+test('reports a changed decimal scale or timestamp unit as a warning', () => {
   const decimal = (scale: number): object => ({ type: 'bytes', logicalType: 'decimal', precision: 9, scale })
   const time = (unit: string): object => ({ type: 'long', logicalType: `timestamp-${unit}` })
   assert.deepEqual(findings(['null', decimal(4)], decimal(2)), ['warning LOGICAL_TYPE_CHANGED'])
@@ -108,7 +108,7 @@ test('another decimal scale or timestamp unit is a warning', () => {
   assert.deepEqual(findings(time('millis'), 'long'), [])
 })
 
-test('large unions and types that expand exponentially stay within the budget', () => {
+test('checks large unions and exponentially expanding types within the work budget', () => {
   const union = Array.from({ length: 5_000 }, (_, index) => record({ id: 'int' }, `R${index}`))
   assert.deepEqual(findings(union, union.toReversed()), [])
   const doubling = (leaf: string): object[] =>
@@ -116,7 +116,7 @@ test('large unions and types that expand exponentially stay within the budget', 
   assert.deepEqual(findings(doubling('int'), doubling('long')), ['error TYPE_MISMATCH .leaf'])
 })
 
-test('a schema beyond a bound is rejected', () => {
+test('rejects a schema that exceeds a size or complexity limit', () => {
   assertInvalid(() => parseDefinition('AVRO', '['.repeat(100_000)), /nested more than 300 levels/)
   assertInvalid(() => parseDefinition('AVRO', ' '.repeat(2_000_001)), /more than 2000000 characters/)
   const doubling = Array.from({ length: 40 }, (_, index) => {

@@ -1,4 +1,4 @@
-/** An Avro schema as a registry sees it. */
+/** Implements the registry's operations on an Avro schema: validation, printing and compatibility checks. */
 import { assert } from '@ottla/base'
 import { checkWithinBudget, parseReference, WorkBudget } from '../bounded-work.ts'
 import type { Finding, ParseOptions, ReferencedSchema, SchemaDefinition } from '../definition.ts'

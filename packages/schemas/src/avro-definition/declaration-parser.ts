@@ -170,7 +170,7 @@ export class DeclarationParser {
     const dot = text.lastIndexOf('.')
     const simple = text.slice(dot + 1)
     const namespace = dot < 0 ? enclosing : text.slice(0, dot)
-    // A long namespace is written once, but is a part of every name within it.
+    // The namespace is charged to the budget for each name, because it appears once in the text but is part of every full name within it.
     this.#budget.spendOnScan(namespace.length)
     return { simple, namespace, full: namespace === '' ? simple : `${namespace}.${simple}` }
   }

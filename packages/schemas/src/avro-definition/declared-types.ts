@@ -66,9 +66,9 @@ export interface Field {
 export interface Reference {
   readonly kind: 'reference'
   readonly name: Name
-  /** Whether the declaration was incomplete or still to come at this place. */
+  /** Whether this is a forward reference: the type's declaration was incomplete or had not started at this point. */
   readonly isForward: boolean
-  /** Null only while the schema is being parsed. */
+  /** The referenced type, which is null only while the schema is being parsed. */
   target: Named | null
 }
 
@@ -84,7 +84,7 @@ export function isPrimitive(name: string): name is Primitive['kind'] {
   return (PRIMITIVES as readonly string[]).includes(name)
 }
 
-/** Names a type in a message. */
+/** Describes a type for use in an error message. */
 export function describe(use: TypeUse): string {
   const type = resolve(use)
   if (type.kind !== 'union') return 'name' in type ? `${type.kind} ${shortened(type.name.full)}` : type.kind

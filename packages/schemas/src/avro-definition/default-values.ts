@@ -74,7 +74,7 @@ class DefaultCheck {
       case 'record':
         return this.#matchesRecord(type, value)
       case 'reference':
-        // Java first checks the default with an empty record in the place of a type that is declared later.
+        // Java first validates the default against an empty record, which is its placeholder for a type that is declared later.
         return (!type.isForward || isObject(value)) && this.matches(type.target!, value)
       default:
         return typeof value === 'string'

@@ -1,4 +1,4 @@
-/** Avro with a schema registry. */
+/** Encodes and decodes Avro values whose schemas are in a schema registry. */
 import type { ByteReader } from '../byte-reader.ts'
 import { ByteWriter } from '../byte-writer.ts'
 import { plainValues } from '../plain-values.ts'

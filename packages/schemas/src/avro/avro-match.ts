@@ -38,7 +38,7 @@ export function fieldPlaces(written: RecordType, wanted: RecordType): number[] {
 
 /** Returns the reader branch for a writer type, preferring one of the same name, or −1 if none matches. */
 export function branchFor(written: AvroType, wanted: UnionType): number {
-  // A double holds more integers than a float.
+  // Promotion to double is preferred to float, because a double represents more integers exactly.
   const promotions = (PROMOTIONS[written.kind] ?? []).toSorted((a, b) => Number(a === 'float') - Number(b === 'float'))
   const isSame = (branch: AvroType): boolean => branch.kind === written.kind
   const tests = [
@@ -54,7 +54,10 @@ export function branchFor(written: AvroType, wanted: UnionType): number {
   return -1
 }
 
-/** In such a union the name is a part of the value: `Refunded` must not be read as `Paid`, although they have the same fields. */
+/**
+ * Whether the union has several record types. The record name is then significant: `Refunded` must not be read as `Paid`, even if they have
+ * the same fields.
+ */
 export function hasSeveralRecords({ branches }: UnionType): boolean {
   return branches.filter(({ kind }) => kind === 'record').length > 1
 }
@@ -66,7 +69,10 @@ export function checkRecordIsWanted(written: RecordType, wanted: AvroType): void
   throw new FormatError(`the writer schema has ${written.name}, but the reader schema has no record of this name there`)
 }
 
-/** Throws FormatError if the names of two enums or fixed types differ. A record without alternatives may have any name, as in Java. */
+/**
+ * Throws FormatError if the names of two enums or fixed types differ. As in Java, a record may have any name if there is no other record to
+ * choose from.
+ */
 export function checkNames(written: Named, wanted: Named): void {
   if (!hasName(written, wanted))
     throw new FormatError(`the writer schema has ${written.name}, but the reader schema has ${wanted.name}`)

@@ -36,7 +36,7 @@ export type Read<T> = (from: ByteReader) => T
 /** `written` is the writer schema, and `wanted` the reader schema. Throws FormatError if they are incompatible. */
 export function avroReader<T>(make: ValueMaker<T>, written: AvroType, wanted: AvroType = written): Read<T> {
   if (written.kind !== 'bytes' || written.logical !== null) return new Compiler(make).read(written, wanted)
-  // Confluent's serializer writes the bytes without their length if they are the whole value.
+  // Confluent's serializer omits the length prefix if the top-level type is `bytes`.
   if (wanted.kind === 'bytes' && wanted.logical === null) return (from) => make.bytes(from.take(from.left))
   const read = new Compiler(make).read(written, wanted)
   return (from) => {
@@ -214,7 +214,7 @@ class Compiler<T> {
 
   #number(written: PrimitiveKind, wanted: 'float' | 'double'): Read<T> {
     const make = this.#make
-    // A float that is read as a double keeps its value, and gets no digits that it does not have.
+    // A float that is promoted to a double is still decoded as a float, so that it gains no spurious digits.
     if (written === 'float') return (from) => make.float(from.float())
     if (written === 'double') return (from) => make.double(from.double())
     return (from) => {
@@ -318,7 +318,7 @@ function skipOneOf(branches: readonly Skip[]): Skip {
   }
 }
 
-/** A record may be recursive. */
+/** Caches the skip function of each record type before it is complete, because a record may be recursive. */
 function skipRecord(type: RecordType, records: Map<RecordType, { skip: Skip | null }>): Skip {
   const known = records.get(type)
   if (known !== undefined) return (from) => known.skip!(from)

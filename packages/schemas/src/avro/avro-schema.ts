@@ -86,7 +86,7 @@ function readJson(schema: string): unknown {
   return PRIMITIVES.includes(schema) ? schema : JSON.parse(schema, withBigints)
 }
 
-/** The default of a long may have more digits than a number. */
+/** Parses large integers as bigints, because the default of a long may have more digits than a JavaScript number can hold. */
 function withBigints(_name: string, value: unknown, { source = '' }: { source?: string } = {}): unknown {
   return typeof value === 'number' && !Number.isSafeInteger(value) && /^-?\d+$/.test(source) ? BigInt(source) : value
 }

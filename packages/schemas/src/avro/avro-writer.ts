@@ -34,13 +34,13 @@ const LONG_BITS = 64
 const UUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i
 
 export function avroWriter(type: AvroType): Write {
-  // Confluent's serializers write the bytes as they are if they are the whole value.
+  // Confluent's serializers omit the length prefix if the top-level type is `bytes`.
   if (type.kind === 'bytes' && type.logical === null) return (to, value) => to.bytes(bytesFrom(value))
   return new Compiler().write(type)
 }
 
 class Compiler {
-  /** A record may be recursive. */
+  /** The writers of record types are cached, because a record may be recursive. */
   readonly #records = new Map<RecordType, { write: Write | null }>()
 
   write(type: AvroType): Write {
@@ -84,8 +84,8 @@ class Compiler {
   }
 
   /**
-   * A field that is missing has its default. Without one it is null, if the schema allows that. A default that does not fit its type is an
-   * error only when it is used.
+   * A missing field is written as its default or, without a default, as null if the schema allows that. A default that does not match its
+   * type is an error only when it is used.
    */
   #field(field: AvroField): Write {
     const write = this.write(field.type)
@@ -160,7 +160,7 @@ function branchChooser({ branches }: UnionType, writers: readonly Write[]): (val
     const comesBack = hasChoice ? roundTripTest(branch, writers[index]!) : null
     return { branch, index, fits: comesBack === null ? fits : (value: unknown) => fits(value) && comesBack(value) }
   })
-  // A double or a decimal keeps all digits of a number, a float does not.
+  // A double or decimal branch is preferred to a float, because it preserves all digits of a number.
   const order = [unchanged, tests].flatMap((some) => {
     return some.toSorted((a, b) => Number(a.branch.kind === 'float') - Number(b.branch.kind === 'float'))
   })
@@ -188,7 +188,7 @@ function roundTripTest(type: AvroType, write: Write): ((value: unknown) => boole
   }
 }
 
-/** Fields are read by name, so an Error keeps its content in a record that has a `message`. */
+/** Fields are read by name, so an Error can be encoded without loss as a record that has a `message` field. */
 function isRecord({ fields }: RecordType, value: unknown): value is Properties {
   return hasProperties(value) || (tagOf(value) === 'Error' && fields.some(({ name }) => name === 'message'))
 }
@@ -337,7 +337,7 @@ function storedTime(time: StoredTime, kind: 'int' | 'long', value: unknown): num
   throw wrongType(time.of === 'instant' ? 'a Date' : `a ${time.of === 'date' ? 'date' : 'time'} as text`, value)
 }
 
-/** Digits are the stored integer of a timestamp. For a date they are ambiguous: `20260501`. */
+/** A string of digits is accepted as the stored integer of a timestamp, but not of a date, where `20260501` would be ambiguous. */
 function timeOfText(text: string, time: StoredTime): bigint {
   const isTimestamp = time.of === 'instant' || time.of === 'local'
   return isTimestamp && /^-?\d{1,19}$/.test(text) ? BigInt(text) : timeFromText(text, time)

@@ -25,7 +25,7 @@ function decode(schema: unknown, bytes: Buffer, { as = schema, longs = 'number' 
   return value
 }
 
-/** What was written with one schema, read as another one. */
+/** Encodes a value with a writer schema, and decodes it with a different reader schema. */
 const moved = (value: unknown, written: unknown, as: unknown): unknown =>
   decode(written, encode(written, value), { as })
 
@@ -38,13 +38,13 @@ const record = (fields: readonly object[], more: object = {}) => ({
 
 type Pair = readonly [schema: unknown, value: unknown]
 
-/** A schema with a value that fits. Both are made together, so that a failure names them. */
+/** A schema and a matching value. They are generated together, so that a test failure can show both. */
 const PAIRS = fc.letrec<{ pair: Pair }>((tie) => {
   const plain: fc.Arbitrary<Pair>[] = [
     fc.constant(['null', null] as const),
     fc.boolean().map((value) => ['boolean', value] as const),
     fc.integer().map((value) => ['int', value] as const),
-    // avsc has no larger ones.
+    // avsc does not support larger integers.
     fc.maxSafeInteger().map((value) => ['long', Math.trunc(value / 2) + 0] as const),
     fc.float({ noNaN: true }).map((value) => ['float', value] as const),
     fc.double({ noNaN: true }).map((value) => ['double', value] as const),
@@ -78,7 +78,7 @@ test('values encode to the same bytes as with another library, and round-trip', 
   )
 })
 
-test('each logical type has a value that loses no digit', () => {
+test('round-trips a value of each logical type without losing precision', () => {
   const cases: readonly (readonly [type: object, value: unknown])[] = [
     [{ type: 'long', logicalType: 'timestamp-millis' }, dateOf(1_777_636_800_123)],
     [{ type: 'long', logicalType: 'timestamp-micros' }, '2026-05-01T12:00:00.123456Z'],
@@ -100,7 +100,7 @@ test('each logical type has a value that loses no digit', () => {
   }
 })
 
-test('large integers keep their digits, or are rejected', () => {
+test('decodes large integers exactly, or rejects them', () => {
   const large = 9_223_372_036_854_775_807n
   const bytes = encode('long', large)
   assert.throws(() => decode('long', bytes), /9223372036854775807 does not fit into a number: use longs: 'bigint'/)
@@ -114,7 +114,7 @@ test('large integers keep their digits, or are rejected', () => {
   assert.throws(() => encode('long', 2 ** 60), /64-bit/)
 })
 
-test('a value that does not fit names the field and what it needs', () => {
+test('rejects a mismatched value with an error that names the field and the expected type', () => {
   const line = { type: 'record', name: 'Line', fields: [{ name: 'count', type: 'int' }] }
   const schema = record([
     { name: 'lines', type: { type: 'array', items: line } },
@@ -135,7 +135,7 @@ test('a value that does not fit names the field and what it needs', () => {
   assert.deepEqual(decode(schema, encode(schema, { lines })), { lines, state: 'OPEN', note: null })
 })
 
-test('a union has plain values, and the name of the type only where several are objects', () => {
+test('wraps a union value in its type name only if several branches are objects', () => {
   const card = { type: 'record', name: 'pay.Card', fields: [{ name: 'no', type: 'string' }] }
   const cash = { type: 'record', name: 'pay.Cash', fields: [] }
   const any = ['null', 'float', 'double', 'int', 'string', 'boolean', 'bytes', card]
@@ -192,11 +192,11 @@ test('incompatible schemas are reported with the reason', () => {
   ] as const) {
     assert.throws(() => moved(value, written, wanted), reason)
   }
-  // Only the value that does not fit is an error.
+  // Only a value that does not match the reader schema causes an error.
   assert.equal(moved(5, ['string', 'int'], 'long'), 5)
 })
 
-test('types may be recursive, and be used before they are defined', () => {
+test('supports recursive types and forward references', () => {
   const list = record([
     { name: 'state', type: 'State' },
     { name: 'next', type: ['null', 'Order'] },
@@ -217,7 +217,7 @@ test('names that are special in JavaScript are ordinary field names', () => {
   assert.equal('polluted' in decoded, false)
 })
 
-test('arbitrary bytes are decoded or rejected, even if some fields are skipped', () => {
+test('decodes or cleanly rejects arbitrary bytes, even if the reader schema skips some fields', () => {
   const schema = record([
     { name: 'a', type: { type: 'array', items: ['null', 'string', { type: 'map', values: 'null' }] } },
   ])
@@ -242,7 +242,7 @@ test('arbitrary bytes are decoded or rejected, even if some fields are skipped',
 const logical = (type: string, logicalType: string) => ({ type, logicalType })
 const decimal = (scale: number) => ({ type: 'bytes', logicalType: 'decimal', precision: 9, scale })
 
-test('a value that would be read back as another one is not written', () => {
+test('rejects a value that would decode to a different value', () => {
   const map = { type: 'map', values: 'int' }
   const nullable = record([{ name: 'city', type: ['null', 'string'] }])
   for (const [schema, value, reason] of [
@@ -264,7 +264,7 @@ test('a value that would be read back as another one is not written', () => {
   }
 })
 
-test('a union takes the branch that returns a value unchanged', () => {
+test('encodes a union value with the branch that round-trips it unchanged', () => {
   const [date, millis] = [logical('int', 'date'), logical('long', 'timestamp-millis')]
   for (const [schema, value, branch] of [
     [[date, 'string'], '10115', 1],
@@ -282,7 +282,7 @@ test('a union takes the branch that returns a value unchanged', () => {
   assert.equal(moved('1.5', [decimal(2), 'boolean'], [decimal(2), 'boolean']), '1.50')
 })
 
-test('the default of a long keeps its digits', () => {
+test('preserves all digits of the default of a long field', () => {
   const type = parseAvro(
     '{"type":"record","name":"A","fields":[{"name":"n","type":"long","default":9223372036854775807}]}',
   )
@@ -318,7 +318,7 @@ test('a value that the reader type cannot hold is rejected', () => {
   assert.equal(moved(infinity, micros, micros), infinity)
 })
 
-test('an instance of any class is written if the record has its content', () => {
+test('encodes an instance of any class if the fields of the record cover its content', () => {
   class Basket {
     items = [1]
     get [Symbol.toStringTag](): string {
@@ -336,16 +336,16 @@ test('an instance of any class is written if the record has its content', () => 
   assert.throws(() => encode(failure('reason'), new URLSearchParams('reason=x')), /type URLSearchParams/)
 })
 
-test('a default that does not fit is no error while it is not used, and a map may have the default []', () => {
+test('tolerates an invalid default until it is used, and accepts [] as the default of a map', () => {
   const schema = record([
-    // Long.MAX_VALUE, as it is in a schema that JSON.parse has read.
+    // This is Long.MAX_VALUE after JSON.parse has rounded it.
     { name: 'until', type: 'long', default: 2 ** 63 },
     { name: 'tags', type: { type: 'map', values: 'int' }, default: [] },
   ])
   assert.deepEqual(moved({ until: 1 }, schema, schema), { until: 1, tags: {} })
 })
 
-test('a number that a float would round takes the decimal of a union', () => {
+test('encodes a number with the decimal branch of a union if the float branch would round it', () => {
   const schema = ['float', decimal(2)]
   assert.deepEqual([moved(1234567.89, schema, schema), moved(0.5, schema, schema)], ['1234567.89', 0.5])
 })

@@ -2,7 +2,9 @@
 import { isUtf8 } from 'node:buffer'
 
 const ESCAPE = '\x1b'
-/** Text may have tabs and line ends, and Escape, which begins the colours of a terminal, but no other control character. */
+/**
+ * Matches the control characters that mark bytes as binary. Text may contain tabs, line breaks and ESC, which starts terminal colour codes.
+ */
 const BINARY = new RegExp(`[^\\P{Cc}\\t\\n\\r${ESCAPE}\\u007f-\\u009f]`, 'u')
 
 /** Returns null if the bytes are not printable text. */

@@ -77,7 +77,7 @@ class AssertionReader {
     return LIMITS.flatMap(([keyword, measure, direction]) => {
       const value = this.#keywords.get(keyword)
       if (!(value instanceof JsonNumber)) return []
-      // Draft 4 has a boolean next to the limit.
+      // In draft 4, exclusiveMinimum and exclusiveMaximum are booleans that modify the limit.
       const flag = this.#keywords.get(direction === 1 ? 'exclusiveMinimum' : 'exclusiveMaximum')
       const isExclusive = keyword.startsWith('exclusive') || (measure === 'number' && flag === true)
       return [{ keyword, measure, direction, value: decimalOf(value), isExclusive }]

@@ -8,7 +8,7 @@ type Union = readonly Subschema[]
 
 export class CombinatorRules {
   readonly #context: Context
-  /** By the reader's and the writer's union. */
+  /** The cached pairs of equivalent branches, keyed by the reader's union and then by the writer's union. */
   readonly #twins = new Map<Union, Map<Union, ReadonlyMap<Subschema, Subschema>>>()
 
   constructor(context: Context) {
@@ -52,7 +52,10 @@ export class CombinatorRules {
     )
   }
 
-  /** A value of one branch of the writer's `oneOf` matches no other, and so no branch of the reader that equals another. */
+  /**
+   * A value of one branch of the writer's `oneOf` matches no other writer branch, so it cannot match a reader branch that is equivalent to
+   * one of those others.
+   */
   #openBranches(branches: Union, { parts, choices }: Written): Subschema[] {
     let open = [...branches]
     for (const [union, chosen] of choices) {
@@ -84,7 +87,10 @@ export class CombinatorRules {
     return twins
   }
 
-  /** Without a branch that accepts the values, returns the findings of the only candidate, if there is just one. */
+  /**
+   * Finds a branch that accepts the writer's values. If there is no such branch and only one candidate, returns the findings of that
+   * candidate.
+   */
   #bestBranch(candidates: Union, written: Written): { readonly branch?: Subschema; readonly findings: Findings } {
     let best: { branch?: Subschema; findings: Findings } = { findings: [] }
     for (const branch of candidates) {
@@ -124,13 +130,15 @@ export class CombinatorRules {
     ])
   }
 
-  /** The unions of the writer are split into cases, so searching them again would be quadratic. */
+  /**
+   * The writer's unions are ignored here, because they are already split into cases, and searching them again would take quadratic time.
+   */
   #excludes(schema: Subschema, { parts, kinds }: Written): boolean {
     return this.#context.conjunctions.isEmpty([schema, ...withoutUnions(parts)], kinds)
   }
 }
 
-/** Open objects and empty arrays overlap in most unions that are in use, so an overlap of those is only a warning. */
+/** An overlap of objects or arrays is only a warning, because open objects and empty arrays overlap in most real-world unions. */
 function overlap(branch: Subschema, other: Subschema, { kinds }: Written): Findings {
   const problem = `A value of the writer may match both this branch of the reader's "oneOf" and ${branch.path}, and would be rejected`
   const message = `${problem}. Use "anyOf", or give each branch a required property with its own "const"`

@@ -1,4 +1,7 @@
-/** What the rules of the JSON Schema check share. Each rule returns no finding only if it has shown that the reader accepts the value. */
+/**
+ * The context shared by the rules of the JSON Schema compatibility check. A rule returns no findings only if it has proved that the reader
+ * accepts the value.
+ */
 import type { WorkBudget } from '../bounded-work.ts'
 import type { Finding } from '../definition.ts'
 import type { Conjunctions } from './conjunctions.ts'
@@ -9,7 +12,7 @@ export type Findings = readonly Finding[]
 
 /** The values that the writer may write at one place. */
 export interface Written {
-  /** A value satisfies all of these. They include their `allOf`. */
+  /** The subschemas that every value satisfies, with their `allOf` already expanded. */
   readonly parts: readonly Subschema[]
   readonly kinds: readonly Kind[]
   /** For each union of the writer that was split into cases, the branch of this case. */

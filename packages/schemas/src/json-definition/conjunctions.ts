@@ -1,6 +1,6 @@
 /**
- * Answers questions about the values that satisfy several subschemas at once. Where an answer is uncertain, it errs towards more
- * values, which is the safe side for a writer schema.
+ * Analyzes the set of values that satisfy several subschemas at once. When uncertain, it overestimates the set, which is safe for a writer
+ * schema.
  */
 import type { WorkBudget } from '../bounded-work.ts'
 import { FormatError } from '../byte-reader.ts'
@@ -12,7 +12,7 @@ import { withAllOf } from './unevaluated.ts'
 
 /** How far to search required properties and union branches for a contradiction. */
 const SEARCH_DEPTH_MAX = 3
-/** A limit is compared with exact arithmetic. */
+/** The budget cost of comparing one limit, which requires exact arithmetic. */
 const LIMIT_STEPS = 8
 /** The estimated size of the largest pattern that is compiled. Compiling cannot be interrupted. */
 const PATTERN_SIZE_MAX = 50_000

@@ -25,7 +25,7 @@ export class JsonComparison implements Context {
   readonly isLenient: boolean
   readonly #combinators = new CombinatorRules(this)
   readonly #ids = new Map<Subschema, number>()
-  /** By the key of a comparison. */
+  /** The cached findings, by comparison key. */
   readonly #results = new Map<string, Findings>()
   /** The keys of the results without errors, oldest first. */
   readonly #accepted: string[] = []
@@ -53,7 +53,8 @@ export class JsonComparison implements Context {
     const known = this.#results.get(key)
     if (known !== undefined) return known
     if (!this.#pending.has(key)) return this.#compareOnce(key, () => this.#split(reader, written))
-    // Each cycle descends into the document, so this is an induction on its depth.
+    // A recursive comparison is assumed to succeed. This is sound by induction on the document's depth, because each cycle descends into
+    // the document.
     this.#pending.set(key, true)
     return []
   }
@@ -63,7 +64,7 @@ export class JsonComparison implements Context {
     this.budget.spend(COMPARISON_STEPS)
     this.#pending.set(key, false)
     const findings = this.budget.nested(compare)
-    // The results in between may rely on the assumption that this comparison succeeds.
+    // Results that were cached during this comparison may have assumed that it succeeds, so they are discarded if it fails.
     if (findings.length > 0 && this.#pending.get(key))
       for (const other of this.#accepted.splice(acceptedBefore)) this.#results.delete(other)
     this.#pending.delete(key)

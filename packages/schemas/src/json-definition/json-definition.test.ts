@@ -42,7 +42,7 @@ test('the stored text preserves the order of keys and the digits of numbers, and
   assert.equal(schema.normalizedText(), '{"1":2,"maximum":9223372036854775807,"z":[1.0,1E+3,1E-7,-0.05]}')
 })
 
-test('an invalid schema is rejected with its place and rule', () => {
+test('rejects an invalid schema with an error that names the location and the violated rule', () => {
   assertInvalid([], /a schema must be an object or a boolean/)
   assertInvalid(open({ 'a/b': { type: 'text' } }), /at #\/properties\/a~1b: "type" is "text", but must be one of/)
   assertInvalid(open({ a: { required: true } }), /"required" is true, but must be an array/)
@@ -113,7 +113,7 @@ test('LENIENT allows adding and removing optional properties, but no other chang
   assert.deepEqual(change(before, open({ a: INTEGER }), 'LENIENT'), ['error TYPE_NARROWED #/properties/a'])
 })
 
-test('a required property with a default, and overlapping objects in oneOf, are warnings', () => {
+test('reports only a warning for a new required property with a default, and for overlapping objects in oneOf', () => {
   const required = closed({ a: { ...STRING, default: '' } }, ['a'])
   assert.deepEqual(change(closed({}), required), ['warning REQUIRED_PROPERTY_WITH_DEFAULT_ADDED #/required'])
   const [a, b] = [open({ a: STRING }, ['a']), open({ b: STRING }, ['b'])]
@@ -132,7 +132,7 @@ test('a result that relied on a failed assumption about a recursive schema is no
   assert.deepEqual(change(before, after), ['error TYPE_NARROWED #/$defs/a/properties/id'])
 })
 
-test('large enums and unions, doubling references and catastrophic patterns stay within the budget', () => {
+test('checks large enums and unions, exponentially expanding references and catastrophic patterns within the work budget', () => {
   const names = Array.from({ length: 20_000 }, (_, index) => `name${index}`)
   assert.deepEqual(change({ enum: names }, { enum: [...names, 'new'] }), [])
   const events = names.slice(0, 1_000).map((name) => event(name))
@@ -154,7 +154,7 @@ test('a check with exponentially many cases ends with an error', () => {
   assert.deepEqual(change(before, { minProperties: 50 }), ['error TOO_COMPLEX'])
 })
 
-test('ajv accepts the documents of a writer with each compatible reader', () => {
+test('whenever the check finds a reader compatible, ajv accepts the documents of the writer with that reader', () => {
   const { checks, documents, counterexamples } = checkSoundness(200, 'unit')
   assert.deepEqual(counterexamples, [])
   assert.ok(checks.compatible > 100 && checks.incompatible > 100 && documents > 5_000)

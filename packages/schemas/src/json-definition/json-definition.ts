@@ -1,4 +1,4 @@
-/** A JSON Schema as a registry sees it. */
+/** Implements the registry's operations on a JSON Schema: validation, printing and compatibility checks. */
 import { assert } from '@ottla/base'
 import { checkWithinBudget, parseReference, WorkBudget } from '../bounded-work.ts'
 import type { CompatibilityOptions, Finding, ReferencedSchema, SchemaDefinition } from '../definition.ts'

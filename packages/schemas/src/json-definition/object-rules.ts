@@ -87,7 +87,7 @@ class ObjectRules {
     const { parts } = this.#written
     const anything = newSubschema(wanted.path)
     let findings: Findings = context.compare(wanted, context.written([]))
-    // Each part constrains the property, so one part that fits the reader is enough.
+    // Every part constrains the property, so it suffices that one part is compatible with the reader.
     for (const part of parts) {
       if (findings.length === 0) return []
       if (part.additionalProperties === undefined && part.patternProperties === undefined) continue

@@ -29,7 +29,7 @@ const META_SCHEMA = /^https?:\/\/json-schema\.org\/(draft-0[467]|draft\/(2019-09
 
 export class SchemaGraph {
   readonly #budget: WorkBudget
-  /** By URI, and by the name of the reference. */
+  /** The schema resources, keyed by both URI and reference name. */
   readonly #resources = new Map<string, Resource>()
   readonly #subschemas = new Map<JsonObject, Subschema>()
   readonly #links: Link[] = []
@@ -179,7 +179,7 @@ function idOf(json: JsonObject, draft: Draft): string {
   return typeof id === 'string' ? id : ''
 }
 
-/** An address that cannot be resolved, such as a relative one within a URN, stands for itself. */
+/** An address that cannot be resolved, such as a relative address within a URN, is returned unchanged. */
 function absoluteUri(address: string, base: string): string {
   return address === '' ? base : (URL.parse(address, base)?.href ?? URL.parse(address)?.href ?? address)
 }

@@ -51,13 +51,16 @@ export interface Subschema {
   /** What the whole object must satisfy if it has a property. */
   dependencies?: readonly (readonly [name: string, schema: Subschema])[]
 
-  /** Includes the target of `$ref`. */
+  /** The subschemas that must all apply, including the target of `$ref`. */
   allOf: Subschema[]
   anyOf?: readonly Subschema[]
   oneOf?: readonly Subschema[]
   not?: Subschema
   condition?: { readonly test: Subschema; readonly whenTrue: Subschema; readonly whenFalse: Subschema }
-  /** Stand-ins for `unevaluated…` that may be stricter than the keyword, and so apply only to a reader. */
+  /**
+   * Approximations of `unevaluatedProperties` and `unevaluatedItems`. They may be stricter than the keywords, so they apply only to a
+   * reader schema.
+   */
   stricter?: Subschema[]
   /** A keyword whose meaning is not analyzed. */
   opaque?: string

@@ -6,7 +6,7 @@ import type { WorkBudget } from '../bounded-work.ts'
 import { appliedInPlace, newSubschema, type Subschema } from './subschema.ts'
 
 export function replaceUnevaluated(schemas: readonly Subschema[], budget: WorkBudget): void {
-  // All stand-ins are computed before any is added, so that they do not count as declarations.
+  // All replacements are computed before any is added, so that they are not mistaken for declared properties or items.
   const replacements = schemas.flatMap((schema) => {
     if (schema.unevaluatedProperties === undefined && schema.unevaluatedItems === undefined) return []
     const parts = withAllOf([schema], budget)

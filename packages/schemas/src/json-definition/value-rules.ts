@@ -73,7 +73,7 @@ export function checkArray(reader: Subschema, written: Written, context: Context
 function checkItems(reader: Subschema, parts: readonly Subschema[], context: Context): Findings {
   if (reader.items === undefined && reader.prefixItems === undefined) return []
   const prefixLength = [reader, ...parts].reduce((most, part) => Math.max(most, part.prefixItems?.length ?? 0), 0)
-  // All items after the longest prefix have the same subschemas, so one of them stands for the rest.
+  // All items after the longest prefix have the same subschemas, so it suffices to check one of them.
   const results = Array.from({ length: Math.min(prefixLength + 1, itemCountMax(parts)) }, (_, index) => {
     context.budget.spend(parts.length)
     const [wanted] = itemSchemas([reader], index)

@@ -13,13 +13,13 @@ import { type Decode, type KindOptions, NO_PLACE, type SchemaKind, type SchemaWr
 import { errorWithin, ValueError, wrongType } from '../value-error.ts'
 import { linearPattern } from './linear-pattern.ts'
 
-/** A number holds every literal with up to 15 digits and an exponent of up to two. */
+/** Matches number literals that may lose precision. A double holds any literal with up to 15 digits and an exponent of up to two digits. */
 const LONG_LITERAL = /[\d.]{16}|\d[eE][+-]?\d{3}/
 /** The maximum number of digits of `toExponential`. */
 const DIGITS_MAX = 101
-/** Enough to identify any double. */
+/** The number of significant digits that identifies any double. */
 const DOUBLE_DIGITS = 17
-/** Smaller doubles have fewer digits. */
+/** The smallest normal double. Subnormal doubles have fewer significant digits. */
 const NORMAL_MIN = 2 ** -1022
 const BOXES = new Set(['String', 'Number', 'Boolean'])
 const SHOWN_LENGTH_MAX = 40
@@ -133,8 +133,8 @@ function parseExactly(text: string): unknown {
 }
 
 /**
- * Whether the literal is a printed double, or the number has all its digits. Libraries print the same double with different last digits
- * (`%.17g`, Grisu2), so those of a literal with a fraction or an exponent are not compared.
+ * Whether the number represents the literal: either it has all of its digits, or the literal is a printed double. Libraries print the same
+ * double with different final digits (`%.17g`, Grisu2), so those digits are not compared if the literal has a fraction or an exponent.
  */
 function holds(value: number, literal: string): boolean {
   const digits = digitsOf(literal)
@@ -151,11 +151,11 @@ function digitsOf(literal: string): string {
   return digits.slice(0, end).replace(/^0+/, '')
 }
 
-/** Properties that are undefined and methods of classes are omitted. An object with `toJSON`, such as a Date, is what that returns. */
+/** Undefined properties and class methods are omitted. An object with `toJSON`, such as a Date, is encoded as the result of that method. */
 function stringifyExactly(value: unknown): string {
   const text = JSON.stringify(value)
   if (text === undefined) throw new ValueError(`Cannot encode a value of type ${typeof value} as JSON`)
-  // This runs second, because JSON.stringify rejects circular values.
+  // This check runs after JSON.stringify, which has already rejected circular values.
   checkEncodable(jsonForm(value, ''))
   return text
 }

@@ -13,14 +13,14 @@ function moved(schema: object | boolean, value: unknown): unknown {
   return kind.reader()(from, from)
 }
 
-/** Validated as an untrusted record. */
+/** Decodes and validates the text as an untrusted record. */
 function read(schema: object, text: string): unknown {
   const wanted: RegisteredSchema = { type: 'JSON', text: JSON.stringify(schema), references: [] }
   const from = new ByteReader(Buffer.from(text))
   return new JsonKind({ wanted, longs: 'number', message: null }).reader()(from, from)
 }
 
-test('values are checked in the form that readers get', () => {
+test('validates a value in its serialized form, as consumers will see it', () => {
   const schema = { type: 'object', properties: { at: { type: 'string' } }, required: ['at'] }
   assert.deepEqual(moved(schema, { at: dateOf(0), gone: undefined }), { at: '1970-01-01T00:00:00.000Z' })
   assert.throws(() => moved(schema, {}), /must have required property 'at'/)
@@ -29,7 +29,7 @@ test('values are checked in the form that readers get', () => {
   assert.equal(moved(true, 5), 5)
 })
 
-test('schemas of all drafts since the sixth are understood, and an older one is rejected', () => {
+test('supports JSON Schema draft 6 and later, and rejects an older draft', () => {
   const drafts = ['http://json-schema.org/draft-06/schema#', 'http://json-schema.org/draft-07/schema#']
   drafts.push(...['2019-09', '2020-12'].map((draft) => `https://json-schema.org/draft/${draft}/schema`))
   for (const $schema of drafts) assert.throws(() => moved({ $schema, type: 'integer' }, 'x'), /must be integer/)
@@ -37,7 +37,7 @@ test('schemas of all drafts since the sixth are understood, and an older one is 
 })
 
 test('validation time is bounded for any record', () => {
-  // With the patterns of JavaScript this would take years.
+  // With the backtracking regular expressions of JavaScript, this match would take years.
   assert.throws(() => read({ pattern: '^(a+)+$' }, JSON.stringify(`${'a'.repeat(5_000)}!`)), /must match pattern/)
   const lists = Array.from({ length: 100_000 }, (_, index) => ({ a: [index], b: 1 }))
   assert.equal((read({ uniqueItems: true }, JSON.stringify(lists)) as object[]).length, lists.length)
@@ -45,7 +45,7 @@ test('validation time is bounded for any record', () => {
   assert.equal((read({ uniqueItems: true }, '[{"a":1},[["a",1]],"1",1]') as unknown[]).length, 4)
 })
 
-test('a value that JSON would change is rejected', () => {
+test('rejects a value that JSON serialization would change', () => {
   const values = [
     Number.NaN,
     -1 / 0,
@@ -60,7 +60,7 @@ test('a value that JSON would change is rejected', () => {
   }
 })
 
-test('a number is read with all its digits, or not at all', () => {
+test('rejects a number that cannot be decoded without losing digits', () => {
   for (const literal of ['9007199254740993', '-12345678901234567.89', '0.1234567890123456789', '1e999', '1e-999']) {
     assert.throws(() => read({}, `{"id":${literal}}`), { message: `id: ${literal} does not fit into a number` })
   }
@@ -70,15 +70,15 @@ test('a number is read with all its digits, or not at all', () => {
   }
 })
 
-test('a double is read however a library has printed it', () => {
-  // By printf with %.17g, and by RapidJSON.
+test('accepts a double regardless of how the producing library printed it', () => {
+  // These literals were printed by printf with %.17g, and by RapidJSON.
   for (const literal of ['495.43508911132812', '593.7905623201446']) {
     assert.deepEqual(read({}, `[${literal}]`), [Number(literal)])
   }
   assert.throws(() => read({}, '1.2345e-323'), /does not fit/)
 })
 
-test('what JSON.stringify keeps is written, also from a snapshot', () => {
+test('encodes any value that JSON.stringify preserves, both directly and from a snapshot', () => {
   class Order {
     id = Object('a')
     secret = { toJSON: () => undefined }

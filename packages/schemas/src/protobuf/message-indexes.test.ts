@@ -13,7 +13,7 @@ function read(...bytes: number[]): [name: string, bytesLeft: number] {
   return [readMessageType(schema, from, from).name, from.left]
 }
 
-test('a record without message indexes has the first message, and valid indexes take precedence', () => {
+test('decodes a record without message indexes as the first message type, but uses the indexes if they are valid', () => {
   assert.deepEqual(read(8, 5), ['A', 2])
   assert.deepEqual(read(10, 2, 8, 1), ['A', 4])
   assert.deepEqual(read(2, 2, 8, 5), ['E', 2])

@@ -21,7 +21,7 @@ function assertChanges(header: string, changes: readonly Change[]): void {
   }
 }
 
-test('fields match by number, and types by their encoding', () => {
+test('matches fields by number, and treats types with the same wire encoding as compatible', () => {
   assertChanges('syntax = "proto3";', [
     ['int32 a = 1; string b = 2;', 'int64 renamed = 1; bool c = 3;', ''],
     [
@@ -70,7 +70,7 @@ test('a oneof cannot lose a field, or combine fields that the writer can set tog
   ])
 })
 
-test('messages may move, but the package may not change', () => {
+test('allows reordering messages, but not changing the package', () => {
   assert.deepEqual(findings('message A {} message B {}', 'message C {} message B {} message A {}'), [])
   assert.equal(
     rulesOf(findings('package a; message A { optional A a = 1; }', 'message A { optional A a = 1; }')),
@@ -86,7 +86,7 @@ test('a stored schema that protoc rejects keeps its text, and can be compared', 
   assert.equal(rulesOf(reader.checkCanRead(stored, { policy: 'STRICT' })), 'FIELD_SCALAR_KIND_CHANGED')
 })
 
-test('a change in a referenced message is found, and the message says what to change', () => {
+test('detects an incompatible change in a referenced message, and explains how to fix it', () => {
   const withLine = (type: string) =>
     parseDefinition('PROTOBUF', 'import "line.proto"; message Order { repeated shop.Line lines = 1; }', [
       { name: 'line.proto', text: `package shop; message Line { optional ${type} sku = 3; optional Line next = 4; }` },

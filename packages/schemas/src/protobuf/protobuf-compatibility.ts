@@ -110,7 +110,7 @@ class Comparison {
     }
   }
 
-  /** A writer can set fields together that the reader's oneof allows only one at a time. */
+  /** Reports fields that the writer can set together, but of which the reader's oneof allows only one at a time. */
   #checkMoves(oneof: Declaration, written: readonly Field[]): void {
     const moved = written.filter((field) => oneofOf(field) === null).map(({ proto }) => proto.name)
     if (moved.length === 0 || written.length === 1) return

@@ -97,7 +97,7 @@ test("the descriptor has protoc's map entries, synthetic oneofs, JSON names and 
   assert.deepEqual([field[2]!.jsonName, field[2]!.typeName], ['linesBySite', '.shop.Order.LinesBySiteEntry'])
 })
 
-test("defaults have protoc's spelling", () => {
+test('prints default values in the same format as protoc', () => {
   const defaults = [
     ['float', '1e-45', '1.40129846e-45'],
     ['float', '16777217', '16777216'],
@@ -111,7 +111,7 @@ test("defaults have protoc's spelling", () => {
   }
 })
 
-test('the identity ignores what differs between code generators, and nothing else', () => {
+test('the schema identity ignores only the differences that code generators introduce', () => {
   const generated = changedDescriptor(ORDER, (file) => {
     file.name = 'shop/order.proto'
     for (const field of file.messageType[0]!.field) Reflect.deleteProperty(field, 'jsonName')
@@ -164,7 +164,7 @@ test("the client uses protoc's message indexes with the text of a descriptor", (
   }
 })
 
-test('valid files are stable as text and as descriptors, and printing keeps them readable for the client', () => {
+test('valid files round-trip as text and as descriptors, and the client can parse their printed form', () => {
   const generated = Array.from({ length: 40 }, (_, seed) => randomProto(seededRandom(seed)))
   for (const text of [...VALID_PROTOS, ...generated]) {
     const schema = parse(text)
@@ -179,7 +179,7 @@ test('an invalid file is rejected with the rule that it breaks', () => {
   assertRejected('hello', 'neither .proto text nor a valid base64')
 })
 
-test('damaged text and damaged descriptors are either valid or rejected with InvalidSchemaError', () => {
+test('corrupted text and descriptors either parse or are rejected with InvalidSchemaError', () => {
   for (let seed = 0; seed < 100; seed++) {
     const random = seededRandom(seed)
     const text = randomProto(random)
@@ -195,7 +195,7 @@ test('damaged text and damaged descriptors are either valid or rejected with Inv
   }
 })
 
-test('names and defaults in a descriptor cannot add statements to the text', () => {
+test('names and defaults in a descriptor cannot inject statements into the printed text', () => {
   const text = 'message A { optional int32 a = 1; }'
   assertRejected(
     changedDescriptor(text, (file) => (file.messageType[0]!.name = 'A {} message B')),
@@ -217,7 +217,7 @@ test('a reference can be a descriptor, and errors name the import', () => {
   assertRejected(text, 'imports itself', [{ name: 'a.proto', text: 'import "a.proto";' }])
 })
 
-test('the built-in files need no reference', () => {
+test('allows importing the built-in files without a schema reference', () => {
   const folders = {
     'google/protobuf': 'any api descriptor duration empty field_mask source_context struct timestamp type wrappers',
     'google/type':
@@ -232,14 +232,14 @@ test('the built-in files need no reference', () => {
   )
 })
 
-test('the work on option values is bounded', () => {
+test('rejects option values that exceed the work budget', () => {
   const fields = Array.from({ length: 5000 }, (_, index) => `optional R f${index} = ${index + 1};`)
   const types = `import "google/protobuf/descriptor.proto"; message R { repeated R r = 9000; ${fields.join('')} }`
   const option = `extend google.protobuf.FileOptions { optional R r = 5000; } option (r) = { ${'r {}'.repeat(10_000)} };`
   assertRejected(types + option, 'takes more than 2000000 steps')
 })
 
-test('size, name length and import depth are bounded', () => {
+test('rejects a schema that exceeds the limits on size, name length or import depth', () => {
   assertRejected(`${P3}${' '.repeat(2 ** 20)}`, 'the limit is 1048576')
   assertRejected(`${P3} message ${'A'.repeat(512)} {}`, 'more than 511 characters')
   const chain = Array.from({ length: 101 }, (_, index) => ({ name: `${index}`, text: `import "${index + 1}";` }))

@@ -42,7 +42,7 @@ class ProtobufDefinition implements SchemaDefinition {
   readonly text: string
   readonly #schema: CompiledSchema
   readonly #references: readonly ReferencedSchema[]
-  /** An invalid schema has no other text than the one that was stored. */
+  /** Whether the schema is valid. An invalid schema cannot be printed, so only its stored text is available. */
   readonly #isValid: boolean
 
   constructor(

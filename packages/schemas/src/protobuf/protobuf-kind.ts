@@ -1,4 +1,4 @@
-/** Protobuf with a schema registry. */
+/** Encodes and decodes Protobuf values whose schemas are in a schema registry. */
 import { getOrInsert } from '@ottla/base'
 import protobuf from 'protobufjs'
 import { type ByteReader, FormatError } from '../byte-reader.ts'
@@ -61,7 +61,7 @@ function isNestedBesideMap({ parent }: protobuf.Type): boolean {
   return parent.fieldsArray.some((field) => field.map || isMapEntry(field)) || isNestedBesideMap(parent)
 }
 
-/** The first message of a file is a single 0. */
+/** Encodes the message indexes. The indexes of the first message of a file are encoded as a single 0. */
 function placeBytes(place: readonly number[]): Buffer {
   if (place.length === 1 && place[0] === 0) return Buffer.alloc(1)
   const to = new ByteWriter()

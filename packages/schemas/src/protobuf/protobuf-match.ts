@@ -18,7 +18,7 @@ interface Values {
   readonly items: readonly unknown[]
 }
 
-/** Costs nothing for each record if the schemas differ only by added, removed and renamed fields. */
+/** Returns a check that has no per-record cost if the schemas differ only in added, removed and renamed fields. */
 export function resolutionCheck(written: Type, wanted: Type): Check {
   if (isAlike(written, wanted, new Set())) return () => {}
   return (bytes) => {
@@ -113,7 +113,7 @@ function fieldValues({ type, resolvedType }: Field, items: readonly unknown[]): 
   return { type, message: resolvedType instanceof protobuf.Type ? resolvedType : null, items }
 }
 
-/** The same text for equal values of different types. A missing value equals zero and the empty text. */
+/** Returns the same text for equal values of different types. A missing value is equal to zero and to the empty string. */
 function scalarText(value: unknown): string {
   if (value instanceof protobuf.Message) return 'a message'
   if (typeof value === 'string' || value instanceof Uint8Array) return Buffer.from(value).toString('hex')

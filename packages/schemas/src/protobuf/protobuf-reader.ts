@@ -60,7 +60,7 @@ export class MessageReader<T> {
     return read
   }
 
-  /** A field of proto3 that has its default is not in the bytes. */
+  /** Returns the default of a field, because proto3 does not serialize a field that has its default value. */
   #default(field: Field): unknown {
     if (field.repeated || field.map) return this.#style.showsEmpty ? [] : null
     if (field.hasPresence || field.resolvedType instanceof protobuf.Type) return null

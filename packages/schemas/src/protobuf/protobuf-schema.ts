@@ -19,7 +19,7 @@ export function parseProtobuf(schema: string, references: readonly ReferencedSch
   const imported = new Map(references.map(({ name, text }) => [name, text]))
   const own = protobuf.parse(schema, root, { keepCase: true })
   const file = own.package === undefined ? root : root.lookup(own.package)
-  // Types from other files of the same package follow them.
+  // Types from other files of the same package are added after these messages.
   const messages = file instanceof protobuf.Namespace ? messagesOf(file) : []
   const known = new Set<string>()
   const add = (names: readonly string[]): void => {
@@ -40,7 +40,7 @@ function importsOf({ imports = [], weakImports = [] }: protobuf.IParserResult): 
   return [...imports, ...weakImports]
 }
 
-/** Readers skip a number that a closed enum lacks. Enums of proto2 are closed. */
+/** Whether the enum is closed, as proto2 enums are. Readers skip a number that a closed enum does not declare. */
 export function isClosed(type: protobuf.Enum): boolean {
   return (type as unknown as { _features: { enum_type?: string } })._features.enum_type === 'CLOSED'
 }
@@ -63,7 +63,10 @@ export function readMessageType(schema: ProtobufSchema, head: ByteReader, body: 
   return messageAt(schema, head === body && lacksIndexes(schema, head) ? [0] : readPlace(head))
 }
 
-/** The smallest tag is 8. As a count of indexes, that means a message at depth 4, and such a message takes precedence if it exists. */
+/**
+ * Whether the record has no message indexes. The smallest field tag is 8, which as an index count would denote a message at depth 4. If
+ * such a message exists, the bytes are read as indexes.
+ */
 function lacksIndexes({ messages }: ProtobufSchema, from: ByteReader): boolean {
   const first = from.peek() ?? 0
   if (first < 8) return false
@@ -71,7 +74,7 @@ function lacksIndexes({ messages }: ProtobufSchema, from: ByteReader): boolean {
   let candidates = messages
   for (let depth = 1; depth <= first / 2; depth++) {
     const byte = from.peek(depth)
-    // An index from 64 on has several bytes, and is left to `readPlace`.
+    // An index of 64 or more takes several bytes, so `readPlace` handles it.
     if (byte !== undefined && byte >= 128 && candidates.length > 64) return false
     const type = byte === undefined ? undefined : candidates[byte / 2]
     if (type === undefined) return true

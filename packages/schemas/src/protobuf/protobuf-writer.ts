@@ -13,7 +13,7 @@ const NANOS_PER_SECOND = 1_000_000_000n
 /** The same limit as in protobufjs. It stops circular values. */
 const DEPTH_MAX = 100
 
-/** Throws ValueError. */
+/** Throws ValueError if the value does not match the message type. */
 export function encodeMessage(type: protobuf.Type, value: unknown): Uint8Array {
   return type.encode(message(type, value, 0) as unknown as protobuf.Message).finish()
 }
@@ -139,7 +139,7 @@ function checked(fits: boolean, needed: string, value: unknown): unknown {
   return value
 }
 
-/** An open enum also takes a number that the schema has no name for, as newer schemas may have one. */
+/** An open enum also accepts a number that has no name in the schema, because a newer schema may define it. */
 function enumValue(type: protobuf.Enum, value: unknown): unknown {
   const { name, values, valuesById } = type
   const number = typeof value === 'string' && Object.hasOwn(values, value) ? values[value] : value

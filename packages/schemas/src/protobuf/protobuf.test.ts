@@ -50,13 +50,13 @@ test('values of each type round-trip', () => {
   assert.deepEqual(moved({ at: date }), { ...ZERO, at: '1969-12-31T23:59:59.999000000Z' })
 })
 
-test('64-bit integers keep their digits, or are rejected', () => {
+test('handles 64-bit integers exactly, or rejects them', () => {
   const large = { id: -(2n ** 63n), bigNumber: 2n ** 64n - 1n, fixed: 2n ** 63n }
   assert.deepEqual(moved(large, { longs: 'bigint' }), { ...EMPTY, low: 0, ...large })
   assert.throws(() => moved(large), /-9223372036854775808 does not fit into a number/)
 })
 
-test('a value that does not fit names the field and what it needs', () => {
+test('rejects a mismatched value with an error that names the field and the expected type', () => {
   for (const [value, reason] of [
     [{ id: 'x' }, 'id: a 64-bit integer is needed, not "x"'],
     [{ bigNumber: -1 }, 'bigNumber: an unsigned 64-bit integer is needed, not -1'],
@@ -74,7 +74,7 @@ test('a value that does not fit names the field and what it needs', () => {
   assert.throws(() => moved({}, { text: required }), /id: a value is missing/)
 })
 
-test('a map that a registry has written as a list of entries is a map', () => {
+test('treats a list of map entry messages in a registry-generated schema as a map', () => {
   const text = `syntax = "proto3"; message Order {
     message StockEntry { option map_entry = true; int64 key = 1; Line value = 2; }
     message Line { int32 count = 1; }
@@ -84,7 +84,7 @@ test('a map that a registry has written as a list of entries is a map', () => {
   assert.deepEqual(moved({}, { text }), { stock: {} })
 })
 
-test('a value that would be read back as another one is not written', () => {
+test('rejects a value that would decode to a different value', () => {
   for (const [value, reason] of [
     [{ lines: new Map([['a', {}]]) }, /type Map/],
     [{ more: [Promise.resolve({ count: 1 })] }, /type Promise/],
@@ -121,7 +121,7 @@ function resolved(value: object, fields: readonly [string, string], syntax = 'pr
   return kind.reader(written!)(from, from)
 }
 
-test('a field whose type has changed is read only if it keeps its value', () => {
+test('decodes a field whose type has changed only if its value is preserved', () => {
   const inner = (type: string) => `message B { ${type} n = 1; } map<string, B> v = 1;`
   const entries = 'message E { option map_entry = true; string key = 1; int32 value = 2; } repeated E v = 1;'
   for (const [written, wanted, kept, lost] of [
@@ -146,7 +146,7 @@ test('a field whose type has changed is read only if it keeps its value', () => 
   )
 })
 
-test('well-known files need no reference, in any combination', () => {
+test('allows importing any combination of well-known files without schema references', () => {
   const types =
     'calendar_period color date datetime dayofweek decimal expr fraction interval latlng localized_text money month'
   const files = [
@@ -179,7 +179,7 @@ test('a map and a list of its entries are compatible, unless a key repeats', () 
   assert.throws(() => resolved({ v: [...entries, ...entries] }, [list, map]), /would change/)
 })
 
-test('a getter may be an alias of a property', () => {
+test('encodes an instance whose getter exposes a property under the other name of the field', () => {
   class Order {
     big_number = 5
     get bigNumber(): number {

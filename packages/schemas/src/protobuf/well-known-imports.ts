@@ -5,7 +5,7 @@ import descriptor from 'protobufjs/google/protobuf/descriptor.json' with { type:
 import sourceContext from 'protobufjs/google/protobuf/source_context.json' with { type: 'json' }
 import type from 'protobufjs/google/protobuf/type.json' with { type: 'json' }
 
-/** Beside those of `protobuf.common`, each with what it imports. */
+/** The files that `protobuf.common` does not provide, each with the files that it imports. */
 const GOOGLE_PROTOBUF: ReadonlyMap<string, readonly object[]> = new Map([
   ['google/protobuf/api.proto', [type, api]],
   ['google/protobuf/descriptor.proto', [descriptor]],

@@ -4,7 +4,7 @@ import { formats, TypedTopic } from '@ottla/client'
 import { StreamsApp, sum } from '../index.ts'
 import { AppFixture, LEFT, pair, RIGHT } from '../testing/app-fixture.ts'
 
-test('a stream-stream join has inclusive bounds, and emits an unmatched record only after both streams have passed its window', async () => {
+test('a stream-stream join has inclusive bounds, and emits an unmatched record only after both streams pass its window', async () => {
   const fixture = new AppFixture((app) => {
     const joined = app.stream(LEFT).leftJoin('join', app.stream(RIGHT), { within: 10, grace: 5, combine: pair })
     return joined.merge(joined.late().map((value) => `late ${value}`))

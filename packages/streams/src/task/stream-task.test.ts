@@ -57,7 +57,7 @@ test('a task that is closed does not wait for its handlers, and discards their r
 })
 
 for (const windowsOf of [tumbling, sliding, session]) {
-  test(`closes ${windowsOf.name} windows incrementally at the pace of a slow handler, and survives a restart after each increment`, async () => {
+  test(`closes ${windowsOf.name} windows in batches at the pace of a slow handler, despite a restart after each batch`, async () => {
     const cluster = clusterOf((app) => counting(windowsOf(10, { grace: 0 }))(app).map(async (_text, { key }) => key))
     const keys = Array.from({ length: 100 }, (_, index) => `${100 + index}`)
     for (const key of keys) cluster.append('l', { key, value: 'x', timestampMs: 50 })

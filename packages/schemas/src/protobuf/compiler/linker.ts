@@ -48,7 +48,7 @@ function setType(declaration: Declared<'field'>, type: Declaration): void {
   if (type.kind === 'enum' || field.type !== Type.GROUP) field.type = type.kind === 'enum' ? Type.ENUM : Type.MESSAGE
 }
 
-/** Returns the default of a field that was given in a descriptor, as the literal that text would have. */
+/** Converts the default of a field from its descriptor form to the literal that `.proto` text would contain. */
 function descriptorDefault(field: FieldDescriptorProto): Literal | null {
   if (!has(field, 'defaultValue')) return null
   const { type, defaultValue } = field

@@ -65,7 +65,7 @@ export function defaultText(value: Scalar, type: Type): string {
   if (!Number.isFinite(value)) return String(value).replace('Infinity', 'inf').toLowerCase()
   const short = withDigits(value, type === Type.FLOAT ? 6 : 15)
   const isExact = (type === Type.FLOAT ? Math.fround(Number(short)) : Number(short)) === value
-  // protoc treats the underflow of a subnormal float as a failure to read the short form back.
+  // protoc prints a subnormal float in the long form, because it treats the underflow when parsing the short form as a failed round trip.
   const isSubnormal = type === Type.FLOAT && Math.abs(value) < 2 ** -126
   return isExact && !isSubnormal ? short : withDigits(value, type === Type.FLOAT ? 9 : 17)
 }

@@ -13,7 +13,8 @@ export function normalize({ file, symbols }: CompiledSchema): void {
     proto.reservedName.sort()
     proto.reservedRange.sort((a, b) => a.start - b.start)
     if (kind === 'enum') {
-      // The first value is the default, and the first alias of a number is its name in JSON.
+      // The first value keeps its position because it is the default. The sort is stable, because the first alias of a number is its name
+      // in JSON.
       proto.value = [proto.value[0]!, ...proto.value.slice(1).sort((a, b) => a.number - b.number)]
       continue
     }

@@ -17,7 +17,10 @@ import type { CompiledSchema } from './compiler.ts'
 import { literalText, type Scalar } from './literals.ts'
 import { optionsSchemaOf } from './options.ts'
 
-/** Lower numbers belong to standard options. Those that descriptor.proto no longer has are dropped. */
+/**
+ * The lowest field number of a custom option. Lower numbers belong to standard options, which are dropped if descriptor.proto no longer
+ * declares them.
+ */
 const CUSTOM_NUMBER_MIN = 1000
 
 interface Context {
@@ -96,7 +99,7 @@ function valueText(
   return lines[0] === '' ? '{}' : `{ ${lines.map((line) => line.trim()).join(' ')} }`
 }
 
-/** Code generators write the entries of a map in any order. */
+/** Sorts the entries of maps, because code generators write them in an arbitrary order. */
 function sortMaps(message: ReflectMessage): void {
   for (const field of message.fields.filter((one) => message.isSet(one))) {
     if (field.fieldKind === 'message') sortMaps(message.get(field))

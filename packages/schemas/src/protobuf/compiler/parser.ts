@@ -416,7 +416,7 @@ class Parser {
 /** Each proto3 `optional` field is the only member of a oneof, which follows the declared oneofs. */
 function addSyntheticOneofs(message: wkt.DescriptorProto): void {
   const names = new Set([...message.field, ...message.oneofDecl].map(({ name }) => name))
-  // Fields with one name are rejected later. Skipping them keeps the search for a free name short.
+  // Fields with duplicate names are rejected later. Skipping them here keeps the search for an unused name short.
   const optional = new Map(
     message.field.filter(({ proto3Optional }) => proto3Optional).map((field) => [field.name, field]),
   )

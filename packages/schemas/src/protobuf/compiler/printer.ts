@@ -23,7 +23,7 @@ export interface PrintStyle {
   readonly names: 'written' | 'full'
   /** Returns true for a map entry that is printed as `map<K, V>`. Other entries are printed as messages with the option `map_entry`. */
   readonly isImplied: (entry: wkt.DescriptorProto, outer: wkt.DescriptorProto) => boolean
-  /** Omits what generated code does not have, or what does not affect it. */
+  /** Whether to omit everything that generated code does not contain or depend on. */
   readonly runtimeOnly: boolean
 }
 
@@ -88,7 +88,10 @@ class Printer {
     return options?.messageSetWireFormat ? INT32_MAX - 1 : FIELD_NUMBER_MAX
   }
 
-  /** A map or group declares a message where its field stands, so the statements are merged in the order of the messages. */
+  /**
+   * A map or group field implicitly declares a message at its own position, so the statements are merged in an order that preserves message
+   * indexes.
+   */
   #members(container: wkt.FileDescriptorProto | wkt.DescriptorProto, fields: readonly Statement[]): string[] {
     const { messages, enums, extensions } = containerOf(container)
     const indexes = new Map(messages.map((message, index) => [message, index]))

@@ -1,4 +1,4 @@
-/** One Protobuf file during compilation: its descriptor, and what its text says that a descriptor cannot hold. */
+/** One Protobuf file during compilation: its descriptor, and the information from its text that a descriptor cannot represent. */
 
 import { isFieldSet } from '@bufbuild/protobuf'
 import {
@@ -14,7 +14,7 @@ export { FieldDescriptorProto_Label as Label, FieldDescriptorProto_Type as Type 
 
 export const FIELD_NUMBER_MAX = 2 ** 29 - 1
 export const INT32_MAX = 2 ** 31 - 1
-/** This is protoc's limit. */
+/** The maximum nesting depth of messages, as in protoc. */
 export const MESSAGE_DEPTH_MAX = 31
 
 /** The value of an option or default, before the type that it needs is known. An aggregate is in Protobuf's text format. */

@@ -19,7 +19,7 @@ const CONTROLS: Readonly<Record<string, string>> = { a: '\x07', b: '\b', f: '\f'
 
 export class Tokens {
   readonly #source: string
-  /** The groups are a blank or comment, an identifier, a number, and a symbol. */
+  /** The capture groups match whitespace or a comment, an identifier, a number, and a symbol. */
   readonly #pattern =
     /([ \t\r\n\v\f]+|\/\/[^\n]*|\/\*[\s\S]*?\*\/)|([A-Za-z_]\w*)|(0[xX]\w*|\.?\d[\w.]*(?:(?<=[eE])[+-][\w.]*)?)|((?!\/\*|["'])[!-~])/y
   #offset: number
