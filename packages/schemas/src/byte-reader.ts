@@ -68,7 +68,7 @@ export class ByteReader {
   /** Returns the position at which the skipped bytes start. */
   skip(count: number): number {
     if (!(count >= 0)) throw new FormatError('a length is negative')
-    if (count > this.left) throw new FormatError('the bytes end too early')
+    if (count > this.left) throw new FormatError('unexpected end of data')
     const start = this.#at
     this.#at += count
     return start

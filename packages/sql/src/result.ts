@@ -55,7 +55,7 @@ export class QueryResult {
       count += rows.length
       yield rows as (string | null)[][]
     }
-    assert(count === this.rowCount, 'DuckDB returns every row of a result')
+    assert(count === this.rowCount, 'DuckDB must return every row of the result')
   }
 
   async writeParquet(path: string, { signal }: { readonly signal: AbortSignal }): Promise<void> {

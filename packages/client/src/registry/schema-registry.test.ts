@@ -268,7 +268,7 @@ test('a decoding failure is returned as a value, and does not cause repeated reg
     ['00ffffffff00', /does not begin with the id/],
     ['000000000000', /does not begin with the id/],
     ['00000000027b7d', /the type JSON, not AVRO/],
-    ['000000000304', /end too early/],
+    ['000000000304', /unexpected end of data/],
     ['00000000630102', /the registry has no schema 99/],
     ['00000000630102', /the registry has no schema 99/],
   ] as const) {

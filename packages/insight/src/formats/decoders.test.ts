@@ -152,7 +152,10 @@ test('immediately rejects a few bytes that declare a huge length', async () => {
   const nulls = { type: 'array', items: 'null' }
   for (const hex of ['feffffff0f', 'feffffffffffffffff01', 'ffffffff0f00']) {
     await assert.rejects(avroJson(nulls, Buffer.from(hex, 'hex')), /more items/)
-    await assert.rejects(avroJson({ type: 'array', items: 'string' }, Buffer.from(hex, 'hex')), /more items|too early/)
+    await assert.rejects(
+      avroJson({ type: 'array', items: 'string' }, Buffer.from(hex, 'hex')),
+      /more items|unexpected end/,
+    )
   }
   const list = { type: 'record', name: 'L', fields: [{ name: 'next', type: ['null', 'L'] }] }
   await assert.rejects(avroJson(list, Buffer.alloc(100_000, 2)), /nested too deeply/)

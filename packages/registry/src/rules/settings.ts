@@ -68,7 +68,7 @@ export function setMode(
     const isLive = (subject: string): boolean => state.versionsOf(subject).some(({ isDeleted }) => !isDeleted)
     const existing = state.subjects().find((subject) => isInScope(subject, scope) && isLive(subject))
     if (existing !== undefined) {
-      const message = `Cannot import, because subject '${existing}' has schemas. Add ?force=true to import beside them`
+      const message = `Cannot import, because subject '${existing}' has schemas. Add ?force=true to import anyway`
       throw new RegistryError('OPERATION_NOT_PERMITTED', message)
     }
   }

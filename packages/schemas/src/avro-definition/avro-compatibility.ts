@@ -106,7 +106,7 @@ class Comparison {
   #names(reader: Named, writer: Named, path: string): Findings {
     this.#budget.spendOnScan(reader.aliases.length)
     if (reader.name.simple === writer.name.simple || aliasesOf(reader).includes(writer.name.full)) return []
-    const problem = `The reader's ${describe(reader)} has another name than the writer's ${describe(writer)}`
+    const problem = `The reader's ${describe(reader)} has a different name from the writer's ${describe(writer)}`
     const advice = `Keep the name, or add ${quoted(writer.name.full)} to the reader's "aliases"`
     return [this.#error(path, 'NAME_MISMATCH', `${problem}. ${advice}`)]
   }

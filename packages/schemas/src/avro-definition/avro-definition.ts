@@ -51,7 +51,7 @@ class AvroDefinition implements SchemaDefinition {
   }
 
   checkCanRead(writer: SchemaDefinition): Finding[] {
-    assert(writer instanceof AvroDefinition, 'only schemas of one type are compared')
+    assert(writer instanceof AvroDefinition, 'the writer must be an Avro schema')
     return checkWithinBudget((budget) => checkAvro(this.#root, writer.#root, budget))
   }
 

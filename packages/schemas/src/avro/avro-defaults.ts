@@ -6,7 +6,7 @@ import type { AvroField, AvroType } from './avro-schema.ts'
 /** Throws FormatError if the default does not match the field's type. */
 export function defaultBytes({ name, type, default: value }: AvroField): Buffer {
   const to = new ByteWriter()
-  if (!write(to, type, value)) throw new FormatError(`the default of the field "${name}" does not fit its type`)
+  if (!write(to, type, value)) throw new FormatError(`the default of the field "${name}" does not match its type`)
   return to.take()
 }
 

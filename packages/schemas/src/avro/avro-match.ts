@@ -92,7 +92,7 @@ function meaningOf(logical: Logical): string {
   if (logical.as === 'decimal') return `a decimal with ${logical.scale} places`
   if (logical.as === 'uuid') return 'a UUID'
   const { of, digits } = logical.time
-  return of === 'date' ? 'a date' : `a time (${of}) with ${digits} digits of a second`
+  return of === 'date' ? 'a date' : `a time (${of}) with ${digits} fractional digits`
 }
 
 function hasName(written: Named, wanted: Named): boolean {

@@ -92,7 +92,7 @@ class Compiler<T> {
 
   #intoUnion(written: AvroType, wanted: UnionType): Read<T> {
     const index = branchFor(written, wanted)
-    if (index < 0) throw new FormatError(`no type of the union fits ${'name' in written ? written.name : written.kind}`)
+    if (index < 0) throw new FormatError(`no union branch matches ${'name' in written ? written.name : written.kind}`)
     return this.#named(this.read(written, wanted.branches[index]!), wanted.names[index]!)
   }
 

@@ -183,12 +183,12 @@ test('incompatible schemas are reported with the reason', () => {
   const fixed = (name: string, size: number) => ({ type: 'fixed', name, size })
   for (const [value, written, wanted, reason] of [
     ['x', 'string', 'int', /the writer schema has string, but the reader schema has int/],
-    [5, millis, micros, /3 digits of a second, but the reader schema has a time \(instant\) with 6/],
+    [5, millis, micros, /3 fractional digits, but the reader schema has a time \(instant\) with 6/],
     [{}, record([]), record([{ name: 'id', type: 'int' }]), /written without the field "id", which has no default/],
     [Buffer.alloc(2), fixed('A', 2), fixed('A', 3), /A has 3 bytes/],
     [Buffer.alloc(2), fixed('A', 2), fixed('B', 2), /the writer schema has A, but the reader schema has B/],
     ['x', ['string', 'int'], 'long', /the writer schema has string, but the reader schema has long/],
-    [true, 'boolean', ['null', 'string'], /no type of the union fits boolean/],
+    [true, 'boolean', ['null', 'string'], /no union branch matches boolean/],
   ] as const) {
     assert.throws(() => moved(value, written, wanted), reason)
   }
@@ -235,7 +235,7 @@ test('decodes or cleanly rejects arbitrary bytes, even if the reader schema skip
     { numRuns: 2_000 },
   )
   for (const hex of ['feffffff0f', 'feffffffffffffffff01', 'ffffffff0f00']) {
-    assert.throws(() => decode(schema, Buffer.from(hex, 'hex'), { as: record([]) }), /more items|too early/)
+    assert.throws(() => decode(schema, Buffer.from(hex, 'hex'), { as: record([]) }), /more items|unexpected end/)
   }
 })
 
@@ -307,7 +307,7 @@ test('a value that the reader type cannot hold is rejected', () => {
     [refunded, events('Paid', 'Refunded'), events('Paid', 'Held'), /writer schema has Refunded/],
     [refunded, events('Paid', 'Refunded'), ['null', ...events('Paid')], /writer schema has Refunded/],
     [refunded, events('Paid', 'Refunded'), events('Paid')[0], /writer schema has Refunded/],
-    [{ cents: 5 }, events('Refunded')[0], events('Paid', 'Held'), /no type of the union fits Refunded/],
+    [{ cents: 5 }, events('Refunded')[0], events('Paid', 'Held'), /no union branch matches Refunded/],
   ] as const) {
     assert.throws(() => moved(value, written, wanted), reason)
   }

@@ -44,7 +44,7 @@ class JsonDefinition implements SchemaDefinition {
   }
 
   checkCanRead(writer: SchemaDefinition, options: CompatibilityOptions): Finding[] {
-    assert(writer instanceof JsonDefinition, 'only schemas of one type are compared')
+    assert(writer instanceof JsonDefinition, 'the writer must be a JSON Schema')
     return checkWithinBudget((budget) => {
       const comparison = new JsonComparison(budget, options)
       return comparison.compare(this.#root, comparison.written([writer.#root]))

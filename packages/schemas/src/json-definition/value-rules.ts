@@ -25,7 +25,13 @@ function checkValues({ path, values }: Subschema, { parts, kinds }: Written, con
   }
   const hasBooleans = values!.has('true') && values!.has('false')
   if (kinds.every((kind) => (kind === 'null' && values!.has('null')) || (kind === 'boolean' && hasBooleans))) return []
-  return [errorAt(path, 'ENUM_ADDED', 'The reader lists its values, but the writer does not. Remove "enum" or "const"')]
+  return [
+    errorAt(
+      path,
+      'ENUM_ADDED',
+      'The reader allows only specific values, but the writer does not. Remove "enum" or "const"',
+    ),
+  ]
 }
 
 export function checkLimits({ path, limits }: Subschema, { parts, kinds }: Written): Findings {

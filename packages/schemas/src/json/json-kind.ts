@@ -110,7 +110,7 @@ function check(validate: ValidateFunction, value: unknown): void {
 }
 
 function reasonOf(error: ErrorObject | undefined): string {
-  const { keyword, message = 'it does not fit the schema', params } = error ?? {}
+  const { keyword, message = 'the value does not match the schema', params } = error ?? {}
   if (keyword === 'additionalProperties') return `the schema has no field "${params!['additionalProperty']}"`
   if (keyword === 'enum') return `${message}: ${(params!['allowedValues'] as unknown[]).join(', ')}`
   return message

@@ -69,7 +69,7 @@ function check(type: protobuf.Type, stored: Properties): void {
   }
   for (const { name, oneof } of type.oneofsArray) {
     const given = oneof.filter((one) => stored[one] !== undefined)
-    if (given.length > 1) throw new ValueError(`${given.join(' and ')} exclude each other (${name})`)
+    if (given.length > 1) throw new ValueError(`only one of ${given.join(' and ')} may be set (oneof ${name})`)
   }
 }
 

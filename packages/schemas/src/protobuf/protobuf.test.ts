@@ -64,7 +64,7 @@ test('rejects a mismatched value with an error that names the field and the expe
     [{ lines: { a: 5 } }, 'lines.a: an object (Line) is needed, not 5'],
     [{ names: { x: 'y' } }, 'names.x: a key of the type int64 is needed'],
     [{ state: 'LOST' }, 'state: one of OPEN, PAID (State) is needed, not "LOST"'],
-    [{ card: 'a', cash: 'b' }, 'card and cash exclude each other (how)'],
+    [{ card: 'a', cash: 'b' }, 'only one of card and cash may be set (oneof how)'],
     [{ bigNumbers: 5 }, 'bigNumbers: Order has no such field: did you mean "bigNumber"?'],
     [{ at: 'today' }, 'at: "today" is not a time like "2026-05-01T12:00:00.123Z"'],
   ] as const) {

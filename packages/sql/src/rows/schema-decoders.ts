@@ -89,7 +89,7 @@ export class SchemaDecoders {
     )
     const make = this.#make
     const map: typeof make.map = (names, values) => {
-      if (names.length > 1 && new Set(names).size < names.length) throw new FormatError('a map has a key twice')
+      if (names.length > 1 && new Set(names).size < names.length) throw new FormatError('a map has a duplicate key')
       return make.map(names, values)
     }
     const read = avroReader({ ...make, map }, type)

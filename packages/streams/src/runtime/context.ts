@@ -32,7 +32,7 @@ export class InstanceContext {
     const known = this.dropped.get(`${type} ${source}`)
     if (known !== undefined) return void known.count++
     this.dropped.set(`${type} ${source}`, { type, source, count: 1 })
-    const message = `A record was ${type} at "${source}". The metric "dropped" counts further ones`
+    const message = `A record was ${type} at "${source}". Further occurrences are only counted in the metric "dropped"`
     this.emit({ type, source, level: 'warn', message })
   }
 

@@ -135,7 +135,10 @@ class Preparation {
     const { sourceTopics, sinkTopics } = this.#context.topology
     for (const topic of new Set([...sourceTopics, ...sinkTopics])) {
       if (await this.#find(topic, { timeoutMs: TOPIC_TIMEOUT_MS, autoCreate: sinkTopics.includes(topic) })) continue
-      throw new StreamsError('missing-topic', `The topic "${topic}" does not exist. Create it before the start`)
+      throw new StreamsError(
+        'missing-topic',
+        `The topic "${topic}" does not exist. Create it before starting the application`,
+      )
     }
   }
 

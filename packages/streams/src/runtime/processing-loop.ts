@@ -164,7 +164,9 @@ export class ProcessingLoop {
     const { committer, boundedRun, aborting } = this.#host
     const { running } = this.#host.tasks()
     if (!(await this.#drain(running))) {
-      await this.#rollBack(new Error(`A rebalance has waited ${HAND_OVER_MS_MAX} ms for asynchronous handlers`))
+      await this.#rollBack(
+        new Error(`Asynchronous handlers did not finish within ${HAND_OVER_MS_MAX} ms during a rebalance`),
+      )
       return true
     }
     const commits = running.flatMap((task) => task.takeCommit() ?? [])

@@ -60,7 +60,7 @@ export class CachedStore implements Store {
 
   /** The local copy must have no unsaved changes. */
   constructor(copy: StoreCopy, codec: StoreCodec) {
-    assert(copy.isSaved, 'A cache begins on a saved copy')
+    assert(copy.isSaved, 'The local copy must have no unsaved changes when its cache is created')
     this.copy = copy
     this.#codec = codec
     this.#isComplete = copy.isEmpty
@@ -141,7 +141,7 @@ export class CachedStore implements Store {
 
   /** Evicts entries down to this size: first absent keys, then those that were not used since the last eviction, oldest first. */
   evict(bytesMax: number): void {
-    assert(this.copy.isSaved, 'Entries are evicted after a save')
+    assert(this.copy.isSaved, 'The local copy must be saved before cache entries are evicted')
     if (this.#bytes <= bytesMax || this.#dirty.length > 0) return
     this.#isComplete = false
     this.#index = null
