@@ -300,8 +300,7 @@ export class GroupConsumer {
     await last.leave()
     if (this.#member !== last || this.#hasLeft) return this.#member
     this.#member = new GroupMember(this.#joining)
-    this.#member.partitions.leftBehind = last.partitions.leftBehind
-    if (last.partitions.isPaused) this.#member.partitions.pause(null)
+    this.#member.partitions.inherit(last.partitions)
     return this.#member
   }
 

@@ -367,3 +367,64 @@ test('the context of a finished handler does not send the offsets of records tha
   assert.equal(id.offsets.size, 0)
   await settled(time, reading, 10_000)
 })
+
+for (const cause of ['lost', 'revoked', 'lost before a rejoin'] as const) {
+  test(`explicit offsets do not overwrite the progress of the new owner of a partition that was ${cause}`, async () => {
+    const { time, script, consumer, producer, committed, id } = await collecting(async () => {})
+    const at = (...offsets: number[]) => offsets.map((offset, partition) => ({ topic: 't', partition, offset }))
+    const commit = (...offsets: number[]) => settled(time, consumer.commit(at(...offsets)), 1000)
+    const send = (...offsets: number[]) => {
+      const sending = producer.transaction((transaction) => transaction.sendOffsets(consumer, at(...offsets)))
+      return settled(time, sending, 1000)
+    }
+    await commit(1, 1)
+    script.assigned = places(1)
+    if (cause === 'lost before a rejoin') await time.run(30_000)
+    else script.heartbeat = cause === 'lost' ? 'UNKNOWN_MEMBER_ID' : 'REBALANCE_IN_PROGRESS'
+    const reading = consumer.forEach(() => {})
+    consumer.pause()
+    await time.run(5000)
+    committed.set(0, END)
+
+    await commit(1, 2)
+    assert.deepEqual(Object.fromEntries(committed), { 0: END, 1: 2 })
+    for (let attempt = 0; attempt < 2; attempt++) await assert.rejects(send(3, 3), /lost "t-/)
+    await send(1, 3)
+    assert.deepEqual(Object.fromEntries(id.offsets), { 'g 1': 3 })
+    if (cause === 'revoked') await commit(3)
+    else await assert.rejects(commit(3), /lost "t-0"/)
+    assert.equal(committed.get(0), cause === 'revoked' ? 3 : END)
+
+    script.assigned = places(0, 1)
+    script.heartbeat = 'REBALANCE_IN_PROGRESS'
+    await time.run(5000)
+    await commit(4)
+    assert.equal(committed.get(0), 4)
+    await settled(time, Promise.all([consumer.leave(), reading]), 1000)
+  })
+}
+
+test("a transaction of another producer does not overwrite the offset in a handler's open transaction", async () => {
+  const { time, consumer, producer, id } = await collecting(async () => {})
+  const reading = consumer.forEach(
+    async ({ partition, offset }, context) => {
+      if (partition !== 0) return
+      await producer.transaction(async (transaction) => {
+        await transaction.sendOffsets(context)
+        if (offset === END - 1) await time.sleep(3000)
+      })
+    },
+    { concurrency: 2 },
+  )
+  await time.run(1000)
+  const sent: string[] = []
+  const other = consumer.commitInTransaction({
+    given: undefined,
+    send: async ({ offsets }) => void sent.push(...offsets.map(({ partition, offset }) => `${partition}@${offset}`)),
+  })
+  const pending = await settled(time, other, 100)
+  pending.stored()
+  await time.run(3000)
+  assert.deepEqual([sent, id.offsets.get('g 0')], [[`1@${END}`], END])
+  await settled(time, Promise.all([consumer.leave(), reading]), 1000)
+})

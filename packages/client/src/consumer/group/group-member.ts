@@ -22,7 +22,13 @@ import { ConsumerMembership } from './consumer-membership.ts'
 import { Deliveries, type TakeOptions } from './deliveries.ts'
 import type { Delivery } from './delivery.ts'
 import type { CallHost, HandlerCall } from './handler-call.ts'
-import type { GroupPartition, MemberIdentity, Membership, MembershipHost } from './membership.ts'
+import {
+  type GroupPartition,
+  lostError,
+  type MemberIdentity,
+  type Membership,
+  type MembershipHost,
+} from './membership.ts'
 import { isPassing, OffsetCommits } from './offset-commits.ts'
 import type { NewOffset } from './offset-requests.ts'
 import type { OwnedPartition } from './owned-partition.ts'
@@ -30,7 +36,7 @@ import { OwnedPartitions } from './owned-partitions.ts'
 import type { PartitionsAtStart } from './partitions-at-start.ts'
 import { type CommitKind, PendingCommit, type SendOffsets } from './pending-commit.ts'
 import { ProcessingTimeout } from './processing-timeout.ts'
-import { lostError, TransactionOffsets } from './transaction-offsets.ts'
+import { TransactionOffsets } from './transaction-offsets.ts'
 
 const SESSION_TIMEOUT_MS = 45_000
 const HEARTBEAT_INTERVAL_MS_MAX = 3_000
@@ -164,7 +170,7 @@ export class GroupMember implements CallHost {
    * record.
    */
   async commit(offsets?: readonly NewOffset[]): Promise<void> {
-    if (offsets !== undefined) return await this.#commitOrDoubt(offsets, 'given')
+    if (offsets !== undefined) return await this.#commitOrDoubt(this.partitions.checked(offsets, 'given'), 'given')
     this.deliveries.needsCallers = true
     const calls = this.deliveries.callsToCommit({ isInCallback: this.#callbacks.isInside })
     for (const call of calls) if (!call.isKeyed) call.markProcessed()
@@ -348,7 +354,10 @@ export class GroupMember implements CallHost {
     await this.#callbacks.call(this.#options.onLost, () => this.partitions.lose(lost.filter((owned) => owned.revoke())))
     await this.#callbacks.call(this.#options.onRevoked, () => revoked.filter((owned) => owned.revoke()))
     this.#ending.abort(error)
-    this.partitions.lose(this.partitions.all)
+    const rest = this.partitions.all
+    // These partitions are removed first, so that they are remembered as revoked and not as lost.
+    this.partitions.remove(revoked)
+    this.partitions.lose(rest)
     await this.#bounded(async () => await this.#running)
     // If the request fails, the group removes the member when its session expires.
     await this.#bounded(async (signal) => await this.#membership.leave({ signal }))

@@ -44,6 +44,11 @@ export class GroupOffset {
     return offset >= (this.#doubt?.floor ?? 0)
   }
 
+  /** Whether an open transaction contains a higher offset. */
+  isBelowTransaction(offset: number): boolean {
+    return this.transactionCount > 0 && offset < (this.#sentOffset ?? offset)
+  }
+
   sending(offset: number): void {
     this.#sentOffset = offset
   }

@@ -114,3 +114,9 @@ export function fromTopics(
 ): GroupPartition[] {
   return topics.flatMap(({ topic, partitions }) => partitions.map((partition) => ({ topic, partition })))
 }
+
+/** The error for committing a partition that the member no longer owns. Null means all partitions. */
+export function lostError(group: string, place: GroupPartition | null): ProtocolError {
+  const where = place === null ? 'its partitions' : `"${place.topic}-${place.partition}"`
+  return groupError(`commit offsets of group "${group}"`, 'ILLEGAL_GENERATION', `the member has lost ${where}`)
+}

@@ -11,7 +11,7 @@ import { type Isolation, startOffsets } from '../../offsets.ts'
 import { backoffMs, isRetriable } from '../../retry.ts'
 import type { Fetcher } from '../fetcher.ts'
 import type { SeekTarget } from '../group-consumer-options.ts'
-import { type GroupPartition, type MemberIdentity, partitionKey } from './membership.ts'
+import { type GroupPartition, lostError, type MemberIdentity, partitionKey } from './membership.ts'
 import { type CommittedOffset, fetchOnce, type NewOffset } from './offset-requests.ts'
 import { OwnedPartition } from './owned-partition.ts'
 import type { PartitionsAtStart } from './partitions-at-start.ts'
@@ -32,9 +32,17 @@ export interface OwnedPartitionsOptions {
 /** These errors clear when the member knows its new epoch. If the group has removed the member, it will lose the partition. */
 const REBALANCING: readonly ErrorName[] = ['STALE_MEMBER_EPOCH', 'UNKNOWN_MEMBER_ID', 'ILLEGAL_GENERATION']
 
+/** The state of a partition when the consumer last owned it. */
+interface FormerPartition {
+  readonly isLost: boolean
+  readonly committedOffset: number | null
+}
+
 export class OwnedPartitions {
   readonly #options: OwnedPartitionsOptions
   readonly #byKey = new Map<string, OwnedPartition>()
+  /** The partitions that the consumer has owned and does not own now. */
+  #former = new Map<string, FormerPartition>()
   /** A partition that was reassigned while the application had received but not committed some of its records. */
   leftBehind: OwnedPartition | null = null
   /** Whether newly assigned partitions start paused. */
@@ -44,6 +52,13 @@ export class OwnedPartitions {
 
   constructor(options: OwnedPartitionsOptions) {
     this.#options = options
+  }
+
+  /** Takes over the state that outlives a membership, when the consumer rejoins after an error. */
+  inherit(last: OwnedPartitions): void {
+    this.leftBehind = last.leftBehind
+    this.#former = last.#former
+    if (last.isPaused) this.pause(null)
   }
 
   get all(): OwnedPartition[] {
@@ -70,6 +85,7 @@ export class OwnedPartitions {
     for (const owned of added) {
       assert(this.get(owned) === undefined, 'A partition must not be assigned twice')
       this.#byKey.set(partitionKey(owned), owned)
+      this.#former.delete(partitionKey(owned))
     }
     this.changes.notifyAll()
     return added
@@ -135,7 +151,9 @@ export class OwnedPartitions {
     for (const owned of gone) {
       if (this.get(owned) !== owned) continue
       this.#byKey.delete(partitionKey(owned))
-      this.#options.atStart?.advance(owned, owned.progress.group.committedOffset)
+      const { isLost, group } = owned.progress
+      this.#former.set(partitionKey(owned), { isLost, committedOffset: group.committedOffset })
+      this.#options.atStart?.advance(owned, group.committedOffset)
     }
     this.changes.notifyAll()
   }
@@ -144,6 +162,21 @@ export class OwnedPartitions {
   uncommitted(partitions: readonly OwnedPartition[] = this.all): NewOffset[] {
     const free = partitions.filter(({ progress }) => progress.group.transactionCount === 0)
     return free.map((owned) => owned.uncommitted()).filter((offset) => offset !== null)
+  }
+
+  /**
+   * Returns the explicit offsets that must be sent. The coordinator accepts any partition from a current member, so an offset of a former
+   * partition would overwrite the progress of its new owner. Such an offset is omitted if it was already committed. Otherwise this throws
+   * ProtocolError, except for a late commit of a revoked partition outside a transaction, which at-least-once processing tolerates.
+   */
+  checked(given: readonly NewOffset[], kind: 'given' | 'transaction'): NewOffset[] {
+    return given.filter((one) => {
+      const former = this.#former.get(partitionKey(one))
+      if (former === undefined) return true
+      if (former.committedOffset === one.offset) return false
+      if (former.isLost || kind === 'transaction') throw lostError(this.#options.coordinator.key, one)
+      return true
+    })
   }
 
   /** Determines the start position of each partition, and starts reading it. Retries until this succeeds or the partition is revoked. */

@@ -91,6 +91,11 @@ export class PartitionProgress {
     return (this.#handed?.offset ?? this.#doneOffset) !== this.#cleanOffset
   }
 
+  /** Whether an open transaction contains the offset of a record that is not marked as processed yet. */
+  get isBehindTransaction(): boolean {
+    return this.#doneOffset !== null && this.group.isBelowTransaction(this.#doneOffset)
+  }
+
   /** Continues at the group's committed offset. */
   startAt(committed: StoredOffset): void {
     this.seek(committed.offset)

@@ -12,7 +12,7 @@ import { UsageError } from '../../errors.ts'
 import { backoffMs } from '../../retry.ts'
 import type { Deliveries } from './deliveries.ts'
 import type { HandlerCall } from './handler-call.ts'
-import { type GroupPartition, groupError, type MemberIdentity } from './membership.ts'
+import { type GroupPartition, groupError, lostError, type MemberIdentity } from './membership.ts'
 import type { OffsetCommits } from './offset-commits.ts'
 import type { NewOffset } from './offset-requests.ts'
 import type { OwnedPartition } from './owned-partition.ts'
@@ -69,11 +69,14 @@ export class TransactionOffsets {
     // A rebalance callback may run concurrently with a loop body, as with a handler.
     const inProgress = isInCallback() ? deliveries.inProgress : []
     const callOf = new Map(calls.map((call) => [call.delivery.owned, call]))
+    // The open transaction of another handler, on another producer, may contain a later offset, which this one would overwrite.
+    const isSuperseded = (owned: OwnedPartition): boolean =>
+      owned.progress.isBehindTransaction && deliveries.handled.some((one) => one.owned === owned)
     // The offsets are captured now, because handlers may process more records between two attempts, and the transaction does not contain
     // the output of those records.
     const atCall = partitions.all.map((owned) => ({
       owned,
-      offset: owned.uncommitted({ withHanded: !inProgress.includes(owned) }),
+      offset: isSuperseded(owned) ? null : owned.uncommitted({ withHanded: !inProgress.includes(owned) }),
       generation: owned.progress.generation,
       hasRecords: owned.progress.hasUncommittedRecords,
     }))
@@ -154,7 +157,8 @@ export class TransactionOffsets {
       const { memberId, epoch: generation, groupInstanceId } = identity()
       // The signal is checked as well, because a static member keeps its generation after it leaves.
       if (generation <= 0 || signal.aborted) throw this.#lost(null)
-      const offsets = given ?? chosen.filter((offset) => offset !== null)
+      const offsets =
+        given === undefined ? chosen.filter((one) => one !== null) : partitions.checked(given, 'transaction')
       const pending = new PendingCommit(partitions, { offsets, kind: 'transaction' })
       try {
         // Earlier commits must finish first, because a commit that arrived later would overwrite the transaction's offsets.
@@ -184,10 +188,4 @@ export class TransactionOffsets {
   #lost(place: GroupPartition | null): ProtocolError {
     return lostError(this.#options.group, place)
   }
-}
-
-/** The error for committing a partition that the member no longer owns. Null means all partitions. */
-export function lostError(group: string, place: GroupPartition | null): ProtocolError {
-  const where = place === null ? 'its partitions' : `"${place.topic}-${place.partition}"`
-  return groupError(`commit offsets of group "${group}"`, 'ILLEGAL_GENERATION', `the member has lost ${where}`)
 }
