@@ -14,6 +14,8 @@ export interface Topology {
   readonly sinkTopics: readonly string[]
   /** Internal topics. A record in them may be deleted once its offset is committed, and not before. */
   readonly repartitionTopics: readonly string[]
+  /** Includes the named operators that need no store. */
+  readonly operatorNames: readonly string[]
   readonly stores: readonly StoreDefinition[]
   /**
    * Returns the partition count of each source, repartition and changelog topic, given those of the source topics. Throws if topics that

@@ -23,6 +23,7 @@ export function compile(graph: Graph): Topology {
     sinkTopics: Array.from(written.difference(new Set(repartitionTopics))),
     repartitionTopics,
     stores: subtopologies.flatMap(({ stores }) => stores),
+    operatorNames: Array.from(graph.names.values()),
     partitionCounts: (existing) => partitionCounts(subtopologies, { sourceTopics, existing, facts }),
   }
 }

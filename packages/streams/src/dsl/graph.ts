@@ -76,7 +76,8 @@ export class Graph {
   /** The nodes in topological order: each node comes after its parents. */
   readonly nodes: Node[] = []
   readonly joinedTopics = new Set<string>()
-  readonly #names = new Set<string>()
+  /** The names of the operators, by their canonical form. */
+  readonly names = new Map<string, string>()
 
   constructor(applicationId: string, idleMs: number) {
     checkName(applicationId, 'The id of an application')
@@ -106,8 +107,8 @@ export class Graph {
     checkName(name, `The name of this ${descriptor.kind}`)
     // Kafka treats "." and "_" in topic names as colliding, and some file systems ignore case.
     const canonical = name.toLowerCase().replaceAll('.', '_')
-    if (this.#names.has(canonical)) throw new Error(`The name "${name}" is used twice: give each operator its own name`)
-    this.#names.add(canonical)
+    if (this.names.has(canonical)) throw new Error(`The name "${name}" is used twice: give each operator its own name`)
+    this.names.set(canonical, name)
     return {
       name,
       changelogTopic: this.internalTopic(name, 'changelog'),

@@ -20,6 +20,8 @@ const QUEUED_RECORDS_MAX = 2_000
 const FED_BYTES_MAX = 1024 * 1024
 /** The estimated memory of an uncommitted record beyond its bytes. */
 const PENDING_OVERHEAD_BYTES = 100
+/** By default, brokers reject timestamps that are over an hour ahead, which would fail every retry. The margin allows for clock skew. */
+const TIMESTAMP_AHEAD_MS_MAX = 50 * 60_000
 
 export interface TaskPlace {
   readonly id: string
@@ -66,17 +68,16 @@ export class ActiveTask {
   #task: Task | null = null
   #outputs = new Map<string, ProducerRecord[]>()
   #outputBytes = 0
-  /**
-   * Output timestamps are capped, because a bounded run closes windows that end in the future, and brokers reject timestamps that are over
-   * an hour ahead.
-   */
-  #timestampMsMax = Number.POSITIVE_INFINITY
+  /** An output whose timestamp is further ahead gets the current time. A bounded run closes future windows, so it allows no lead. */
+  readonly #aheadMsMax: number
+  #nowMs = Number.POSITIVE_INFINITY
 
   constructor(host: TaskHost, options: ActiveTaskOptions) {
     const { subtopology, partition } = options
     this.place = options
     this.#host = host
     this.#options = options
+    this.#aheadMsMax = host.context.settings.until === 'end' ? 0 : TIMESTAMP_AHEAD_MS_MAX
     this.#replays = subtopology.stores.map((store) => new ChangelogReplay(host, { store, partition }))
   }
 
@@ -156,7 +157,7 @@ export class ActiveTask {
   /** Returns zero if the task has no work. Throws what a handler has thrown. */
   process(options: { readonly nowMs: number; readonly recordsMax: number }): number {
     const task = this.#task!
-    if (this.#host.context.settings.until === 'end') this.#timestampMsMax = options.nowMs
+    this.#nowMs = options.nowMs
     for (const input of this.#inputs) this.#feed(task, input, options.nowMs)
     return task.process(options)
   }
@@ -257,8 +258,8 @@ export class ActiveTask {
   }
 
   #send(topic: string, record: ProducerRecord): void {
-    const isEarly = record.timestampMs !== undefined && record.timestampMs > this.#timestampMsMax
-    getOrInsert(this.#outputs, topic, newList).push(isEarly ? { ...record, timestampMs: this.#timestampMsMax } : record)
+    const isEarly = record.timestampMs !== undefined && record.timestampMs > this.#nowMs + this.#aheadMsMax
+    getOrInsert(this.#outputs, topic, newList).push(isEarly ? { ...record, timestampMs: this.#nowMs } : record)
     this.#outputBytes += PENDING_OVERHEAD_BYTES + (record.key?.length ?? 0) + (record.value?.length ?? 0)
   }
 }

@@ -153,3 +153,18 @@ test('a topology that keeps an operator but no longer reads its repartition topi
     await assert.rejects(run(fixture, counting().app, { retiredState: ['totals'] }), /"app-moved-repartition"/)
     await run(fixture, counting().app, { retiredState: ['moved', 'totals'] })
   }))
+
+test('a stream-table join that no longer reads its repartition topic is rejected, unless the join is removed', () =>
+  RuntimeFixture.run(async (fixture) => {
+    const joining = (options: { on?: (word: string) => string } | null): StreamsApp => {
+      const app = new StreamsApp({ id: 'app' })
+      const [words, rows] = [app.stream(WORDS), app.table('rows', new TypedTopic('rows', { value: formats.text }))]
+      if (options !== null) words.join('lookup', rows, { ...options, combine: String }).to(COUNTS)
+      return app
+    }
+    await createTopics(fixture.client, [{ name: 'rows', partitions: 2 }])
+    await run(fixture, joining({ on: String }))
+    await assert.rejects(run(fixture, joining({})), { code: 'incompatible-state', message: /"app-lookup-repartition"/ })
+    await run(fixture, joining({}), { retiredState: ['lookup'] })
+    await run(fixture, joining(null))
+  }))

@@ -280,7 +280,10 @@ class Preparation {
   #removeUnused(catalog: Catalog, internal: readonly NewTopic[]): void {
     for (const [topic, entry] of catalog) {
       if (internal.some(({ name }) => name === topic) || !this.#topics.delete(topic)) continue
-      const what = entry.type === 'state' ? `the state "${entry.name}" in the topic "${topic}"` : `the topic "${topic}"`
+      const what =
+        entry.type === 'state'
+          ? `the state "${entry.name}" in the topic "${topic}", so that state will lack the records that are processed from now on`
+          : `the topic "${topic}"`
       const message = `The topology does not use ${what}. Delete the topic when no older version of the application needs it`
       this.#context.emit({ type: 'unused-topic', topic, level: 'warn', message })
     }

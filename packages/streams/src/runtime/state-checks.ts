@@ -36,14 +36,14 @@ export function checkStates({ applicationId, stores }: Topology, stored: Stored)
 }
 
 /** Records wait in a repartition topic after their input offsets are committed, so an operator that stops reading one loses them. */
-export function checkRepartitions({ applicationId, stores, repartitionTopics }: Topology, stored: Stored): void {
+export function checkRepartitions({ applicationId, operatorNames, repartitionTopics }: Topology, stored: Stored): void {
   const { catalog, topics, retiredState = [] } = stored
   for (const entry of catalog.values()) {
     if (entry.type !== 'state' || retiredState.includes(entry.name)) continue
     const { name, descriptor } = entry
     // The pending records of a removed operator can be discarded. The exception is repartition(), whose records are for its downstream
     // operators.
-    if (descriptor.kind !== 'repartition' && !stores.some((store) => store.name === name)) continue
+    if (descriptor.kind !== 'repartition' && !operatorNames.includes(name)) continue
     const sides = descriptor.kind.endsWith('stream-stream join') ? ['-left', '-right'] : ['']
     for (const topic of sides.map((side) => `${applicationId}-${name}${side}-repartition`)) {
       if (!topics.has(topic) || repartitionTopics.includes(topic)) continue

@@ -25,7 +25,10 @@ export abstract class Input {
   protected readonly idleMs: number
   protected readonly next: Receiver
   protected state: InputProgress['state'] = 'lagging'
-  /** Set when data is processed, and cleared by the next `tick`. */
+  /**
+   * Set when a record with an event time is processed, and cleared by the next `tick`. Other records cannot advance the watermark, so they
+   * must not keep the input from becoming idle.
+   */
   protected hadData = true
   readonly #batches: (readonly ConsumerRecord[])[] = []
   #index = 0
@@ -95,7 +98,7 @@ export abstract class Input {
   protected runClock(nowMs: number, mayRun: boolean): boolean {
     const isQuiet = !this.hadData && this.queuedCount === 0 && this.state === 'caught-up'
     // A marker in a repartition topic is not data, so it does not reset the idle timeout.
-    if (this.hadData || (!isQuiet && mayRun)) this.#clockFromMs = nowMs + this.idleMs
+    if (this.hadData || (this.state !== 'caught-up' && mayRun)) this.#clockFromMs = nowMs + this.idleMs
     else if (!this.#couldRun) this.#clockFromMs = Math.max(this.#clockFromMs, nowMs)
     this.hadData = false
     this.#couldRun = mayRun

@@ -87,10 +87,10 @@ export class SourceInput extends Input {
   step(): number {
     const [record, decoded, timestampMs] = [this.head!, this.#decoded!, this.#timeMs]
     this.#decoded = null
-    this.hadData = true
     if (decoded.error !== null) this.#divert(record, decoded.error)
     else if (decoded.value === null && !this.#options.keepsTombstones) this.scope.skip(this.topic)
     else {
+      this.hadData ||= decoded.value !== null || this.#options.timeOf === undefined
       if (this.#checksPartition) this.#checkPartition(record)
       if (timestampMs > this.watermarkMs || this.#isIdle) {
         this.watermarkMs = Math.max(this.watermarkMs, timestampMs)
@@ -113,7 +113,8 @@ export class SourceInput extends Input {
   }
 
   tick(nowMs: number): void {
-    this.#isIdle = this.runClock(nowMs, true)
+    // Until a record is decoded, it is unknown whether it has an event time, so an idle input stays idle.
+    this.#isIdle = this.runClock(nowMs, true) || (this.#isIdle && this.isDecoding && this.state === 'caught-up')
     this.#advance(this.hasEnded ? Infinity : this.watermarkMs)
   }
 

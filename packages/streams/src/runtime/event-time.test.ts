@@ -1,0 +1,68 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { TypedTopic } from '@ottla/client'
+import { AssignedConsumer } from '@ottla/client/consumer'
+import { Producer } from '@ottla/client/producer'
+import { StreamsApp, tumbling } from '../index.ts'
+import { COUNTS, RuntimeFixture, WORDS } from '../testing/runtime-fixture.ts'
+
+const ASYNC_WORDS = new TypedTopic(WORDS.name, {
+  value: { isAsync: true, encode: async (word: string) => word, decode: async (bytes: Buffer) => bytes.toString() },
+})
+
+function timeOf(word: string | null, { timestampMs }: { timestampMs: number }): number {
+  if (word === 'bad') throw new Error('The word has no time')
+  return timestampMs
+}
+
+for (const { name, value, topic, options } of [
+  { name: 'skipped tombstones', value: null, topic: WORDS, options: {} },
+  { name: 'tombstones without an event time', value: null, topic: WORDS, options: { time: timeOf, tombstones: true } },
+  { name: 'undecodable records', value: 'bad', topic: WORDS, options: { time: timeOf } },
+  {
+    name: 'undecodable records of an asynchronous format',
+    value: 'bad',
+    topic: ASYNC_WORDS,
+    options: { time: timeOf },
+  },
+]) {
+  test(`a partition that receives only ${name} does not keep windows open`, () =>
+    RuntimeFixture.run(async (fixture) => {
+      const app = new StreamsApp({ id: 'app', idle: '2s' })
+      const words = app.stream(topic as typeof WORDS, options as { time?: typeof timeOf })
+      words.undecodable().forEach(() => {})
+      words
+        .filter((word) => word !== null)
+        .groupBy(() => 'all')
+        .window(tumbling('1s', { grace: 0 }))
+        .count('totals')
+        .final()
+        .map((window) => String(window.value))
+        .to(COUNTS)
+      await using producer = new Producer(fixture.client)
+      await producer.send(WORDS.name, { partition: 0, value: 'word' })
+      await using _running = await app.start(fixture.options())
+      for (let second = 0; second < 10; second++) {
+        await producer.send(WORDS.name, { partition: 1, value })
+        await fixture.broker.time.sleep(1000)
+      }
+      assert.deepEqual(await fixture.output(), ['all=1'])
+    }))
+}
+
+test('a result whose event time is too far ahead for the broker is written with the current time', () =>
+  RuntimeFixture.run(async (fixture) => {
+    const { time } = fixture.broker
+    const startMs = time.wallMs()
+    const app = new StreamsApp({ id: 'app' })
+    app.stream(WORDS, { time: (minutes) => startMs + Number(minutes) * 60_000 }).to(COUNTS)
+    await fixture.send(['10', '61'])
+    await using running = await app.start(fixture.options())
+    await Promise.race([running.closed, time.sleep(1000)])
+    const assignments = [{ topic: COUNTS.name, partition: 0, from: 'beginning', until: 'end' } as const]
+    await using reader = await AssignedConsumer.open(fixture.client, { assignments, isolation: 'read_committed' })
+    const minutes = await Array.fromAsync(reader.records(), ({ key, timestampMs }) => {
+      return `${key}=${Math.floor((timestampMs - startMs) / 60_000)}`
+    })
+    assert.deepEqual(minutes.sort(), ['10=10', '61=0'])
+  }))
