@@ -8,7 +8,8 @@ const DOWNLOAD = /^(explain (analy[sz]e |\( [^)]*\) )?)?((force )?install|update
 /** Statements that return rows. With PIVOT they have no syntax tree. */
 const QUERY =
   /^(\( )*(select|from|pivot|unpivot|pivot_wider|pivot_longer|with(?!.* \) (insert|update|delete|merge) ))\b/
-const DEFINITION = /^(create (or replace )?(temp(orary)? )?(view|macro|function)( if not exists)?|prepare)(?= )/
+const DEFINITION =
+  /^(create (or replace )?(temp(orary)? )?((recursive )?view|macro|function)( if not exists)?|prepare)(?= )/
 
 export class Statement {
   readonly sql: string

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import type { Client } from '@ottla/client'
 import { describeTopics } from '@ottla/client/admin'
 import { type Condition, withoutUpperBounds } from './query/condition.ts'
-import type { TableReference } from './query/table-references.ts'
+import { CURRENT_TIME, type TableReference } from './query/table-references.ts'
 import type { RegistrySource } from './rows/schema-decoders.ts'
 import { extentOf, fullPlan, narrowedPlan, type OffsetRange, type ScanProgress } from './scan.ts'
 import { TopicSnapshot, VIEWS, type View } from './topic-snapshot.ts'
@@ -88,7 +88,8 @@ export class TopicTables {
     this.#snapshots.set(key, { content, snapshot })
     const isPartial = content !== fullContent
     const expected = references.flatMap((one) => (one.view === 'topics' || one.view === 'latest' ? one.columns : []))
-    if (!isPartial || expected.every((name) => snapshot.hasColumn(name))) return { snapshot, isPartial }
+    const has = (name: string): boolean => snapshot.hasColumn(name)
+    if (!isPartial || (expected.every(has) && !CURRENT_TIME.some(has))) return { snapshot, isPartial }
     return await this.snapshotFor(references, { state, narrows: false, signal })
   }
 }

@@ -154,10 +154,26 @@ test('a number keeps its precision regardless of the other values in its column'
 })
 
 test('a column name resolves to a field of the topic, even if no record in the scanned range has that field', async () => {
-  await fill('sparse', ['{"n":1}', '{"n":2,"user":"ada","id":1}'])
-  assert.deepEqual(await csv('select count(user) as n from sparse where _offset = 0'), ['n', '0'])
-  const query = 'select count(*) as n from orders where id in (select id from sparse where _offset = 0)'
-  assert.deepEqual(await csv(query), ['n', '0'])
+  await fill('sparse', ['{"n":1}', '{"n":2,"user":"ada","id":1,"sparse":1}'])
+  const first = '(from sparse where _offset = 0)'
+  for (const query of [
+    'select count(user) as n from sparse where _offset = 0',
+    'select count(user.upper()) as n from sparse where _offset = 0',
+    `with recent as ${first} select count(user) as n from recent`,
+    'select count(sparse) as n from sparse, range(1) where sparse._offset = 0',
+    'select count(*) as n from orders where id in (select id from sparse where _offset = 0)',
+    'select count(*) as n from orders where id in (select id from sparse s, range(1) where s._offset = 0)',
+    `with recent as ${first} select count(*) as n from orders where id in (select id from recent)`,
+    `select count(k) as n from orders, (select id as k from ${first})`,
+  ]) {
+    assert.deepEqual(await csv(query), ['n', '0'], query)
+  }
+})
+
+test('a field named current_date is not a constant', async () => {
+  const value = '{"current_date":"2001-01-01"}'
+  await fill('dated', [{ value, timestampMs: START_MS }, { value }])
+  assert.deepEqual(await csv('select count(*) as n from dated where _timestamp > "current_date"::date'), ['n', '2'])
 })
 
 test('a table function, macro or renamed view scans the whole topic even if another reference is filtered', async () => {
@@ -165,6 +181,8 @@ test('a table function, macro or renamed view scans the whole topic even if anot
   assert.deepEqual(await csv(`select sum(count) as n from histogram(orders, country), ${narrowed}`), ['n', '3'])
   const macro = 'create macro size(t) as (select count(*) from query_table(t))'
   assert.deepEqual(await csv(`${macro}; select size('orders') as n from ${narrowed}`), ['n', '3'])
+  const recursive = 'create recursive view r(id) as select id from orders'
+  assert.deepEqual(await csv(`${recursive}; select count(*) as n from r`), ['n', '3'])
   const view = 'create view a as from orders; alter view a rename to b'
   assert.deepEqual(await csv(`${view}; select count(*) as n from b`), ['n', '3'])
 })
@@ -312,6 +330,9 @@ test('predicate pushdown narrows the scan and never changes the result', async (
     'events where not (_offset < 100 or _offset >= 199.5)',
     `events where _offset between '10' and 20 or (_partition = 2 and _offset = 99)`,
     'events where _offset > 1e6',
+    '(with a as (from events where _offset < 9) select a.n from range(2), a)',
+    '(select n from events where _offset < 9 union all select n from events where _offset = 20)',
+    'events where _offset < 9 and n in (select id from orders)',
     '(select n % 2 as odd from events, range(2) where events._offset < 9 group by odd)',
     '(select n % 2 as odd from events where _offset < 9 and _timestamp < current_timestamp group by odd)',
     `events where _timestamp > ${time} + interval 1 day`,

@@ -41,7 +41,7 @@ export interface TableReference {
    * The number of rows, whichever they are, that suffices for a correct result. Infinity unless the query is a plain SELECT with a LIMIT.
    */
   readonly rowsMax: number
-  /** The columns that the query expects, in lower case. If the table lacks one, DuckDB may bind the name to something else. */
+  /** The names in the statement, in lower case, that DuckDB binds to a function or to a whole row if the table lacks such a column. */
   readonly columns: readonly string[]
 }
 
@@ -62,26 +62,33 @@ const MIRRORED = { '=': '=', '<>': '<>', '<': '>', '<=': '>=', '>': '<', '>=': '
 /** Functions whose results do not change within a transaction. */
 const STABLE_FUNCTION =
   /^([-+*/]|now|today|trunc|date_trunc|epoch_ms|make_(date|timestamp(tz)?)|to_(timestamp|[a-z]+s))$/i
-const CURRENT_TIME = /^current_(date|timestamp)$/i
+/** Conditions treat these names as constants, which is wrong for a table that has such a column. */
+export const CURRENT_TIME = ['current_date', 'current_timestamp']
 /** The names that DuckDB interprets as function calls unless a column has the same name. */
 const SESSION_VALUE = /^((current_|session_)?user|current_(role|catalog|schema|time)|localtime(stamp)?)$/
 /** Other table functions, such as `query_table` and `histogram`, may read a table that is named in an argument. */
 const SELF_CONTAINED_FUNCTION = /^(range|generate_series|unnest|json_(each|tree)|read_\w+)$/i
+/**
+ * The members that lead to queries which cannot be correlated: CTEs, branches of set operations, and the first item of a FROM clause. In
+ * any other query, DuckDB binds a field that the narrowed range lacks to an outer column of the same name.
+ */
+const UNCORRELATED_MEMBER = /^(\d+|query_node|query|node|subquery|children|from_table|left)$/
 /** The members of a SELECT that returns one row for each row of its table, apart from LIMIT. */
 const PLAIN_MEMBERS = ['type', 'cte_map', 'select_list', 'from_table', 'modifiers', 'aggregate_handling']
 
 export async function tableReferences(tree: SyntaxNode, evaluate: Evaluate): Promise<TableReference[]> {
   const finder = new TableFinder()
-  finder.visit(tree, new Set())
+  finder.visit(tree, new Set(), false)
+  const columns = [...finder.names].filter((name) => SESSION_VALUE.test(name) || finder.rowNames.has(name))
   const references: TableReference[] = []
   for (const table of finder.tables) {
     const path = table.qualified_name?.path ?? []
-    const select = finder.hasHiddenTables ? undefined : finder.selects.get(table)
+    const select = finder.allowsNarrowing ? finder.selects.get(table) : undefined
     const scope = { name: (table.alias || path.at(-1)!).toLowerCase(), isAlone: select?.from_table === table, evaluate }
     const where = select?.where_clause
     const condition = where === undefined ? ALWAYS : await new ConditionReader(scope).read(where, false)
     const rowsMax = select !== undefined && scope.isAlone ? rowsMaxOf(select) : Infinity
-    references.push({ path, condition, rowsMax, columns: select === undefined ? [] : columnsOf(select, scope) })
+    references.push({ path, condition, rowsMax, columns })
   }
   return references
 }
@@ -90,28 +97,47 @@ class TableFinder {
   readonly tables: SyntaxNode[] = []
   /** Maps a table to the SELECT whose WHERE clause can be pushed down to the table before its joins. */
   readonly selects = new Map<SyntaxNode, SyntaxNode>()
-  /** A table function may read a table, and need the rows that another reference excludes. */
-  hasHiddenTables = false
+  /** The unqualified names in expressions, in lower case. */
+  readonly names = new Set<string>()
+  /** The names and aliases of the items of FROM clauses, in lower case. */
+  readonly rowNames = new Set<string>()
+  /** False if a table may be read through a table function, or if a query that can be correlated reads a CTE. */
+  allowsNarrowing = true
 
-  visit(value: unknown, outerCtes: ReadonlySet<string>): void {
+  visit(value: unknown, outerCtes: ReadonlySet<string>, canCorrelate: boolean): void {
     if (typeof value !== 'object' || value === null) return
     const { cte_map: cteMap, ...node } = value as SyntaxNode
-    const ctes = this.#visitCtes(cteMap, outerCtes)
+    const ctes = this.#visitCtes(cteMap, outerCtes, canCorrelate)
+    const path = (node.qualified_name?.path ?? []).map((part) => part.toLowerCase())
+    this.#noteNames(node, path)
     if (node.type === 'TABLE_FUNCTION' && !SELF_CONTAINED_FUNCTION.test(node.function?.function_name ?? ''))
-      this.hasHiddenTables = true
-    if (node.type === 'SELECT_NODE' && node.sample === undefined) {
+      this.allowsNarrowing = false
+    if (node.type === 'SELECT_NODE' && node.sample === undefined && !canCorrelate) {
       for (const table of filterableTables(node.from_table)) this.selects.set(table, value)
     }
-    const [first = '', ...others] = node.qualified_name?.path ?? []
-    if (node.type === 'BASE_TABLE' && (others.length > 0 || !ctes.has(first.toLowerCase()))) this.tables.push(value)
-    for (const child of Object.values(node)) this.visit(child, ctes)
+    if (node.type === 'BASE_TABLE') {
+      if (path.length > 1 || !ctes.has(path[0]!)) this.tables.push(value)
+      else if (canCorrelate) this.allowsNarrowing = false
+    }
+    for (const [member, child] of Object.entries(node)) {
+      const isUncorrelated = UNCORRELATED_MEMBER.test(member) || (child as SyntaxNode | null)?.type === 'BASE_TABLE'
+      this.visit(child, ctes, canCorrelate || !isUncorrelated)
+    }
+  }
+
+  #noteNames(node: SyntaxNode, path: readonly string[]): void {
+    if (node.column_names?.length === 1) this.names.add(node.column_names[0]!.toLowerCase())
+    // DuckDB reads `name.upper()` as `upper(name)`.
+    if (node.class === 'FUNCTION' && path.length === 2) this.names.add(path[0]!)
+    // Only expressions have a class.
+    if (node.class === undefined) this.rowNames.add(node.alias?.toLowerCase() ?? path.at(-1) ?? '')
   }
 
   /** A CTE hides a table from the CTEs after it and from the query. A recursive reference counts as a table, which costs at most a scan. */
-  #visitCtes(cteMap: SyntaxNode['cte_map'], outer: ReadonlySet<string>): ReadonlySet<string> {
+  #visitCtes(cteMap: SyntaxNode['cte_map'], outer: ReadonlySet<string>, canCorrelate: boolean): ReadonlySet<string> {
     let ctes = outer
     for (const { key, value } of cteMap?.map ?? []) {
-      this.visit(value, ctes)
+      this.visit(value, ctes, canCorrelate)
       ctes = new Set([...ctes, key.toLowerCase()])
     }
     return ctes
@@ -127,23 +153,6 @@ function filterableTables(from: SyntaxNode | undefined): SyntaxNode[] {
   if (from.type === 'BASE_TABLE') return [from]
   const isPlainJoin = /^(REGULAR|CROSS) (INNER|LEFT|RIGHT|FULL|OUTER)$/.test(`${from.ref_type} ${from.join_type}`)
   return isPlainJoin && !from.alias ? [...filterableTables(from.left), ...filterableTables(from.right)] : []
-}
-
-/** The unqualified names of a SELECT that are not its aliases. In a join most of them may belong to another table. */
-function columnsOf(select: SyntaxNode, { isAlone }: Scope): string[] {
-  const aliases = new Set(select.select_list!.map(({ alias }) => alias?.toLowerCase()))
-  return Object.values(select)
-    .flatMap(unqualifiedNames)
-    .filter((name) => SESSION_VALUE.test(name) || (isAlone && !aliases.has(name) && !CURRENT_TIME.test(name)))
-}
-
-/** Omits nested queries, which have their own tables. */
-function unqualifiedNames(value: unknown): string[] {
-  if (typeof value !== 'object' || value === null) return []
-  const { type, column_names: names } = value as SyntaxNode
-  if (type === 'SELECT_NODE') return []
-  if (type === 'COLUMN_REF') return names?.length === 1 ? [names[0]!.toLowerCase()] : []
-  return Object.values(value).flatMap(unqualifiedNames)
 }
 
 function rowsMaxOf(select: SyntaxNode): number {
@@ -230,7 +239,7 @@ function junctionOf(node: SyntaxNode): { isAnd: boolean; parts: readonly SyntaxN
 
 function isConstant(node: SyntaxNode): boolean {
   if (node.class === 'CAST') return isConstant(node.child!)
-  if (node.class === 'COLUMN_REF') return CURRENT_TIME.test(node.column_names!.join('.'))
+  if (node.class === 'COLUMN_REF') return CURRENT_TIME.includes(node.column_names!.join('.').toLowerCase())
   if (node.class !== 'FUNCTION') return node.class === 'CONSTANT'
   return STABLE_FUNCTION.test(node.function_name!) && (node.arguments ?? []).every((one) => isConstant(one.expression))
 }
