@@ -8,7 +8,7 @@ import { errorName, ProtocolError, type ResponseOf } from '@ottla/protocol'
 import { ShareFetch } from '@ottla/protocol/apis/78-share-fetch.ts'
 import { ShareAcknowledge } from '@ottla/protocol/apis/79-share-acknowledge.ts'
 import type { Receipt } from './receipt.ts'
-import { type SessionLane, SessionLanes } from './session-lanes.ts'
+import { ExclusiveLanes, type SessionLane, SessionLanes } from './session-lanes.ts'
 
 const FINAL_EPOCH = -1
 /** The `shareAcquireMode` in which a broker never returns more than `maxRecords`. Like lock renewals, it requires API version 2. */
@@ -17,6 +17,11 @@ const REQUEST = { versionMin: 2, timeoutMs: 10_000 }
 const FETCH_BYTES_MAX = 1024 * 1024
 /** Acknowledgements use several connections, so that concurrent ones can share an fsync. A connection serves one request at a time. */
 const ACKNOWLEDGE_LANES = 16
+/**
+ * A lock ends with its connection. The host closes a caller's client after 10 idle minutes, and by default a broker does the same with a
+ * connection, so the gateway cannot promise a longer lock.
+ */
+const LOCK_MS_MAX = 9 * 60_000
 
 export interface Job {
   readonly receipt: Receipt
@@ -46,12 +51,16 @@ interface Acknowledged {
 export class JobLocks {
   readonly #client: Client
   readonly #lanes: SessionLanes
+  readonly #exclusiveLanes: ExclusiveLanes
   readonly #acknowledgeLanes: readonly Lane[]
+  /** Whether a response has shown that the brokers are Ottla's, on which sessions can share a connection. */
+  #isOttla = false
   #turn = 0
 
   constructor(client: Client) {
     this.#client = client
     this.#lanes = new SessionLanes(client)
+    this.#exclusiveLanes = new ExclusiveLanes(client)
     this.#acknowledgeLanes = Array.from({ length: ACKNOWLEDGE_LANES }, () => client.connections.newLane('reader'))
   }
 
@@ -65,7 +74,7 @@ export class JobLocks {
   ): Promise<Job | null> {
     const { queue, nodeId, memberId, topicId } = session
     for (;;) {
-      const lane = (waiting?.lanes ?? this.#lanes).current()
+      const lane = this.#laneOf(memberId, waiting?.lanes ?? this.#lanes)
       const response = await this.#open(session, { lane, recordsMax: 1, waitMs: waiting?.waitMs ?? 0 })
       const rows = response.responses.flatMap(({ partitions }) => partitions)
       const acquired = rows.flatMap((row) => {
@@ -73,7 +82,7 @@ export class JobLocks {
         return Array.from(acquiredOffsets(place, row), (one) => ({ ...one, partition: place.partition }))
       })
       if (acquired.length === 0) return noJob(rows, queue)
-      const undo: AcknowledgeType = response.deliveryCountLimit > 0 ? 'unprocessed' : 'release'
+      const undo: AcknowledgeType = this.#isOttla ? 'unprocessed' : 'release'
       const job = acquired.find(({ record }) => typeof record !== 'string')
       // Compaction and transactions leave offsets without a record.
       const others = acquired
@@ -83,7 +92,7 @@ export class JobLocks {
       if (job === undefined) continue
       const { partition, offset, deliveryCount: attempt } = job
       const receipt = { nodeId, topicId, partition, offset, memberId }
-      return { receipt, record: job.record as ConsumerRecord, attempt, lockMs: response.acquisitionLockTimeoutMs, undo }
+      return { receipt, record: job.record as ConsumerRecord, attempt, lockMs: lockMsOf(response), undo }
     }
   }
 
@@ -99,13 +108,18 @@ export class JobLocks {
     if (!this.#client.connections.brokers.has(receipt.nodeId)) throw new ProtocolError('SHARE_SESSION_NOT_FOUND')
     if (type !== 'renew') {
       const lane = this.#acknowledgeLanes[this.#turn++ % ACKNOWLEDGE_LANES]!
-      return await this.#send(session, { lane, epoch: FINAL_EPOCH, acknowledged })
+      await this.#send(session, { lane, epoch: FINAL_EPOCH, acknowledged })
+      return this.#exclusiveLanes.close(receipt.memberId)
     }
     // The job stays locked if the same member opens a new session. The new session has a known epoch, and its connection stays open until
     // the renewed lock expires.
-    const lane = this.#lanes.current()
+    const lane = this.#laneOf(receipt.memberId, this.#lanes)
     await this.#open(session, { lane, recordsMax: 0, waitMs: 0 })
     await this.#send(session, { lane: lane.lane, epoch: 1, acknowledged })
+  }
+
+  #laneOf(memberId: string, shared: SessionLanes): SessionLane {
+    return (this.#isOttla ? null : this.#exclusiveLanes.of(memberId)) ?? shared.current()
   }
 
   async #open(
@@ -124,7 +138,8 @@ export class JobLocks {
     const connection = await this.#client.connections.to(nodeId, lane.lane)
     const response = await connection.request(ShareFetch, request, { ...REQUEST, waitMs })
     throwIfFailed(response.errorCode, queue)
-    lane.holdFor(response.acquisitionLockTimeoutMs)
+    this.#isOttla ||= response.deliveryCountLimit > 0
+    lane.holdFor(lockMsOf(response))
     return response
   }
 
@@ -156,6 +171,10 @@ export class JobLocks {
     throwIfFailed(errorCode, queue)
     for (const row of responses.flatMap((topic) => topic.partitions)) throwIfFailed(row.errorCode, queue)
   }
+}
+
+function lockMsOf({ acquisitionLockTimeoutMs }: ResponseOf<typeof ShareFetch>): number {
+  return Math.min(acquisitionLockTimeoutMs, LOCK_MS_MAX)
 }
 
 function noJob(rows: readonly { readonly errorCode: number }[], queue: string): null {

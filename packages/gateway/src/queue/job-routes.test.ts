@@ -6,6 +6,7 @@ import { type Gateway, gatewayFixture } from '../testing/gateway-fixture.ts'
 interface Job {
   readonly receipt: string
   readonly attempt: number
+  readonly lockMs: number
   readonly record: { readonly value: string }
 }
 
@@ -66,4 +67,16 @@ test('delivers each committed job once to waiting workers, and counts no deliver
     [...'abcde'].map((value) => `${value} x1`),
   )
   await left
+})
+
+test('reports no lock that is longer than an idle connection stays open', async () => {
+  const hour = '3600000'
+  const brokerSettings = {
+    'group.share.max.record.lock.duration.ms': hour,
+    'group.share.record.lock.duration.ms': hour,
+  }
+  await using fixture = await gatewayFixture({ brokerSettings })
+  await fixture.gateway.ask('/topics/q/records', { body: 'a' })
+  const [job] = await take(fixture.gateway, WAIT)
+  assert.equal(job!.lockMs, 9 * 60_000)
 })

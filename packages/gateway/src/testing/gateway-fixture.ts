@@ -37,6 +37,7 @@ export interface ServerEvent {
 
 export interface FixtureOptions {
   readonly settings?: Texts
+  readonly brokerSettings?: Texts
   /** Enables SASL and ACLs, with these users and the super user `admin`. */
   readonly users?: readonly string[]
   readonly call?: RuntimePorts['call']
@@ -102,9 +103,11 @@ export class Gateway implements AsyncDisposable {
   }
 }
 
-export async function gatewayFixture({ settings = {}, users, call }: FixtureOptions = {}) {
+export async function gatewayFixture({ settings = {}, brokerSettings, users, call }: FixtureOptions = {}) {
   await using stack = new AsyncDisposableStack()
-  const broker = stack.use(await Broker.start({ storage: 'memory', port: 0, settings: users ? securedBy(users) : {} }))
+  const broker = stack.use(
+    await Broker.start({ storage: 'memory', port: 0, settings: { ...(users && securedBy(users)), ...brokerSettings } }),
+  )
   const { bootstrap } = broker
   const later = stack.use(new AsyncDisposableStack())
   const clientOf = async (user: string): Promise<Client> => {
