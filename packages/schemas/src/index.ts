@@ -16,3 +16,4 @@ export {
 export { timeText } from './time-text.ts'
 export { type StoredTime, uuidText, type ValueMaker } from './value-maker.ts'
 export { guidHeader, readMark, readSchema, schemaHeader, withId } from './wire-format.ts'
+export { WrittenNumber } from './written-number.ts'

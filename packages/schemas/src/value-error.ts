@@ -1,5 +1,6 @@
 /** Errors for values that cannot be encoded, with the path in the value: `lines.0.count: …`. */
 import { FormatError } from './byte-reader.ts'
+import { WrittenNumber } from './written-number.ts'
 
 const SHOWN_LENGTH_MAX = 40
 
@@ -29,7 +30,7 @@ function shown(value: unknown): string {
   if (Array.isArray(value)) return 'a list'
   if (value instanceof Uint8Array) return 'bytes'
   if (typeof value === 'function') return 'a function'
-  if (typeof value === 'object' && value !== null) {
+  if (typeof value === 'object' && value !== null && !(value instanceof WrittenNumber)) {
     const type = Object.prototype.toString.call(value).slice('[object '.length, -1)
     return type === 'Object' ? 'an object' : `an object of the type ${type}`
   }

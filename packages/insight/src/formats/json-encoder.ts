@@ -2,6 +2,7 @@
 import type { AsyncFormat } from '@ottla/client'
 import { SchemaRegistryError } from '@ottla/client/errors'
 import type { SchemaRegistry } from '@ottla/client/registry'
+import { WrittenNumber } from '@ottla/schemas'
 import { isBase64, isValidBase64 } from '../record-json.ts'
 
 /** Encodes a JSON text, and removes any stale schema id from the headers. Rejects if the text is not JSON, or does not match the schema. */
@@ -16,7 +17,7 @@ export function jsonEncoder(
 ): JsonEncoder {
   const protobuf = () => registry.protobuf(id, message === undefined ? {} : { message })
   const format = type === 'JSON' ? registry.json(id) : type === 'PROTOBUF' ? protobuf() : registry.avro(id)
-  const parse = type === 'JSON' ? parseVerbatim : parseWithBigInts
+  const parse = type === 'JSON' ? parseVerbatim : (json: string) => parseExact(json, type !== 'PROTOBUF')
   return async (json, part) => {
     const value = parse(json)
     try {
@@ -30,7 +31,7 @@ export function jsonEncoder(
 }
 
 function withBytes(value: unknown): unknown {
-  if (typeof value !== 'object' || value === null) return value
+  if (typeof value !== 'object' || value === null || value instanceof WrittenNumber) return value
   if (Array.isArray(value)) return value.map(withBytes)
   if (isBase64(value) && isValidBase64(value.base64)) return Buffer.from(value.base64, 'base64')
   return Object.fromEntries(Object.entries(value).map(([name, member]) => [name, withBytes(member)]))
@@ -47,11 +48,13 @@ function parseVerbatim(json: string): unknown {
   return parseNumbers(json, (value, source) => (String(value) === source ? value : rawJSON(source)))
 }
 
-function parseWithBigInts(json: string): unknown {
-  if (!/\d{16}|\de\+?\d{3}/i.test(json)) return JSON.parse(json)
+/** Large integers become bigints. If the format has decimals, a fraction that a double would print differently keeps its digits. */
+function parseExact(json: string, hasDecimals: boolean): unknown {
+  if (!/[\d.]{16}|\.0{6}|\de\+?\d{3}/i.test(json)) return JSON.parse(json)
   return parseNumbers(json, (value, source) => {
     if (!Number.isSafeInteger(value) && /^-?\d+$/.test(source)) return BigInt(source)
-    if (Number.isFinite(value)) return value
-    throw new RangeError(`${source} is too large for a 64-bit float`)
+    if (!Number.isFinite(value)) throw new RangeError(`${source} is too large for a 64-bit float`)
+    const isChanged = /^-?([\d.]{17}|0\.0{6})/.test(source) && source.replace(/\.0+$/, '') !== String(value)
+    return hasDecimals && isChanged ? new WrittenNumber(source) : value
   })
 }

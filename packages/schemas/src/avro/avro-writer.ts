@@ -12,6 +12,7 @@ import { plainValues } from '../plain-values.ts'
 import { timeFromText } from '../time-text.ts'
 import { errorWithin, ValueError, wrongType } from '../value-error.ts'
 import type { StoredTime } from '../value-maker.ts'
+import { WrittenNumber } from '../written-number.ts'
 import { defaultBytes } from './avro-defaults.ts'
 import { avroReader } from './avro-reader.ts'
 import type {
@@ -243,7 +244,7 @@ const TYPES: Readonly<Partial<Record<AvroType['kind'], string>>> = {
 /** Tests a scalar type by running its writer and discarding the output. Throwing is slower than a shallow check. */
 function partlessTest(write: Write, { kind, logical }: PrimitiveType | FixedType): (value: unknown) => boolean {
   const needed = logical === null ? TYPES[kind] : undefined
-  if (needed !== undefined) return (value) => typeof value === needed
+  if (needed !== undefined) return (value) => typeof rounded(value) === needed
   return (value) => value !== null && value !== undefined && fits(write, value)
 }
 
@@ -344,11 +345,16 @@ function timeOfText(text: string, time: StoredTime): bigint {
 }
 
 function numberWriter(kind: 'float' | 'double'): Write {
-  if (kind === 'float') return (to, value) => to.float(float32(value))
-  return (to, value) => {
+  if (kind === 'float') return (to, value) => to.float(float32(rounded(value)))
+  return (to, given) => {
+    const value = rounded(given)
     if (typeof value !== 'number') throw wrongType('a number', value)
     to.double(value)
   }
+}
+
+function rounded(value: unknown): unknown {
+  return value instanceof WrittenNumber ? value.valueOf() : value
 }
 
 function bytesFrom(value: unknown): Uint8Array {
@@ -362,7 +368,7 @@ function uuidFrom(value: unknown): string {
 }
 
 function decimalBytes(logical: Logical, value: unknown): Buffer {
-  if (logical.as !== 'decimal' || (typeof value !== 'string' && typeof value !== 'number')) {
+  if (logical.as !== 'decimal' || !['string', 'number', 'bigint'].includes(typeof rounded(value))) {
     throw wrongType('a decimal number as a string', value)
   }
   const { scale, precision } = logical
