@@ -305,3 +305,12 @@ test('serves a cached schema by id while the brokers are unavailable', async () 
   await registry.stopBroker()
   assert.equal((await registry.ok('GET /schemas/ids/1'))['schema'], V1.schema)
 })
+
+test('deleting a context deletes its config and mode', async () => {
+  await using registry = await RegistryFixture.start()
+  await registry.ok('PUT /config/:.eu:', { compatibility: 'NONE' })
+  await registry.ok('PUT /mode/:.eu:', { mode: 'IMPORT' })
+  assert.equal((await registry.send('DELETE /contexts/.eu')).status, 204)
+  assert.deepEqual(await registry.ok('GET /contexts/.eu/config'), { compatibilityLevel: 'BACKWARD' })
+  assert.deepEqual(await registry.ok('GET /contexts/.eu/mode'), { mode: 'READWRITE' })
+})

@@ -1,6 +1,7 @@
 /** `ottla schema`, and `produce` and `consume` with schemas, on a test cluster and its registry. */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
+import { SchemaRegistry } from '@ottla/client/registry'
 import { TestCluster } from '@ottla/testing'
 import { type OttlaCommand, ottlaAt } from '../../support/ottla-command.ts'
 
@@ -84,4 +85,43 @@ test('produce encodes JSON and reports an invalid line, and consume decodes only
     ],
   )
   assert.match(await ottla(['consume', 'orders', '-n', '1', '--json']), /"value":\{"base64":"AAAA/)
+})
+
+test('produce keeps all digits of a decimal, rounds a double, and rejects a fraction for a long', async () => {
+  const price = ['null', { type: 'bytes', logicalType: 'decimal', precision: 38, scale: 10 }]
+  const schema = avro({ price, rate: ['null', 'double'], count: 'long' })
+  await ottla(['schema', 'register', 'prices-value', file('price.avsc', schema)])
+  const lines = (prices: readonly string[], rate: string): string =>
+    prices.map((one) => `{"price":${one},"rate":${rate},"count":1}\n`).join('')
+  const prices = ['1234567890.1234567891', '0.0000000100', '12.5000000000', '12345678901234567891']
+  await ottla(['produce', 'prices', '--schema', 'latest'], { file: lines(prices, '0.10000000000000000001') })
+  assert.equal(await ottla(['consume', 'prices', '--decode']), lines(prices.with(3, `${prices[3]}.0000000000`), '0.1'))
+  const failure = await ottla(['produce', 'prices', '--schema', 'latest'], {
+    file: '{"count":9007199254740990.6}',
+    code: 1,
+  })
+  assert.match(failure, /count: a 64-bit integer is needed, not 9007199254740990.6/)
+})
+
+test('a subject in a context uses the ids, references and imports of that context', async () => {
+  const point = (name: string, ...fields: string[]): string =>
+    file(
+      `${name}.avsc`,
+      JSON.stringify({ type: 'record', name: 'Point', fields: fields.map((one) => ({ name: one, type: 'int' })) }),
+    )
+  const line = file('line.avsc', avro({ end: 'Point' }))
+  await ottla(['schema', 'register', 'point', point('default', 'y', 'x')])
+  await ottla(['schema', 'register', ':.eu:point', point('eu', 'x', 'y')])
+  await ottla(['schema', 'register', ':.eu:lines-value', line, '--reference', 'Point=point'])
+  const json = '{"end":{"x":1,"y":2}}\n'
+  await ottla(['produce', 'lines', '--schema', ':.eu:lines-value'], { file: json })
+  const { value } = (await cluster.records('lines'))[0]!
+  assert.equal(value!.toString('hex'), '00000000020204')
+  assert.equal(await ottla(['consume', 'lines', '--decode']), json)
+  const format = new SchemaRegistry({ url: cluster.registryUrl }).avro()
+  assert.deepEqual(await format.decode(value!, { topic: 'lines', part: 'value', headers: [] }), JSON.parse(json))
+
+  file('unit.proto', 'syntax = "proto3"; message Unit {}')
+  const size = file('size.proto', 'syntax = "proto3"; import "unit.proto"; message Size { Unit unit = 1; }')
+  assert.match(await ottla(['schema', 'register', ':.eu:sizes-value', size]), /^:.eu:unit.proto +1 /m)
 })

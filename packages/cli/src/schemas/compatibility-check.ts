@@ -98,7 +98,7 @@ export class CompatibilityCheck {
     const files = new Set([file])
     for (const { imports } of files) for (const one of imports) files.add(one)
     const references = [...files].flatMap((one) => one.references)
-    const imported = [...files].slice(1).map(({ subject: name, text }) => ({ name, text }))
-    return [...(await referencedSchemas(this.#registry, references)), ...imported.toReversed()]
+    const imported = [...files].slice(1).map(({ name, text }) => ({ name, text }))
+    return [...(await referencedSchemas(this.#registry, references, file.subject)), ...imported.toReversed()]
   }
 }

@@ -1,6 +1,6 @@
 /** Decodes the keys and values of `ottla consume --decode` to JSON text. Bytes without a usable schema stay as they are. */
 import { printable } from '@ottla/base'
-import { schemaOf } from '@ottla/client/registry'
+import { fetchSchema, schemaOf } from '@ottla/client/registry'
 import { decoderOf, type SchemaDecoder } from '@ottla/insight/records'
 import { FormatError, readMark } from '@ottla/schemas'
 import type { CommandContext } from '../context.ts'
@@ -14,7 +14,7 @@ const WARNINGS_MAX = 10
 export class RecordDecoder {
   readonly #registry: RegistryAccess
   readonly #warn: (text: string) => void
-  /** Caches the decoder of each schema, or the reason why it has none. The key is the last part of the schema's path in the registry. */
+  /** Caches the decoder of each schema, or the reason why it has none. See `keyOf`. */
   readonly #decoders = new Map<string, SchemaDecoder | string>()
   #warnings = 0
 
@@ -39,7 +39,8 @@ export class RecordDecoder {
   async #json(record: PrintableRecord, part: 'key' | 'value'): Promise<Buffer | null> {
     const mark = markOf(record, part)
     if (mark === null) return null
-    const decoder = this.#decoders.get(mark.schema) ?? (await this.#load(mark.schema))
+    const subject = `${record.topic}-${part}`
+    const decoder = this.#decoders.get(keyOf(mark.schema, subject)) ?? (await this.#load(mark.schema, subject))
     if (typeof decoder === 'string') return this.#undecoded(record, part, decoder)
     const { head, body } = mark
     try {
@@ -51,13 +52,13 @@ export class RecordDecoder {
     }
   }
 
-  async #load(path: string): Promise<SchemaDecoder | string> {
+  async #load(path: string, subject: string): Promise<SchemaDecoder | string> {
     const registry = this.#registry
-    const stored = await ifFound(registry.ask({ path: `/schemas/${path}` })).catch(throwWithExitCode)
+    const stored = await ifFound(fetchSchema(registry, path, subject)).catch(throwWithExitCode)
     const found = stored && (await decoderOf(await schemaOf(registry, stored).catch(throwWithExitCode)))
     const decoder = found === null ? `the registry has no schema ${path}` : 'read' in found ? found : found.reason
     if (this.#decoders.size >= SCHEMAS_MAX) this.#decoders.clear()
-    this.#decoders.set(path, decoder)
+    this.#decoders.set(keyOf(path, subject), decoder)
     return decoder
   }
 
@@ -68,6 +69,11 @@ export class RecordDecoder {
     if (this.#warnings === WARNINGS_MAX) this.#warn('Further undecoded keys and values are not reported.\n')
     return null
   }
+}
+
+/** The subject is part of the key, because topics in different contexts use the same ids for different schemas. */
+function keyOf(path: string, subject: string): string {
+  return `${path} ${subject}`
 }
 
 /** Returns the schema reference of the key or value, or null if it has no schema id. */

@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer'
 import { SchemaRegistryError } from '@ottla/client/errors'
 import type { ProducerRecord } from '@ottla/client/producer'
-import { SchemaRegistry } from '@ottla/client/registry'
+import { contextPrefixOf, type RegistryAddress, SchemaRegistry } from '@ottla/client/registry'
 import { InputError } from '@ottla/insight/record-json'
 import { type JsonEncoder, jsonEncoder } from '@ottla/insight/records'
 import { UsageError } from '../arguments.ts'
@@ -27,7 +27,6 @@ export async function recordEncoder(
   options: EncodingOptions,
 ): Promise<RecordEncoder> {
   const registry = await registryOf(context, options)
-  const formats = new SchemaRegistry({ url: [], address: () => registry.address })
   const encoders = new Map<'key' | 'value', JsonEncoder>()
   for (const [part, schema, message] of [
     ['key', options.keySchema, options.keyMessage],
@@ -38,9 +37,10 @@ export async function recordEncoder(
     const path = isId
       ? idPath(schema)
       : versionPath(parseSubjectVersion(schema === 'latest' ? `${topic}-${part}` : schema))
-    const { id, schemaType: type } = await registry.ask({ path }).catch(throwWithExitCode)
+    const { id, schemaType: type, subject = '' } = await registry.ask({ path }).catch(throwWithExitCode)
     if (message !== undefined && type !== 'PROTOBUF')
       throw new UsageError(`The ${part} schema is not Protobuf, so it has no messages`)
+    const formats = new SchemaRegistry({ url: [], address: () => inContextOf(registry.address, String(subject)) })
     encoders.set(part, jsonEncoder(formats, { id: Number(isId ? schema : id), type, message }))
   }
   return async (record, lineNumber) => {
@@ -59,4 +59,12 @@ export async function recordEncoder(
     }
     return encoded
   }
+}
+
+/** Returns the address at which the ids of the subject's context are valid. In another context, they identify other schemas. */
+function inContextOf(address: RegistryAddress, subject: string): RegistryAddress {
+  const context = contextPrefixOf(subject).slice(1, -1)
+  if (context === '') return address
+  const path = `/contexts/${encodeURIComponent(context)}`
+  return { ...address, urls: address.urls.map((url) => url.replace(/(\/contexts\/[^/]+)?\/*$/, path)) }
 }

@@ -1,7 +1,7 @@
 /** Reads a schema file, with the files that it imports. */
 import { dirname, extname, join } from 'node:path'
 import { decodeText } from '@ottla/base'
-import type { SchemaReference } from '@ottla/client/registry'
+import { referencedSubject, type SchemaReference } from '@ottla/client/registry'
 import { importsToReference, type SchemaType } from '@ottla/schemas/definition'
 import { UsageError } from '../arguments.ts'
 import type { CommandContext } from '../context.ts'
@@ -17,7 +17,9 @@ export interface FileOptions {
 }
 
 export interface SchemaFile {
-  /** The subject of an imported file is its import path. */
+  /** The path by which the file was imported or given. */
+  readonly name: string
+  /** The subject of an imported file is its import path, in the context of the main subject. */
   readonly subject: string
   readonly type: SchemaType
   readonly text: string
@@ -44,8 +46,10 @@ export async function readSchemaFiles(
 ): Promise<SchemaFile[]> {
   const text = await readText(context, file)
   const type = typeOf(file, text, options)
-  const references = await Promise.all((options.reference ?? []).map((one) => referenceOf(one, options.registry)))
-  if (type !== 'PROTOBUF') return [{ subject, type, text, references, imports: [] }]
+  const references = await Promise.all(
+    (options.reference ?? []).map((one) => referenceOf(one, subject, options.registry)),
+  )
+  if (type !== 'PROTOBUF') return [{ name: file, subject, type, text, references, imports: [] }]
   const directories = options.protoPath ?? [...new Set([dirname(file), '.'])]
   const files = new Map<string, SchemaFile>()
   const visit = async (name: string, source: string, importers: readonly string[]): Promise<SchemaFile> => {
@@ -60,7 +64,8 @@ export async function readSchemaFiles(
       imports.push(files.get(imported)!)
     }
     return {
-      subject: name,
+      name,
+      subject: referencedSubject(name, subject),
       type,
       text: source,
       references: references.filter((one) => names.includes(one.name)),
@@ -97,11 +102,13 @@ function isAvro(text: string): boolean {
   }
 }
 
-async function referenceOf(text: string, registry: RegistryAccess): Promise<SchemaReference> {
+async function referenceOf(text: string, referrer: string, registry: RegistryAccess): Promise<SchemaReference> {
   const [, name, target] = /^([^=]+)=(.+)$/s.exec(text) ?? []
   if (name === undefined) throw new UsageError(`--reference "${text}" is not NAME=SUBJECT or NAME=SUBJECT@VERSION`)
   const wanted = parseSubjectVersion(target!)
-  const { version } = await registry.ask({ path: versionPath(wanted) })
+  const { version } = await registry.ask({
+    path: versionPath({ ...wanted, subject: referencedSubject(wanted.subject, referrer) }),
+  })
   return { name, subject: wanted.subject, version: Number(version) }
 }
 
@@ -131,7 +138,7 @@ async function readImport(context: CommandContext, name: string, directories: re
 
 /** Builds the request body for a schema. `versions` contains the registered version of each import. */
 export function requestOf(file: SchemaFile, versions: ReadonlyMap<SchemaFile, number>): object {
-  const imported = file.imports.map((one) => ({ name: one.subject, subject: one.subject, version: versions.get(one) }))
+  const imported = file.imports.map((one) => ({ name: one.name, subject: one.name, version: versions.get(one) }))
   const references = [...file.references, ...imported]
   // Old registries support only Avro and know neither of these fields, so the fields are sent only when they are needed.
   return {

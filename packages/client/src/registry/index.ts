@@ -1,6 +1,13 @@
 /** The client of a schema registry. */
 export { builtInAddress } from './built-in-address.ts'
-export { referencedSchemas, type SchemaReference, schemaOf } from './registered-schema.ts'
+export {
+  contextPrefixOf,
+  fetchSchema,
+  referencedSchemas,
+  referencedSubject,
+  type SchemaReference,
+  schemaOf,
+} from './registered-schema.ts'
 export { type RegistryAddress, RegistryConnection, subjectSegment } from './registry-connection.ts'
 export { type RegistryFormatOptions, type SubjectOf, snapshot } from './registry-format.ts'
 export {

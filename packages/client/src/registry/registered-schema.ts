@@ -15,14 +15,38 @@ type Asks = Pick<RegistryConnection, 'ask'>
 
 const REFERENCES_MAX = 200
 
+/** Returns the context prefix of a subject, such as `:.eu:`. The prefix of the default context is empty. */
+export function contextPrefixOf(subject: string): string {
+  return /^:\.[^:]*:/.exec(subject)?.[0] ?? ''
+}
+
+/** A referenced subject that names no context belongs to the context of the subject that refers to it. */
+export function referencedSubject(subject: string, referrer: string): string {
+  return contextPrefixOf(subject) === '' ? contextPrefixOf(referrer) + subject : subject
+}
+
+/**
+ * Fetches a schema by `ids/ID` or `guids/GUID`. Ids are unique only within a context, so the request names the subject, as Confluent's
+ * deserializers do. If the registry rejects that request, the id is looked up alone, because the schema may belong to another subject.
+ */
+export async function fetchSchema(registry: Asks, schema: string, subject: string): ReturnType<Asks['ask']> {
+  const path = `/schemas/${schema}`
+  if (!schema.startsWith('ids/')) return await registry.ask({ path })
+  return await registry.ask({ path: `${path}?subject=${encodeURIComponent(subject)}` }).catch((error) => {
+    if (!(error instanceof SchemaRegistryError) || error.isTemporary) throw error
+    return registry.ask({ path })
+  })
+}
+
 /** Returns the schema in a registry response, with its references. */
 export async function schemaOf(
   registry: Asks,
   answer: Readonly<Record<string, unknown>>,
 ): Promise<RegisteredSchema & { readonly id: number; readonly guid: string | null }> {
-  const { schema: text, schemaType: type = 'AVRO', references = [], id, guid = null } = answer
+  const { schema: text, schemaType: type = 'AVRO', references = [], id, guid = null, subject, context = '.' } = answer
   if (typeof text !== 'string') throw new SchemaRegistryError("The registry's response contains no schema", 'refused')
-  const found = await referencedSchemas(registry, references as readonly SchemaReference[])
+  const referrer = String(subject ?? (context === '.' ? '' : `:${context}:`))
+  const found = await referencedSchemas(registry, references as readonly SchemaReference[], referrer)
   return { type: String(type), text, references: found, id: Number(id), guid: guid === null ? null : String(guid) }
 }
 
@@ -30,20 +54,22 @@ export async function schemaOf(
 export async function referencedSchemas(
   registry: Asks,
   references: readonly SchemaReference[],
+  referrer = '',
 ): Promise<ReferencedSchema[]> {
   const found = new Map<string, string>()
   const asked = new Set<string>()
-  const collect = async (some: readonly SchemaReference[]): Promise<void> => {
-    for (const { name, subject, version } of some) {
+  const collect = async (some: readonly SchemaReference[], from: string): Promise<void> => {
+    for (const { name, subject: given, version } of some) {
       if (asked.has(name)) continue
       if (asked.size >= REFERENCES_MAX) throw new Error(`The schema refers to more than ${REFERENCES_MAX} others`)
       asked.add(name)
+      const subject = referencedSubject(given, from)
       const path = `/subjects/${encodeURIComponent(subject)}/versions/${version}?deleted=true`
       const { schema, references: own = [] } = await registry.ask({ path })
-      await collect(own as readonly SchemaReference[])
+      await collect(own as readonly SchemaReference[], subject)
       found.set(name, String(schema))
     }
   }
-  await collect(references)
+  await collect(references, referrer)
   return Array.from(found, ([name, text]) => ({ name, text }))
 }

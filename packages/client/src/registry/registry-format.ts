@@ -23,7 +23,8 @@ import {
 } from '@ottla/schemas'
 import { SchemaRegistryError } from '../errors.ts'
 import type { AsyncFormat, NewRecordPart, RecordPart } from '../formats.ts'
-import { referencedSchemas, type SchemaReference, schemaOf } from './registered-schema.ts'
+import { fetchSchema, referencedSchemas, type SchemaReference, schemaOf } from './registered-schema.ts'
+import type { Question } from './registry-connection.ts'
 import type { RetryingRegistry } from './retrying-registry.ts'
 
 /** Values nested more deeply are not copied. */
@@ -86,7 +87,7 @@ export class RegistryFormat implements AsyncFormat<unknown> {
   readonly #parts: RegistryFormatParts
   /** The writers, by topic and record part (key or value). */
   readonly #writers: KeptAnswers<Writer>
-  /** The decoders, by the schema id or GUID in the record. */
+  /** The decoders, by the schema id or GUID in the record and the subject of its topic. */
   readonly #readers: KeptAnswers<Decode>
   /** The application's schema and the implementation of its schema type, which are the same for all topics. */
   readonly #own: KeptAnswers<OwnSchema>
@@ -97,7 +98,7 @@ export class RegistryFormat implements AsyncFormat<unknown> {
     const isTemporary = (error: unknown): boolean => error instanceof SchemaRegistryError && error.isTemporary
     const forEver = { clock, isTemporary, ageMsMax: Number.POSITIVE_INFINITY }
     this.#own = new KeptAnswers({ ...forEver, ask: async () => await this.#findOwn() })
-    this.#readers = new KeptAnswers({ ...forEver, ask: async (schema) => await this.#findReader(schema) })
+    this.#readers = new KeptAnswers({ ...forEver, ask: async (key) => await this.#findReader(key) })
     const ageMsMax = parts.schema === 'latest' ? LATEST_AGE_MS_MAX : Number.POSITIVE_INFINITY
     this.#writers = new KeptAnswers({ clock, isTemporary, ageMsMax, ask: async (key) => await this.#findWriter(key) })
   }
@@ -112,7 +113,8 @@ export class RegistryFormat implements AsyncFormat<unknown> {
 
   async decode(bytes: Buffer, part: RecordPart): Promise<unknown> {
     const { schema, head, body } = readMark(bytes, part)
-    const decode = this.#readers.known(schema) ?? (await this.#readers.find(schema))
+    const key = `${schema} ${part.topic}-${part.part}`
+    const decode = this.#readers.known(key) ?? (await this.#readers.find(key))
     return decode(head, body)
   }
 
@@ -149,12 +151,13 @@ export class RegistryFormat implements AsyncFormat<unknown> {
     return { type, text: schema, references: await referencedSchemas(registry, options.references ?? []) }
   }
 
-  async #findReader(path: string): Promise<Decode> {
+  async #findReader(key: string): Promise<Decode> {
+    const [path, subject] = key.split(' ') as [string, string]
     const { kind } = await this.#own.find('')
     // JSON can be decoded without the writer schema, so no registry request is needed.
     if (kind.type === 'JSON') return kind.reader(NO_SCHEMA)
     try {
-      return kind.reader(await this.#fetched(`/schemas/${path}`, `schema ${nameOf(path)}`))
+      return kind.reader(await this.#fetchedById(path, subject))
     } catch (error) {
       if (error instanceof InvalidSchemaError) {
         throw new SchemaRegistryError(`Cannot compile schema ${nameOf(path)}: ${error.message}`, 'invalid', {
@@ -185,9 +188,10 @@ export class RegistryFormat implements AsyncFormat<unknown> {
     }
     const writer = kind.writer(schema)
     if (typeof given === 'number') return { ...writer, id: given, guid: (schema as { guid?: string }).guid ?? null }
-    const ids = await this.#registered(this.#subject({ topic, part, recordName: writer.recordName }))
+    const subject = this.#subject({ topic, part, recordName: writer.recordName })
+    const ids = await this.#registered(subject)
     if (!writer.placeDependsOnText) return { ...writer, ...ids }
-    const stored = await this.#fetched(`/schemas/ids/${ids.id}`, `schema ${ids.id}`)
+    const stored = await this.#fetchedById(`ids/${ids.id}`, subject)
     return { ...writer, ...ids, place: kind.writer(stored).place }
   }
 
@@ -206,8 +210,17 @@ export class RegistryFormat implements AsyncFormat<unknown> {
   }
 
   async #fetched(path: string, what: string): ReturnType<typeof schemaOf> {
+    return await this.#schemaOf(await this.#parts.registry.ask({ path }, `Cannot get ${what}`))
+  }
+
+  async #fetchedById(path: string, subject: string): ReturnType<typeof schemaOf> {
+    const ask = (question: Question) => this.#parts.registry.ask(question, `Cannot get schema ${nameOf(path)}`)
+    return await this.#schemaOf(await fetchSchema({ ask }, path, subject))
+  }
+
+  async #schemaOf(response: Readonly<Record<string, unknown>>): ReturnType<typeof schemaOf> {
     const { registry, type } = this.#parts
-    const schema = await schemaOf(registry, await registry.ask({ path }, `Cannot get ${what}`))
+    const schema = await schemaOf(registry, response)
     if (schema.type !== type) throw new FormatError(`the schema is of the type ${schema.type}, not ${type}`)
     return schema
   }

@@ -278,10 +278,11 @@ test('a decoding failure is returned as a value, and does not cause repeated reg
   }
   // A schema that cannot be compiled is not the fault of its records.
   await assert.rejects(topic.decode(received({ value: Buffer.from('000000000100', 'hex') })), { code: 'invalid' })
-  assert.equal(fake.asked.filter((question) => question.endsWith('/99')).length, 1)
+  // The unknown id is looked up once with the subject, and once without it.
+  assert.equal(fake.asked.filter((question) => question.endsWith('/99')).length, 2)
   await time.advance(5_000)
   await topic.decode(received({ value: Buffer.from('00000000630102', 'hex') }))
-  assert.equal(fake.asked.filter((question) => question.endsWith('/99')).length, 2)
+  assert.equal(fake.asked.filter((question) => question.endsWith('/99')).length, 4)
 })
 
 test('reports an unknown schema if the registry does not support GUIDs or this form of schema id', async () => {

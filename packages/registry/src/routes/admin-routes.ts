@@ -85,7 +85,7 @@ export const REGISTRY_ROUTES: readonly Route[] = [
   {
     method: 'DELETE',
     path: '/contexts/:context',
-    about: 'Deletes an empty context.',
+    about: 'Deletes an empty context, and its config and mode.',
     async handle(call) {
       await call.permissions.requireAdministrator()
       await call.change((state) => deleteContext(state, call.context))

@@ -5,7 +5,7 @@ import { findId, isVisible, listSubjects, visibleVersions } from '../rules/looku
 import { SCHEMA_TYPES } from '../rules/references.ts'
 import { resolveAlias } from '../rules/settings.ts'
 import type { Registered, RegistryState, Version } from '../store/state.ts'
-import { qualify } from '../subject-names.ts'
+import { DEFAULT_CONTEXT, qualify } from '../subject-names.ts'
 import { type Call, PlainText, type Route } from './call.ts'
 
 const PAGE_SCHEMAS_MAX = 1_000
@@ -46,7 +46,7 @@ export const SCHEMA_ROUTES: readonly Route[] = [
     async handle(call) {
       const [state, registered] = await readSchema(call, (current) => byId(call, current))
       const highest = call.flag('fetchMaxId') && { maxId: state.highestId(registered.context) }
-      return { ...(await call.showSchema(state, registered)), ...highest }
+      return { ...(await showRegistered(call, [state, registered])), ...highest }
     },
   },
   {
@@ -78,7 +78,7 @@ export const SCHEMA_ROUTES: readonly Route[] = [
     path: '/schemas/guids/:guid',
     query: ['format'],
     about: 'Returns the schema with a GUID.',
-    handle: async (call) => await call.showSchema(...(await readSchema(call, (current) => byGuid(call, current)))),
+    handle: async (call) => await showRegistered(call, await readSchema(call, (current) => byGuid(call, current))),
   },
   {
     method: 'GET',
@@ -105,6 +105,12 @@ async function readSchema(
     cached === null || find(cached).length === 0 ? await reading : ((await ifPrompt(call, reading)) ?? cached)
   const [registered] = await authorized(call, find(state))
   return [state, registered!]
+}
+
+/** The response names a context other than the default, because a client needs it to resolve the references. */
+async function showRegistered(call: Call, [state, registered]: [RegistryState, Registered]): Promise<object> {
+  const { context } = registered
+  return { ...(await call.showSchema(state, registered)), ...(context !== DEFAULT_CONTEXT && { context }) }
 }
 
 async function ifPrompt<T>(call: Call, pending: Promise<T>): Promise<T | null> {

@@ -71,11 +71,12 @@ export const SUBJECT_ROUTES: readonly Route[] = [
     method: 'GET',
     path: '/subjects/:subject/versions/:version/referencedby',
     query: ['deleted', 'offset', 'limit'],
-    about: 'Lists the ids of the schemas that refer to a version.',
+    about: 'Lists the ids of the schemas that refer to a version and that the caller may read.',
     async handle(call) {
       const [state, version] = await requestedVersion(call)
       const referrers = state.referrersOf(version).filter(({ isDeleted }) => !isDeleted || call.flag('deleted'))
-      return call.page([...new Set(referrers.map(({ schema }) => schema.id))].sort((a, b) => a - b))
+      const readable = await call.permissions.readable(referrers)
+      return call.page([...new Set(readable.map(({ schema }) => schema.id))].sort((a, b) => a - b))
     },
   },
   {

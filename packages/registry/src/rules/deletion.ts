@@ -57,10 +57,8 @@ export function deleteContext(state: RegistryState, context: string): Decision<v
     const message = `Context '${context}' is not empty. Permanently delete its subjects first, such as '${subject}'`
     throw new RegistryError('CONTEXT_NOT_EMPTY', message)
   }
-  return {
-    entries: state.contexts().has(context) ? [{ kind: 'context', context, value: null }] : [],
-    result: undefined,
-  }
+  const removal: Entry[] = state.contexts().has(context) ? [{ kind: 'context', context, value: null }] : []
+  return { entries: [...removal, ...settingsTombstones(state, scopeOfContext(context))], result: undefined }
 }
 
 /** Returns the entry that records the highest id. After compaction, it is all that prevents the reuse of permanently deleted ids. */

@@ -130,8 +130,10 @@ test('no response contains parts of a referenced schema that the caller may not 
   const order = record('Order', 'Secret', 'secret')
   await admin!('POST /subjects/secret/versions', record('Secret', 'int'))
   await admin!('POST /subjects/orders-value/versions', order)
+  await admin!('POST /subjects/hidden/versions', record('Hidden', 'Order', 'orders-value'))
   const cases: [string, object | undefined, unknown][] = [
     ['GET /schemas/ids/2', undefined, order.schema],
+    ['GET /subjects/orders-value/versions/1/referencedby', undefined, []],
     ['GET /schemas/ids/2?format=resolved', undefined, 403],
     ['POST /subjects/orders-key/versions?format=resolved', record('Key', 'Order', 'orders-value'), 403],
     ['POST /compatibility/subjects/orders-value/versions?verbose=true', record('Order', 'int'), 403],
