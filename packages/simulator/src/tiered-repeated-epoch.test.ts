@@ -4,7 +4,11 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { ObjectStoreError } from '@ottla/base/objects'
+import type { RemoteLog } from '@ottla/broker/testing/internals.ts'
 import { deleteRecords, incrementalAlterConfigs } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
+import { readValues } from '@ottla/client/testing/whole-topic.ts'
 import { copyOf, restore } from './disk-copy.ts'
 import { DATA_DIRECTORY } from './machine.ts'
 import { PLACE, TOPIC, tieredFixture } from './testing/tiered-fixture.ts'
@@ -40,6 +44,13 @@ async function restartLeader({ cluster, state }: Fixture): Promise<void> {
   const { leader } = state()
   await cluster.stopBroker(leader)
   await cluster.startBroker(leader)
+}
+
+/** The start and end offsets of the copies that the broker has saved before discarding records. */
+function savedRanges({ cluster }: Fixture, id: number): number[][] {
+  const directory = `${DATA_DIRECTORY}/.ottla_truncated/possibly-committed/${TOPIC}-0`
+  const disk = cluster.disk(id)
+  return disk.exists(directory) ? disk.list(directory).map(({ name }) => name.split('-', 2).map(Number)) : []
 }
 
 async function assertNewRecords(w: Fixture, count: number): Promise<void> {
@@ -118,9 +129,56 @@ for (const count of [0, 3]) {
     await enableTiering(w)
     await w.cluster.time.run(30_000)
     assert.deepEqual(await w.read(), ['old8', 'old9', 'old10'])
-    const directory = `${DATA_DIRECTORY}/.ottla_truncated/possibly-committed/${TOPIC}-0`
-    const disk = w.cluster.disk(2)
-    const saved = disk.exists(directory) ? disk.list(directory).map(({ name }) => name.split('-', 2).map(Number)) : []
-    assert.deepEqual(saved, count === 0 ? [] : [[2, 5]])
+    assert.deepEqual(savedRanges(w, 2), count === 0 ? [] : [[2, 5]])
   })
 }
+
+test('a leader saves the records that it discards for a manifest with a later leader epoch', async () => {
+  await using w = await tieredFixture({ replicas: [2, 3] })
+  const { cluster } = w
+  const restoreCluster = await backUp(w)
+  await restoreCluster()
+  for (let count = 0; count < 3; count++) {
+    await restartLeader(w)
+    await cluster.time.untilTrue(() => w.state().isr.length === 2)
+  }
+  await w.put(OLD_COUNT, 'old')
+  await cluster.time.run(20_000)
+  cluster.objects.isDown = true
+  await restoreCluster()
+  // The fixture's client ignores leaders whose epoch is lower than one that it has seen.
+  const client = await cluster.client()
+  const producer = new Producer(client)
+  await cluster.time.until(producer.send(TOPIC, { partition: 0, value: 'new' }))
+  // The crash loses the high watermark, which is the only evidence that the new records were committed.
+  for (const id of [2, 3]) cluster.crashBroker(id, { power: false })
+  cluster.objects.isDown = false
+  await cluster.time.until(Promise.all([2, 3].map((id) => cluster.launchBroker(id))))
+  await cluster.time.run(30_000)
+  const values = await cluster.time.until(readValues(client, TOPIC))
+  assert.equal(values.length, 2 + OLD_COUNT - 1, 'The log continues after the uploaded records')
+  for (const one of [producer, client]) await cluster.time.until(Promise.resolve(one[Symbol.asyncDispose]()))
+  assert.deepEqual(savedRanges(w, w.state().leader), [[2, 3]])
+})
+
+test('a follower keeps its records if an earlier history has written the manifest in the same leader epoch', async (t) => {
+  await using w = await tieredFixture({ replicas: [2, 3] })
+  const { cluster } = w
+  const restoreCluster = await backUp(w)
+  const produceDuringOutage = async (name: string): Promise<void> => {
+    cluster.objects.isDown = true
+    await restoreCluster()
+    await w.put(OLD_COUNT, name)
+    cluster.objects.isDown = false
+  }
+  await produceDuringOutage('old')
+  await cluster.time.run(20_000)
+  await produceDuringOutage('new')
+  // The outage continues for the leader only, until an operator stops it.
+  const { leader } = w.state()
+  const { store } = (w.held(leader).remote as RemoteLog).parts
+  t.mock.method(store, 'get', () => Promise.reject(new ObjectStoreError('The store is unreachable', 'unavailable')))
+  await cluster.time.run(20_000)
+  await cluster.stopBroker(leader)
+  await assertNewRecords(w, OLD_COUNT)
+})

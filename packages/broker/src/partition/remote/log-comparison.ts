@@ -103,7 +103,7 @@ export class LogComparison implements LogDoubt {
   follow(segments: readonly RemoteSegment[]): void {
     if (this.#state === 'verified') return
     const endOffset = segments.at(-1)?.endOffset ?? 0
-    if (this.#sharedEndOffset(segments, this.#partition.log.logEndOffset) >= endOffset) this.#state = 'verified'
+    if (this.sharedEndOffset(segments) >= endOffset) this.#state = 'verified'
   }
 
   /**
@@ -111,7 +111,7 @@ export class LogComparison implements LogDoubt {
    * the manifest.
    */
   sameEpochsEndOffset(segments: readonly RemoteSegment[]): number {
-    return this.#elected === null ? 0 : this.#sharedEndOffset(segments, this.#elected.logEndOffset)
+    return this.#elected === null ? 0 : this.sharedEndOffset(segments, this.#elected.logEndOffset)
   }
 
   /**
@@ -133,7 +133,7 @@ export class LogComparison implements LogDoubt {
     const elected = this.#elected
     // The records that this leader has appended cannot be in the manifest, even if restored metadata has given the leader an epoch that the
     // manifest contains.
-    const offset = this.#sharedEndOffset(segments, (elected ?? log).logEndOffset)
+    const offset = this.sharedEndOffset(segments, (elected ?? log).logEndOffset)
     const differing = segmentFrom(segments, offset)
     if (differing === undefined) return { kind: 'contained' }
     // This broker has been the leader ever since the log and the manifest last agreed, so the difference did not originate in this cluster.
@@ -150,7 +150,8 @@ export class LogComparison implements LogDoubt {
     return mayBeCommitted ? { kind: 'conflict', offset } : { kind: 'manifest ahead' }
   }
 
-  #sharedEndOffset(segments: readonly RemoteSegment[], logEndOffset: number): number {
+  /** Returns the offset below which the log has the same leader epochs as the segments. */
+  sharedEndOffset(segments: readonly RemoteSegment[], logEndOffset = this.#partition.log.logEndOffset): number {
     return sharedEndOffset(segments, { epochs: this.#partition.log.leaderEpochs.entries, logEndOffset })
   }
 }

@@ -328,7 +328,7 @@ export class RemoteLog implements RemoteRecords {
     const { partition, parts } = this
     const history = await this.#historyAt(segments, segments.at(-1)!)
     this.assertLeads(leaderEpoch)
-    const savedTo = await this.#saveUnverified(segments[0]!, leaderEpoch)
+    const savedTo = await this.#saveUnverified(segments, leaderEpoch)
     this.assertLeads(leaderEpoch)
     if ((partition.leaderRole?.producersWaiting ?? 0) > 0) {
       throw new RemoteLogError(
@@ -352,19 +352,21 @@ export class RemoteLog implements RemoteRecords {
   }
 
   /**
-   * Saves the records of the log that are newer than the first uploaded segment, and returns the path of the copy. A log that ends before
-   * the first uploaded record has no batch to compare with the manifest. Its records have usually expired, but they may have been written
-   * after a restore. This cannot happen in a diskless partition, which needs the object store to accept records, and so accepts none before
-   * the comparison.
+   * Saves the records of the log that the manifest may lack, and returns the path of the copy. They are usually uncommitted or expired, but
+   * they may have been acknowledged after a restore. Below the first uploaded record there is nothing to compare, so only records that are
+   * newer than the first uploaded segment are saved. A diskless log has only references, which are of no use in a copy.
    */
-  async #saveUnverified(first: RemoteSegment, leaderEpoch: number): Promise<string | null> {
+  async #saveUnverified(segments: readonly RemoteSegment[], leaderEpoch: number): Promise<string | null> {
     const { partition } = this
     const { log, topicId, topicName, index } = partition
-    if (log.logEndOffset > first.startOffset || partition.rules.isDiskless) return null
-    const newer = await log.offsetForTimestamp(first.maxTimestamp + 1)
+    if (partition.rules.isDiskless) return null
+    const first = segments[0]!
+    const sharedEnd = this.comparison.sharedEndOffset(segments)
+    const newer = sharedEnd > first.startOffset ? null : await log.offsetForTimestamp(first.maxTimestamp + 1)
+    const offset = Math.max(Math.min(newer?.offset ?? Infinity, sharedEnd), log.logStartOffset)
     const isWanted = (): boolean => this.leads(leaderEpoch)
-    if (newer === null || !isWanted()) return null
-    const copy = { topicId, topicName, index, offset: newer.offset, reason: 'possibly-committed', isWanted } as const
+    if (offset >= log.logEndOffset || !isWanted()) return null
+    const copy = { topicId, topicName, index, offset, reason: 'possibly-committed', isWanted } as const
     return await partition.truncatedRecords.save(log, copy)
   }
 
@@ -445,11 +447,22 @@ export class RemoteLog implements RemoteRecords {
   copiedEndOffset(): Promise<number> {
     return this.errors.translated(async () => {
       const ageMsMax = this.parts.probes?.knob('remote.follower-manifest-age-ms') ?? FOLLOWER_AGE_MS_MAX
-      const segments = await this.segments({ ageMsMax })
+      const { isLeader } = this.partition
+      const listed = await this.segments({ ageMsMax })
+      const segments = isLeader ? listed : await this.#matchingLog(listed)
       const { log, logStartOffset, knownStartOffset } = this.partition
       const covered = coveredEndOffset(segments, Math.max(log.logStartOffset, knownStartOffset ?? 0))
       return Math.min(covered, segments.at(-1)?.endOffset ?? logStartOffset)
     })
+  }
+
+  /**
+   * Returns the segments up to the first difference from a follower's log. After a restore, the manifest may have the current leader epoch
+   * although it predates the restore, and the leader has not compared it with its log yet.
+   */
+  async #matchingLog(segments: readonly RemoteSegment[]): Promise<readonly RemoteSegment[]> {
+    const endOffset = this.comparison.sharedEndOffset(segments)
+    return segmentsBelow(segments, (await firstDifferentOffset(this, { segments, endOffset })) ?? endOffset)
   }
 
   historyBelow(offset: number): Promise<History | null> {
