@@ -391,9 +391,9 @@ for (const cause of ['lost', 'revoked', 'lost before a rejoin'] as const) {
     for (let attempt = 0; attempt < 2; attempt++) await assert.rejects(send(3, 3), /lost "t-/)
     await send(1, 3)
     assert.deepEqual(Object.fromEntries(id.offsets), { 'g 1': 3 })
-    if (cause === 'revoked') await commit(3)
-    else await assert.rejects(commit(3), /lost "t-0"/)
-    assert.equal(committed.get(0), cause === 'revoked' ? 3 : END)
+    if (cause === 'revoked') await commit(3, 4)
+    else await assert.rejects(commit(3, 4), /lost "t-0"/)
+    assert.deepEqual(Object.fromEntries(committed), { 0: cause === 'revoked' ? 3 : END, 1: 4 })
 
     script.assigned = places(0, 1)
     script.heartbeat = 'REBALANCE_IN_PROGRESS'
@@ -427,4 +427,24 @@ test("a transaction of another producer does not overwrite the offset in a handl
   await time.run(3000)
   assert.deepEqual([sent, id.offsets.get('g 0')], [[`1@${END}`], END])
   await settled(time, Promise.all([consumer.leave(), reading]), 1000)
+})
+
+test('an explicit offset is omitted if its transaction committed after the partition was revoked', async () => {
+  const { time, script, consumer, producer, id } = await collecting(async () => {})
+  const send = (offsets: number[], openMs: number) =>
+    producer.transaction(async (transaction) => {
+      const given = offsets.map((offset, partition) => ({ topic: 't', partition, offset }))
+      await transaction.sendOffsets(consumer, given)
+      await time.sleep(openMs)
+    })
+  const first = send([2, 2], 8000)
+  await time.run(1000)
+  script.assigned = places(1)
+  script.heartbeat = 'REBALANCE_IN_PROGRESS'
+  await settled(time, first, 10_000)
+  id.offsets.set('g 0', END)
+
+  await settled(time, send([2, 3], 0), 1000)
+  assert.deepEqual(Object.fromEntries(id.offsets), { 'g 0': END, 'g 1': 3 })
+  await settled(time, consumer.leave(), 1000)
 })

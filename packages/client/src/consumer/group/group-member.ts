@@ -170,7 +170,7 @@ export class GroupMember implements CallHost {
    * record.
    */
   async commit(offsets?: readonly NewOffset[]): Promise<void> {
-    if (offsets !== undefined) return await this.#commitOrDoubt(this.partitions.checked(offsets, 'given'), 'given')
+    if (offsets !== undefined) return await this.#commitGiven(offsets)
     this.deliveries.needsCallers = true
     const calls = this.deliveries.callsToCommit({ isInCallback: this.#callbacks.isInside })
     for (const call of calls) if (!call.isKeyed) call.markProcessed()
@@ -200,6 +200,13 @@ export class GroupMember implements CallHost {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.leave()
+  }
+
+  /** A stale offset must not block the commits of other partitions, because an application may pass it again with every call. */
+  async #commitGiven(offsets: readonly NewOffset[]): Promise<void> {
+    const { valid, stale } = this.partitions.classify(offsets, 'given')
+    await this.#commitOrDoubt(valid, 'given')
+    if (stale[0] !== undefined) throw lostError(this.#options.group, stale[0])
   }
 
   async #commitOrDoubt(offsets: readonly NewOffset[], kind: CommitKind): Promise<void> {

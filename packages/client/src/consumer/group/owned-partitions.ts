@@ -11,7 +11,8 @@ import { type Isolation, startOffsets } from '../../offsets.ts'
 import { backoffMs, isRetriable } from '../../retry.ts'
 import type { Fetcher } from '../fetcher.ts'
 import type { SeekTarget } from '../group-consumer-options.ts'
-import { type GroupPartition, lostError, type MemberIdentity, partitionKey } from './membership.ts'
+import type { GroupOffset } from './group-offset.ts'
+import { type GroupPartition, type MemberIdentity, partitionKey } from './membership.ts'
 import { type CommittedOffset, fetchOnce, type NewOffset } from './offset-requests.ts'
 import { OwnedPartition } from './owned-partition.ts'
 import type { PartitionsAtStart } from './partitions-at-start.ts'
@@ -32,16 +33,22 @@ export interface OwnedPartitionsOptions {
 /** These errors clear when the member knows its new epoch. If the group has removed the member, it will lose the partition. */
 const REBALANCING: readonly ErrorName[] = ['STALE_MEMBER_EPOCH', 'UNKNOWN_MEMBER_ID', 'ILLEGAL_GENERATION']
 
-/** The state of a partition when the consumer last owned it. */
+/**
+ * The number of former partitions that a consumer remembers, in addition to those that it removed last. A subscription to short-lived
+ * topics would otherwise accumulate them indefinitely.
+ */
+export const FORMER_PARTITIONS_MAX = 10_000
+
 interface FormerPartition {
   readonly isLost: boolean
-  readonly committedOffset: number | null
+  /** A transaction that was open when the partition was removed can still advance this offset. */
+  readonly group: GroupOffset
 }
 
 export class OwnedPartitions {
   readonly #options: OwnedPartitionsOptions
   readonly #byKey = new Map<string, OwnedPartition>()
-  /** The partitions that the consumer has owned and does not own now. */
+  /** The partitions that the consumer has owned and does not own now, oldest first. */
   #former = new Map<string, FormerPartition>()
   /** A partition that was reassigned while the application had received but not committed some of its records. */
   leftBehind: OwnedPartition | null = null
@@ -148,11 +155,12 @@ export class OwnedPartitions {
   }
 
   remove(gone: readonly OwnedPartition[]): void {
+    if (gone.some((owned) => this.get(owned) === owned)) this.#forgetOldest()
     for (const owned of gone) {
       if (this.get(owned) !== owned) continue
       this.#byKey.delete(partitionKey(owned))
       const { isLost, group } = owned.progress
-      this.#former.set(partitionKey(owned), { isLost, committedOffset: group.committedOffset })
+      this.#former.set(partitionKey(owned), { isLost, group })
       this.#options.atStart?.advance(owned, group.committedOffset)
     }
     this.changes.notifyAll()
@@ -165,18 +173,18 @@ export class OwnedPartitions {
   }
 
   /**
-   * Returns the explicit offsets that must be sent. The coordinator accepts any partition from a current member, so an offset of a former
-   * partition would overwrite the progress of its new owner. Such an offset is omitted if it was already committed. Otherwise this throws
-   * ProtocolError, except for a late commit of a revoked partition outside a transaction, which at-least-once processing tolerates.
+   * Selects the explicit offsets that must be sent. The coordinator accepts any partition from a current member, so an offset of a former
+   * partition would overwrite the progress of its new owner. Such an offset is omitted if it was already committed. Otherwise it is
+   * `stale`, except for a late commit of a revoked partition outside a transaction, which at-least-once processing tolerates.
    */
-  checked(given: readonly NewOffset[], kind: 'given' | 'transaction'): NewOffset[] {
-    return given.filter((one) => {
+  classify(given: readonly NewOffset[], kind: 'given' | 'transaction'): { valid: NewOffset[]; stale: NewOffset[] } {
+    const { valid = [], stale = [] } = Object.groupBy(given, (one) => {
       const former = this.#former.get(partitionKey(one))
-      if (former === undefined) return true
-      if (former.committedOffset === one.offset) return false
-      if (former.isLost || kind === 'transaction') throw lostError(this.#options.coordinator.key, one)
-      return true
+      if (former === undefined) return 'valid'
+      if (former.group.committedOffset === one.offset) return 'committed'
+      return former.isLost || kind === 'transaction' ? 'stale' : 'valid'
     })
+    return { valid, stale }
   }
 
   /** Determines the start position of each partition, and starts reading it. Retries until this succeeds or the partition is revoked. */
@@ -197,6 +205,13 @@ export class OwnedPartitions {
       open: () => (progress.isReadable && progress.needsLookup ? [doubted] : []),
       lookUp: async (open) => progress.learn((await this.#committed(open))[0]),
     })
+  }
+
+  #forgetOldest(): void {
+    for (const key of this.#former.keys()) {
+      if (this.#former.size <= FORMER_PARTITIONS_MAX) return
+      this.#former.delete(key)
+    }
   }
 
   async #untilKnown(what: {

@@ -73,7 +73,8 @@ export class PartitionsAtStart {
    * records must be redelivered: the application may have discarded its work on them, or aborted their transaction.
    */
   advance(place: GroupPartition, offset: number | null): void {
-    if (offset !== null) this.#offsets.set(partitionKey(place), offset)
+    // Topics that were created after the join start at the beginning, and their number is unbounded.
+    if (offset !== null && this.#known.has(place.topic)) this.#offsets.set(partitionKey(place), offset)
   }
 
   async #learnEnds(

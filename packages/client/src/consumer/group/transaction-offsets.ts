@@ -157,8 +157,9 @@ export class TransactionOffsets {
       const { memberId, epoch: generation, groupInstanceId } = identity()
       // The signal is checked as well, because a static member keeps its generation after it leaves.
       if (generation <= 0 || signal.aborted) throw this.#lost(null)
-      const offsets =
-        given === undefined ? chosen.filter((one) => one !== null) : partitions.checked(given, 'transaction')
+      const { valid, stale } = partitions.classify(given ?? [], 'transaction')
+      if (stale[0] !== undefined) throw this.#lost(stale[0])
+      const offsets = given === undefined ? chosen.filter((one) => one !== null) : valid
       const pending = new PendingCommit(partitions, { offsets, kind: 'transaction' })
       try {
         // Earlier commits must finish first, because a commit that arrived later would overwrite the transaction's offsets.

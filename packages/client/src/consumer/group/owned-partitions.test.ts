@@ -1,0 +1,16 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { FORMER_PARTITIONS_MAX, OwnedPartitions, type OwnedPartitionsOptions } from './owned-partitions.ts'
+
+test('a consumer forgets its oldest former partitions, but none of those that it removed last', () => {
+  const partitions = new OwnedPartitions({ atStart: null } as OwnedPartitionsOptions)
+  const offsetsOf = (topic: string, length: number) =>
+    Array.from({ length }, (_, partition) => ({ topic, partition, offset: 1 }))
+  const large = offsetsOf('large', FORMER_PARTITIONS_MAX + 5)
+  partitions.remove(partitions.add(large))
+  partitions.remove([])
+  assert.equal(partitions.classify(large, 'transaction').stale.length, large.length)
+
+  partitions.remove(partitions.add(offsetsOf('small', 1)))
+  assert.deepEqual(partitions.classify(large, 'transaction').valid, large.slice(0, 5))
+})
