@@ -35,7 +35,7 @@ const SECTIONS: readonly Section[] = [
   {
     heading: 'Beside Apache Kafka',
     has: ({ row }) => !/^(replicated|production|floor|race)/.test(row.name),
-    text: 'One broker. The last two columns give the CPU time and the memory of Ottla, then of Kafka.',
+    text: 'One broker. The last two columns give the CPU time and the memory of Ottla, then of Kafka.\nThe runs and the warm-up are short, so the JVM may still be compiling in the first runs, which understates Kafka.',
     render: kafkaTable,
   },
   {
