@@ -18,7 +18,7 @@ export interface MeasureOptions extends Surroundings {
 export interface Turn {
   readonly row: Row
   readonly contestant: Contestant
-  /** The shared broker, or null if the row starts its own. */
+  /** The running broker that several benchmarks share, or null if this benchmark (`row`) starts its own brokers. */
   readonly broker: LiveBroker | null
   /** The name of the topic, which is also used in file names. It is unique to each turn. */
   readonly name: string

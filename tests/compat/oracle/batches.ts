@@ -1,6 +1,6 @@
 /**
- * Record batches for scenarios, valid ones and ones with one fault. Their times are fixed, so that each run sends the
- * same bytes. Also the form in which fetched batches are compared.
+ * Builds the record batches that the scenarios produce: valid batches, and batches with a single deliberate defect. The timestamps are
+ * fixed, so that every run sends the same bytes. This module also decodes fetched batches into the form that the oracle compares.
  */
 import {
   BatchBuilder,

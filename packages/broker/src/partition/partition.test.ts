@@ -490,7 +490,7 @@ test('a partition is offline if its new log failed before the partition was cons
   assert.deepEqual([partition.log.isUsable, partition.isOffline], [false, true])
 })
 
-test('the high watermark of a follower that restarts its log is not below its log start offset', async () => {
+test('a follower that resets its log to a later start offset raises its high watermark to that offset', async () => {
   const image = { ...LEADER, replicas: [1, 2], isr: [2], leader: 2 }
   const { parts, partition } = await PartitionFixture.open({ image, cluster: { lowerCheckpoints: async () => {} } })
   await parts.finished(partition.followerRole.resetTo({ startOffset: 100, endOffset: 120 }))

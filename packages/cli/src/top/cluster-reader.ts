@@ -12,9 +12,9 @@ import type { GroupSummary } from '@ottla/insight/views'
 import { EXIT_DENIED, exitCodeOf } from '../exit-codes.ts'
 import type { ClusterFigures, ClusterReader, Place, Reading, Shown, TopicFigures } from './readings.ts'
 
-/** The number of off-screen groups that are queried anyway, because any of them may start to lag. */
+/** The number of groups that each refresh queries in addition to the visible ones, because a group that is off-screen may start to lag. */
 const GROUPS_AHEAD = 20
-/** The record counts of this many busiest topics are fetched even if the topics are off-screen. */
+/** The number of topics with the most traffic for which record counts are always fetched, even if they are not visible on the screen. */
 const TOPICS_AHEAD = 20
 const GROUPS_MS_MAX = 1_000
 /** The overview counts the records of all topics only if the cluster has at most this many partitions. */

@@ -66,7 +66,7 @@ export class Gateway implements AsyncDisposable {
     return this.ask(url, { ...sent, body, headers: { 'content-type': JSON_LINES } })
   }
 
-  /** The stream is read only while `next` waits. */
+  /** Opens a stream of server-sent events. The response body is read only during a call to `next` or `take`. */
   async follow(url: string, sent: Sent = {}) {
     const { answer, gone } = await this.#send(url, {
       ...sent,

@@ -3,22 +3,26 @@
  * match these batches, and everything is durable.
  *
  * After a clean close, recovery reads only the batches after the last index entry of the active segment. Otherwise it scans all segments
- * from the last one that begins below the recovery point. This includes a segment that ends exactly at the recovery point: its batches are
- * durable, but its indexes may not be, if it was sealed later.
+ * from the last one that begins below the recovery point. The scan includes a segment that ends exactly at the recovery point: its batches
+ * are durable, but its indexes may not be durable if the segment was sealed after the recovery point was recorded.
+ *
+ * Recovery applies these rules:
  *
  * 1. The log ends at the first bytes that are not a complete batch with a valid checksum and an increasing offset. Recovery truncates the
- *    file there and deletes the later segments. Usually these bytes were never durable, so they were not acknowledged. If the truncation is
- *    below the recovery point, or if valid batches follow, they may have been, and recovery first preserves a copy (damaged-files.ts).
+ *    file there and deletes the later segments. Usually the removed bytes were never fsynced, and so were never acknowledged. If the
+ *    truncation is below the recovery point, or if valid batches follow the invalid bytes, acknowledged records may be affected, so
+ *    recovery first saves a copy of the data (damaged-files.ts).
  * 2. If a segment does not begin where its predecessor ends, it is deleted together with all later ones: the predecessor has lost batches
  *    that were never fsynced. Below the recovery point, and where the log is compacted, such a gap is not a loss, because Kafka's
  *    compaction leaves gaps. Ottla's compaction retains the last batch of a segment.
- * 3. Checksums below the recovery point are verified only if another replica has the records. Otherwise one corrupt batch would cause the
- *    loss of all later ones.
- * 4. If the log ends below its recovery point, it is corrupt, or the checkpoint belongs to another log. Recovery then verifies all
- *    checksums. Gaps are still allowed as in 2, so that corruption at the end of a compacted log does not delete the segments before it.
+ * 3. Checksums below the recovery point are verified only if another replica has the records. Without such a replica, truncating the log at
+ *    one corrupt batch would permanently lose all later batches.
+ * 4. If the log ends below its recovery point, either the log is corrupt or the checkpoint belongs to another log. Recovery then verifies
+ *    all checksums. It still allows the gaps that rule 2 allows, so that corruption at the end of a compacted log does not cause the
+ *    deletion of earlier segments.
  * 5. Segments that lie entirely below the log start offset are deleted first, because a crash may have undone some of their deletions. An
- *    empty first segment is also deleted if the log was closed cleanly: the other segments were then copied here from another log, which
- *    starts where they start.
+ *    empty first segment is also deleted if the log was closed cleanly. In that case the other segments were copied into the directory
+ *    from another log, and the log must start at the first copied segment.
  * 6. An intact log that ends at its recovery point is already durable, and is not fsynced. If the recovery point lies inside the active
  *    segment, only that file is fsynced. An intact active segment that the journal has just restored is not fsynced either.
  */

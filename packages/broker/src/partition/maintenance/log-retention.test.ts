@@ -386,7 +386,7 @@ test('a mid-segment log start offset set by DeleteRecords survives a crash, rega
   }
 })
 
-test('rejects a log start offset change requested during a truncation, because the checkpoint does not contain it', async () => {
+test('rejects a request to advance the log start offset of a follower that is truncating its log, and keeps the old offset', async () => {
   const one = new PartitionsFixture({ syncDelaysMs: [] })
   const U = { id: 'U', name: 'u' }
   await one.open([{ id: 'T', replicas: [2, 1], isr: [2] }, U])
