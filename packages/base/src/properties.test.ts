@@ -22,7 +22,7 @@ test('comments, empty lines and a byte order mark are skipped', () => {
   ])
 })
 
-test("a trailing backslash continues the line, and the indentation of the next line is dropped", () => {
+test('a trailing backslash continues the line, and the indentation of the next line is dropped', () => {
   assert.deepEqual(parseProperties('a=1,\\\n   2,\\\r\n\t3\nb=\\\\\nc=4'), [
     { key: 'a', value: '1,2,3', line: 1 },
     { key: 'b', value: '\\', line: 4 },

@@ -191,7 +191,7 @@ test('a codec is compiled only once, and defining a schema does not compile it',
 })
 
 test('requesting the codec of an unknown version throws a programming error', () => {
-  assert.throws(() => Sample.at(4), /Sample has versions 0 to 3, not 4/)
+  assert.throws(() => Sample.at(4), /Sample supports versions 0 to 3, not 4/)
   assert.throws(() => Fetch.request.at(3), /FetchRequest has versions 4 to 18, not 3/)
 })
 

@@ -218,7 +218,10 @@ function backPressure(makeNetwork: () => Network): void {
       assert.equal(server.receivedBytes, 0)
       assert.ok(client.connection.bufferedBytes > 0, 'bufferedBytes includes the unsent bytes')
       const { takenBytes } = client.connection
-      assert.ok(takenBytes > 0 && takenBytes < big.length, 'takenBytes includes only the bytes that the network has accepted')
+      assert.ok(
+        takenBytes > 0 && takenBytes < big.length,
+        'takenBytes includes only the bytes that the network has accepted',
+      )
       server.connection.resume()
       await Promise.all([written, server.reads(big.length)])
       assert.ok(server.received.equals(big))
