@@ -227,7 +227,9 @@ test('rejects a record that cannot be sent exactly as written, and stores nothin
   assert.equal((await console.get<Topic>('/topics/a')).partitionList[0]!.end, 5)
 })
 
-test('responds promptly to a link to a record that no longer exists, even if its topic was deleted', { timeout: 20_000 }, async () => {
+test('responds promptly to a link to a record that no longer exists, even if its topic was deleted', {
+  timeout: 20_000,
+}, async () => {
   await using opened = await open()
   await opened.console.get('/topics', { body: { name: 'orders' } })
   for (const path of ['/topics/gone/records/0/0', '/topics/orders/records/999/0']) {
