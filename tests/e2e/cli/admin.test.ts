@@ -37,7 +37,7 @@ test('settings of one broker and of all brokers are shown, changed and reset', a
   assert.match(await ottla(['broker', 'describe', '2']), /log\.retention\.ms +1000 +dynamic-default-broker/)
   assert.match(
     await ottla(['broker', 'alter', '--set', 'num.replica.fetchers=2', '--set', 'log.retention.ms=1000']),
-    /^Altered all brokers: .*\nThe setting num\.replica\.fetchers has no effect: one connection to .*\n$/,
+    /^Altered all brokers: .*\nThe setting num\.replica\.fetchers has no effect: a follower .*\n$/,
   )
   assert.match(await ottla(['broker', 'alter', '2'], { code: 2 }), /--set NAME=VALUE/)
   assert.match(await ottla(['broker', 'alter', '--set', 'no.such=1'], { code: 1 }), /of all brokers: .*no\.such/)
