@@ -22,6 +22,9 @@ const GAP =
 const MISSING =
   'The object of a segment does not exist: consumers stop at firstOffset. Restore the object. If it is lost, run "ottla bucket rebuild --skip-lost", or delete the records below endOffset'
 
+const UNSAVED =
+  'A partition is unavailable: its leader cannot save the records that differ from the object store before it discards them. Free disk space, or set unclean.leader.election.enable=true on the topic to discard them without a copy'
+
 /** Some offsets of the partition are in neither tier. */
 export class GapError extends RemoteLogError {}
 
@@ -49,6 +52,15 @@ export class RemoteErrors {
     this.#report('error', MISSING, { event: 'tiering.object-missing', firstOffset, endOffset, key })
     return new RemoteLogError(
       `The object with the offsets from ${firstOffset} to ${endOffset - 1} of "${nameOf(this.#partition)}" does not exist: run "ottla bucket verify". If it is lost, delete the records below ${endOffset}`,
+    )
+  }
+
+  /** Logs that the leader cannot save the records that it must discard, and returns the error for the caller. */
+  unsaved(error: Error): RemoteLogError {
+    this.#report('error', UNSAVED, { event: 'tiering.log-restart-blocked', error })
+    return new RemoteLogError(
+      `"${nameOf(this.#partition)}" is unavailable until its leader has saved the records that differ from the object store: ${error.message}`,
+      { cause: error },
     )
   }
 

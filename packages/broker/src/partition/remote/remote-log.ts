@@ -7,8 +7,9 @@
  * writer has its own leader epoch, so the epoch in the manifest fences all earlier writers.
  */
 import { assert, randomUuid } from '@ottla/base'
+import { DiskError } from '@ottla/base/disk'
 import { hasFailed, ObjectStoreError } from '@ottla/base/objects'
-import { type Log, RemoteLogError } from '@ottla/storage'
+import { CorruptLogError, type Log, RemoteLogError } from '@ottla/storage'
 import {
   type Chapter,
   coveredEndOffset,
@@ -328,7 +329,7 @@ export class RemoteLog implements RemoteRecords {
     const { partition, parts } = this
     const history = await this.#historyAt(segments, segments.at(-1)!)
     this.assertLeads(leaderEpoch)
-    const savedTo = await this.#saveUnverified(segments, leaderEpoch)
+    const savedTo = await this.#saveUnverified(segments, leaderEpoch).catch((error) => this.#notSaved(error))
     this.assertLeads(leaderEpoch)
     if ((partition.leaderRole?.producersWaiting ?? 0) > 0) {
       throw new RemoteLogError(
@@ -366,8 +367,19 @@ export class RemoteLog implements RemoteRecords {
     const offset = Math.max(Math.min(newer?.offset ?? Infinity, sharedEnd), log.logStartOffset)
     const isWanted = (): boolean => this.leads(leaderEpoch)
     if (offset >= log.logEndOffset || !isWanted()) return null
-    const copy = { topicId, topicName, index, offset, reason: 'possibly-committed', isWanted } as const
-    return await partition.truncatedRecords.save(log, copy)
+    const reason = partition.rules.mayLoseRecords ? 'unclean-election' : 'possibly-committed'
+    return await partition.truncatedRecords.save(log, { topicId, topicName, index, offset, reason, isWanted })
+  }
+
+  /** The partition is unavailable until its records are saved, unless the topic allows unclean elections and so prefers availability. */
+  #notSaved(error: unknown): null {
+    if (!(error instanceof DiskError || error instanceof CorruptLogError)) throw error
+    if (!this.partition.rules.mayLoseRecords) throw this.errors.unsaved(error)
+    this.parts.logger.warn(
+      'Cannot save the records of a log that differ from the object store. They will be discarded, because the topic allows unclean elections',
+      { event: 'tiering.tail-not-saved', ...placeOf(this.partition), error },
+    )
+    return null
   }
 
   async #historyAt(segments: readonly RemoteSegment[], last: RemoteSegment): Promise<History> {
@@ -462,6 +474,9 @@ export class RemoteLog implements RemoteRecords {
    */
   async #matchingLog(segments: readonly RemoteSegment[]): Promise<readonly RemoteSegment[]> {
     const endOffset = this.comparison.sharedEndOffset(segments)
+    // Replicas roll at different offsets, so the manifest may end inside the oldest local segment for days. Nothing can be deleted then.
+    const { retainedSegments, logEndOffset } = this.partition.log
+    if (endOffset < (retainedSegments[1]?.baseOffset ?? logEndOffset)) return segmentsBelow(segments, endOffset)
     return segmentsBelow(segments, (await firstDifferentOffset(this, { segments, endOffset })) ?? endOffset)
   }
 

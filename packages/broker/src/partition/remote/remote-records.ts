@@ -49,6 +49,8 @@ export interface TieredPartition {
     readonly isDiskless: boolean
     /** `remote.log.delete.on.disable` of a topic without `remote.storage.enable`. */
     readonly deletesRemote: boolean
+    /** `unclean.leader.election.enable` */
+    readonly mayLoseRecords: boolean
     readonly retention: RetentionRules
   }
   readonly logStart: {

@@ -22,6 +22,7 @@ const RULES = {
   isDiskless: false,
   remote: { local: ENDLESS, copies: true, copyLagMs: 0, copyLagBytes: 0 },
   deletesRemote: false,
+  mayLoseRecords: false,
   retention: ENDLESS,
 }
 

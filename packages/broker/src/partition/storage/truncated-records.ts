@@ -116,7 +116,8 @@ export class TruncatedRecords {
   #requireSpace(bytes: number): void {
     const usableBytes = unlessFailing(() => this.#disk.space(this.#logDirectory).usableBytes) ?? Infinity
     if (usableBytes >= bytes + FREE_BYTES_MIN) return
-    throw new DiskError(`"${this.#logDirectory}" has ${usableBytes} free bytes, not enough for ${bytes} more`, 'ENOSPC')
+    const needed = `the copy needs at least ${bytes + FREE_BYTES_MIN}`
+    throw new DiskError(`"${this.#logDirectory}" has ${usableBytes} free bytes, but ${needed}`, 'ENOSPC')
   }
 
   /**

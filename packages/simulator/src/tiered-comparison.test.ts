@@ -1,0 +1,98 @@
+/** Tests what the comparison of a log with the manifest costs in ordinary operation: downloads, disk space and availability. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { RemoteLog } from '@ottla/broker/testing/internals.ts'
+import { electLeaders } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
+import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
+import { DATA_DIRECTORY } from './machine.ts'
+import { numbers, PLACE, TOPIC, tieredFixture } from './testing/tiered-fixture.ts'
+
+type Fixture = Awaited<ReturnType<typeof tieredFixture>>
+
+const REPLICAS = { replicas: [2, 3], settings: { 'replica.lag.time.max.ms': '2000' } }
+const UNCLEAN = { 'unclean.leader.election.enable': 'true' }
+
+/** Broker 2 crashes with an uncommitted record at offset 2. Broker 3 uploads the records below offset 9, and stops. Broker 2 is elected. */
+async function electWithUncommittedTail({ cluster, client, put, held, state }: Fixture): Promise<void> {
+  const { time } = cluster
+  await put(2)
+  await time.run(3000)
+  cluster.pauseBroker(3)
+  await time.run(600)
+  const buffer = testBatch()
+  held(2).append({ buffer, at: 0, end: buffer.length, acks: 1, timeoutMs: 1000 })
+  await time.until(held(2).log.whenSynced())
+  cluster.crashBroker(2, { power: false })
+  cluster.continueBroker(3)
+  await time.untilTrue(() => state().leader === 3)
+  await put(8)
+  await time.run(5000)
+  await cluster.stopBroker(3)
+  await cluster.startBroker(2)
+  electLeaders(client, 'unclean', { partitions: [PLACE] }).catch(() => undefined)
+  await time.untilTrue(() => state().leader === 2)
+  await time.run(10_000)
+}
+
+function hasLogged({ cluster }: Fixture, event: string): boolean {
+  return cluster.logger(2).lines.some(({ fields }) => fields.event === event)
+}
+
+function savedReasons({ cluster }: Fixture): string[] {
+  const directory = `${DATA_DIRECTORY}/.ottla_truncated`
+  const disk = cluster.disk(2)
+  return disk.exists(directory) ? disk.list(directory).map(({ name }) => name) : []
+}
+
+test('in a topic that allows unclean elections, a leader saves its tail under a reason that raises no alert', async () => {
+  await using w = await tieredFixture({ ...REPLICAS, configs: UNCLEAN })
+  await electWithUncommittedTail(w)
+  assert.deepEqual(await w.read(), numbers(9))
+  assert.deepEqual(savedReasons(w), ['unclean-election'])
+})
+
+test('in a topic that allows unclean elections, a leader without space for a copy of its tail serves clients', async () => {
+  await using w = await tieredFixture({ ...REPLICAS, configs: UNCLEAN })
+  w.cluster.fillDisk(2, 8_000_000)
+  await electWithUncommittedTail(w)
+  assert.equal(w.held(2).log.logEndOffset, 9)
+  assert.deepEqual(await w.read(), numbers(9))
+  assert.ok(hasLogged(w, 'tiering.tail-not-saved'))
+})
+
+test('in other topics, a leader without space for a copy of its tail keeps the tail, and logs the remedy', async () => {
+  await using w = await tieredFixture(REPLICAS)
+  const freeSpace = w.cluster.fillDisk(2, 8_000_000)!
+  await electWithUncommittedTail(w)
+  assert.match(String((w.held(2).remote as RemoteLog).trouble), /"t-0" is unavailable .* free bytes/)
+  assert.ok(hasLogged(w, 'tiering.log-restart-blocked'))
+  freeSpace()
+  await w.cluster.time.run(5000)
+  assert.deepEqual(await w.read(), numbers(9))
+  assert.deepEqual(savedReasons(w), ['possibly-committed'])
+})
+
+test('a follower reads no uploaded segment while the manifest ends inside its oldest local segment', async (t) => {
+  await using w = await tieredFixture({ replicas: [2, 3], configs: { 'internal.segment.bytes': '100000' } })
+  const { time } = w.cluster
+  const producer = new Producer(w.client)
+  const nowMs = time.wallMs()
+  // The timestamps decrease, so the comparison needs the uploaded batch.
+  const sendAndRoll = async (count: number, id: number): Promise<void> => {
+    for (let age = 0; age < count; age++)
+      await time.until(producer.send(TOPIC, { partition: 0, value: 'x', timestampMs: nowMs - age }))
+    w.held(id).log.roll()
+  }
+  await time.run(1000)
+  const open = t.mock.method((w.held(3).remote as RemoteLog).parts.opened, 'open')
+  await sendAndRoll(2, 2)
+  await sendAndRoll(2, 3)
+  await w.put(1)
+  await time.run(30_000)
+  assert.equal(open.mock.callCount(), 0)
+  w.held(2).log.roll()
+  await time.run(30_000)
+  assert.equal(w.held(3).log.logStartOffset, 4)
+  await time.until(Promise.resolve(producer[Symbol.asyncDispose]()))
+})
