@@ -15,3 +15,34 @@ test('the leader of a group does not assign partitions of a topic that was just 
   await look()
   assert.deepEqual([...topics.counts(['t'])], [])
 })
+
+test('resolving the ids of short-lived topics requests no metadata of deleted topics', async () => {
+  const { time, broker, open } = await fakeCluster()
+  const client = await open()
+  const topics = new SubscribedTopics(client, { topics: [] })
+  const { signal } = new AbortController()
+  const idOf = (name: string) => `${name.repeat(21)}A`
+  let existing: string[] = []
+  let requested: string[] = []
+  broker.on(Metadata, (request) => {
+    const names = request.topics?.map(({ name }) => name!)
+    requested.push(names?.join() ?? 'all')
+    const rows = (names ?? existing).map((name) => {
+      const error = existing.includes(name) ? 'NONE' : 'UNKNOWN_TOPIC_OR_PARTITION'
+      return { ...metadataAnswer({ names: [name], partitions: 1, error }).topics![0]!, topicId: idOf(name) }
+    })
+    return { ...metadataAnswer({ names: [], partitions: 1 }), topics: rows }
+  })
+  for (existing of [
+    ['b', 'c'],
+    ['d', 'e'],
+  ]) {
+    await time.run(10_000)
+    await settled(time, client.metadata.refresh(), 1000)
+    requested = []
+    await settled(time, topics.look({ signal }), 1000)
+    for (const name of existing) assert.equal(await settled(time, topics.nameOf(idOf(name), { signal }), 1000), name)
+    assert.deepEqual(requested, ['all', ...existing])
+  }
+  assert.deepEqual(topics.names, [])
+})

@@ -17,6 +17,8 @@ export class SubscribedTopics {
   readonly #pattern: RegExp | null
   #lookedMs = Number.NEGATIVE_INFINITY
   #names: readonly string[]
+  /** The topic names by id, as of the last listing. Each listing replaces the map, so deleted topics do not accumulate. */
+  #listed = new Map<string, string>()
 
   /** Throws SyntaxError if the pattern is not a regular expression. */
   constructor(client: Client, subscription: Subscription) {
@@ -95,12 +97,14 @@ export class SubscribedTopics {
   async nameOf(topicId: string, abort: { signal: AbortSignal }): Promise<string | null> {
     const known = this.#names.find((name) => this.#find(name)?.topicId === topicId)
     if (known !== undefined) return known
-    const all = await listTopics(this.#client, abort)
-    const found = all.find((topic) => topic.topicId === topicId)
-    if (found === undefined) return null
-    await this.learn([found.name], abort)
-    if (!this.#names.includes(found.name)) this.#names = [...this.#names, found.name]
-    return found.name
+    if (!this.#listed.has(topicId)) {
+      const all = await listTopics(this.#client, abort)
+      this.#listed = new Map(all.map((topic) => [topic.topicId, topic.name]))
+    }
+    const name = this.#listed.get(topicId)
+    if (name === undefined) return null
+    await this.learn([name], abort)
+    return name
   }
 
   #find(name: string): TopicMetadata | undefined {
