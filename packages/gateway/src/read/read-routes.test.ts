@@ -176,3 +176,21 @@ test('accepts a start time whose time zone has an unescaped plus sign', async ()
   await fixture.gateway.postLines(URL, numbered(3))
   assert.equal(valuesOf((await fixture.gateway.ask(`${URL}?from=1970-01-01T01:00:01+01:00`)).lines), '12')
 })
+
+test('an unreadable record is not fetched again for the subscribers of other partitions', async () => {
+  await using fixture = await gatewayFixture({ call: async () => ({ status: 403, body: '{}' }) })
+  const { gateway } = fixture
+  await fixture.create({ name: 't', partitions: 2 })
+  const follow = (partition: number) => gateway.follow(`${URL}?decode=true&partition=${partition}`)
+  const [failing, other] = [await follow(0), await follow(1)]
+  await gateway.postLines(URL, numbered(2, 2))
+  await Promise.all([failing.take(2), other.take(2)])
+  const [failure, next] = [failing.next(), other.next()]
+  await gateway.ask(`${URL}?partition=0`, { body: Buffer.from([0, 0, 0, 0, 1, 2]) })
+  assert.equal((await failure).type, 'failure')
+  const before = gateway.metric('fetches_total')
+  for (let i = 0; i < 50; i++) await gateway.ask('/topics/unrelated/records', { body: 'a' })
+  assert.ok(gateway.metric('fetches_total') - before < 10)
+  await gateway.ask(`${URL}?partition=1`, { body: 'last' })
+  assert.equal((await next).data.value, 'last')
+})

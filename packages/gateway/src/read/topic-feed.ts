@@ -45,7 +45,7 @@ export interface FeedParts {
 
 interface PartitionState {
   readonly chunks: PartitionChunks
-  /** Where the tail loop fetches. Null until a response has reported the last stable offset. */
+  /** Where the tail loop fetches. Null until a response has reported the last stable offset, and after an unreadable record. */
   tail: number | null
   /** The offsets that the history loop has to fetch, in the order of the requests. */
   readonly requested: Set<number>
@@ -192,7 +192,7 @@ export class TopicFeed {
     const chunk =
       error === 'NONE'
         ? await chunkOf(row, { ...place, topic: this.topic.name, jsonOf: owner.jsonOf, budget }).catch((cause) =>
-            this.#failWhere((one) => one.isAt(place), cause),
+            this.#failAt(place, cause),
           )
         : await this.#deletedAt(owner.client, place)
     if (chunk === undefined || this.#subscribers.size === 0) return false
@@ -252,6 +252,13 @@ export class TopicFeed {
       if (error instanceof ProtocolError && error.error === 'UNKNOWN_TOPIC_OR_PARTITION')
         this.#failWhere(() => true, error)
     }
+  }
+
+  /** Fails the readers of an unreadable record. The tail loop stops fetching it, because each such fetch would return immediately. */
+  #failAt(place: Place, error: unknown): undefined {
+    const state = this.#stateOf(place.partition)
+    if (state.tail === place.offset) state.tail = null
+    this.#failWhere((one) => one.isAt(place), error)
   }
 
   #failWhere(isAffected: (subscriber: Subscriber) => boolean, error: unknown): undefined {
