@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer'
 import { nearest } from '@ottla/base'
 import type { Client } from '@ottla/client'
-import { HttpError, TextResponse } from '@ottla/service'
+import { type Caller, HttpError, TextResponse } from '@ottla/service'
 import type { CallerSchemas } from './caller-schemas.ts'
 
 export type JsonSchema = Readonly<Record<string, unknown>>
@@ -34,6 +34,7 @@ export interface Call {
   readonly request: Pick<Request, 'headers'>
   readonly body: Uint8Array
   readonly client: Client
+  readonly retainClient: Caller['retainClient']
   /** Null if the cluster has no authentication. */
   readonly user: string | null
   readonly schemas: CallerSchemas

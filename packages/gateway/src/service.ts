@@ -44,13 +44,14 @@ function addRoutes(
         throw invalid(`Invalid name ${JSON.stringify(name)}: use up to 249 of a-z, A-Z, 0-9, ".", "_" and "-"`)
       const query = new Query(req.url, route.query)
       const client = await env.client()
-      const { user, body, signal } = env
+      const { user, body, signal, retainClient } = env
       return await handle({
         name,
         query,
         request: req.raw,
         body,
         client,
+        retainClient,
         user,
         signal,
         schemas: schemasOf(client, env),

@@ -104,12 +104,11 @@ test('after a broker has rejected the credentials, the next request authenticate
   await assert.rejects(clients.of(ALICE, new AbortController().signal), AuthenticationError)
 })
 
-test('limits the number of users with open requests, and a completed request frees a slot', async () => {
+test('limits the number of users with open requests, and a client that is neither in use nor retained frees a slot', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0 })
-  await using clients = new CallerClients({
-    name: 'console',
-    cluster: { bootstrap: broker.bootstrap, mechanisms: [], tls: null, shortcuts: [] },
-  })
+  const time = new FakeTime()
+  const cluster = { bootstrap: broker.bootstrap, mechanisms: [], tls: null, shortcuts: [] }
+  await using clients = new CallerClients({ name: 'console', cluster }, time, time)
   const at = (host: number): User => ({
     login: null,
     caller: { address: `10.0.0.${host}`, principal: null, signed: Buffer.from([host]) },
@@ -118,7 +117,12 @@ test('limits the number of users with open requests, and a completed request fre
   for (const [host, { signal }] of requests.entries()) await clients.of(at(host), signal)
   const another = async () => await clients.of(at(USERS_MAX), new AbortController().signal)
   await assert.rejects(another(), { status: 503 })
+  clients.retain(at(7), MINUTE_MS)
+  clients.retain(at(7), 1)
   requests[7]!.abort()
+  time.advance(MINUTE_MS - 1)
+  await assert.rejects(another(), { status: 503 })
+  time.advance(1)
   await another()
 })
 

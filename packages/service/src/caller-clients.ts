@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto'
 import { type ConnectOptions, type Network, NodeNetwork } from '@ottla/base/network'
-import { systemTimers, type Timer, type Timers } from '@ottla/base/time'
+import { type Clock, systemClock, systemTimers, type Timer, type Timers } from '@ottla/base/time'
 import { securedNetwork } from '@ottla/base/tls'
 import { type Client, openClient, type SaslOptions } from '@ottla/client'
 import { AuthenticationError } from '@ottla/client/errors'
@@ -37,6 +37,8 @@ interface Entry {
   client: Promise<Client> | null
   /** The requests in flight. */
   requests: number
+  /** Until this monotonic time, the client is not evicted for a new caller. */
+  retainedUntilMs: number
   idle: Timer | null
   /** The timer that periodically verifies the credentials again while the entry exists. Null on a cluster without SASL. */
   age: Timer | null
@@ -53,16 +55,19 @@ export class CallerClients implements AsyncDisposable {
   /** The network for callers who have presented a certificate to a listener that requires one. */
   readonly #certifiedNetwork: Network
   readonly #timers: Timers
+  readonly #clock: Clock
   readonly #entries = new Map<string, Entry>()
 
   constructor(
     { name, cluster: address, callersMax = USERS_MAX }: Pick<AccessRules, 'name' | 'cluster' | 'callersMax'>,
     timers: Timers = systemTimers,
+    clock: Clock = systemClock,
   ) {
     this.#callersMax = callersMax
     this.#service = name
     this.#address = address
     this.#timers = timers
+    this.#clock = clock
     const network = withShortcuts(new NodeNetwork(), address.shortcuts)
     const { tls, identity = null } = address
     this.#network = tls === null ? network : securedNetwork(network, tls)
@@ -91,6 +96,13 @@ export class CallerClients implements AsyncDisposable {
     return client
   }
 
+  /** Protects the user's client from eviction for this time. The idle timeout still applies. */
+  retain(user: User, durationMs: number): void {
+    const entry = this.#entries.get(keyOf(user))
+    if (entry !== undefined)
+      entry.retainedUntilMs = Math.max(entry.retainedUntilMs, this.#clock.monotonicMs() + durationMs)
+  }
+
   /** Called when a broker has rejected credentials that were accepted earlier. The next request verifies them again. */
   doubt(user: User): void {
     const entry = this.#entries.get(keyOf(user))
@@ -100,7 +112,7 @@ export class CallerClients implements AsyncDisposable {
   #begin(key: string, user: User): Entry {
     if (user.login !== null) this.#limitPendingAuthentications(user.caller)
     if (this.#entries.size >= this.#callersMax) this.#evictIdleClient()
-    const state = { requests: 0, idle: null, age: null, isLoginOld: false, checking: null }
+    const state = { requests: 0, retainedUntilMs: 0, idle: null, age: null, isLoginOld: false, checking: null }
     const entry: Entry = { user, mechanism: null, client: null, ...state }
     this.#entries.set(key, entry)
     if (user.login !== null) this.#age(key, entry)
@@ -116,7 +128,8 @@ export class CallerClients implements AsyncDisposable {
   }
 
   #evictIdleClient(): void {
-    const left = this.#entries.entries().find(([, { requests }]) => requests === 0)
+    const nowMs = this.#clock.monotonicMs()
+    const left = this.#entries.entries().find(([, one]) => one.requests === 0 && one.retainedUntilMs <= nowMs)
     if (left === undefined)
       throw new HttpError(
         503,

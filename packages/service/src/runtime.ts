@@ -94,6 +94,7 @@ export class ServiceRuntime implements AsyncDisposable {
     if (request.isFromHost === true) {
       const host = {
         client: () => this.#ownClient.get(),
+        retainClient: () => {},
         user: null,
         callService: null,
         isHost: true,
@@ -116,7 +117,8 @@ export class ServiceRuntime implements AsyncDisposable {
     const name = user.login?.user ?? user.caller?.principal?.replace('User:', '') ?? null
     try {
       const callService = this.#call === undefined ? null : callingAs(request, this.#call)
-      const caller = { client, user: name, callService, body: request.body, signal }
+      const retainClient = (durationMs: number): void => clients.retain(user, durationMs)
+      const caller = { client, retainClient, user: name, callService, body: request.body, signal }
       const response = await this.#routes.fetch(fetchRequestOf(request, this.#config), caller)
       return await answerOf(response, signal)
     } catch (error) {

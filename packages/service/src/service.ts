@@ -54,6 +54,11 @@ export interface Caller {
    * dispose it, and do not use it after `signal` has aborted.
    */
   readonly client: () => Promise<Client>
+  /**
+   * Keeps the caller's client open for this time, which must be shorter than the idle timeout of 10 minutes. Otherwise, the client may be
+   * closed between requests to make room for a new caller. Use it when the brokers hold state that ends with the client's connections.
+   */
+  readonly retainClient: (durationMs: number) => void
   /** The SASL user, or the principal of the certificate without `User:`. Null if the cluster has no authentication. */
   readonly user: string | null
   /**

@@ -96,11 +96,11 @@ export class JobLocks {
     }
   }
 
-  /** Resolves when the broker has stored the acknowledgement. */
+  /** Resolves when the broker has stored the acknowledgement, to the time for which the job is still locked, in ms. */
   async acknowledge(
     queue: string,
     { receipt, type }: { readonly receipt: Receipt; readonly type: AcknowledgeType },
-  ): Promise<void> {
+  ): Promise<number> {
     const session = { ...receipt, queue, partitions: [receipt.partition] }
     const acknowledged = [{ ...receipt, type }]
     if (!this.#client.connections.brokers.has(receipt.nodeId)) await this.#client.metadata.refresh()
@@ -109,13 +109,15 @@ export class JobLocks {
     if (type !== 'renew') {
       const lane = this.#acknowledgeLanes[this.#turn++ % ACKNOWLEDGE_LANES]!
       await this.#send(session, { lane, epoch: FINAL_EPOCH, acknowledged })
-      return this.#exclusiveLanes.close(receipt.memberId)
+      this.#exclusiveLanes.close(receipt.memberId)
+      return 0
     }
     // The job stays locked if the same member opens a new session. The new session has a known epoch, and its connection stays open until
     // the renewed lock expires.
     const lane = this.#laneOf(receipt.memberId, this.#lanes)
-    await this.#open(session, { lane, recordsMax: 0, waitMs: 0 })
+    const response = await this.#open(session, { lane, recordsMax: 0, waitMs: 0 })
     await this.#send(session, { lane: lane.lane, epoch: 1, acknowledged })
+    return lockMsOf(response)
   }
 
   #laneOf(memberId: string, shared: SessionLanes): SessionLane {

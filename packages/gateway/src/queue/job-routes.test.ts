@@ -80,3 +80,20 @@ test('reports no lock that is longer than an idle connection stays open', async 
   const [job] = await take(fixture.gateway, WAIT)
   assert.equal(job!.lockMs, 9 * 60_000)
 })
+
+test('keeps the lock of a job that was taken or renewed when new callers exceed the limit', async () => {
+  const visitors = ['ann', 'bob']
+  await using fixture = await gatewayFixture({ users: visitors, callersMax: 2 })
+  const [first, second] = [fixture.gateway, await fixture.openGateway()]
+  const visit = async (gateway: Gateway): Promise<void> => {
+    for (const user of visitors) assert.equal((await gateway.ask('/openapi.json', { user })).status, 200)
+  }
+  const user = 'admin'
+  await first.ask('/topics/q/records', { body: 'a', user })
+  const [job] = (await first.ask('/queues/q/take?waitMs=20000', { method: 'POST', user })).json.jobs
+  const body = JSON.stringify({ receipts: [job.receipt] })
+  await visit(first)
+  assert.equal((await second.ask('/queues/q/renew', { body, user })).status, 200)
+  await visit(second)
+  assert.equal((await first.ask('/queues/q/accept', { body, user })).status, 200)
+})

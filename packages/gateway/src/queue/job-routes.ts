@@ -9,7 +9,7 @@ import { type Call, invalid, jsonResponse } from '../route.ts'
 import { type Acknowledgement, JOBS_MAX } from '../routes.ts'
 import { type Job, JobLocks } from './job-locks.ts'
 import { JobSource } from './job-source.ts'
-import { parseReceipt, receiptText } from './receipt.ts'
+import { parseReceipt, type Receipt, receiptText } from './receipt.ts'
 
 /** After this time without a request, the gateway leaves the queue's group. It exceeds the longest wait. */
 const IDLE_MS_MAX = 90_000
@@ -39,7 +39,7 @@ interface Worker {
 export class JobRoutes {
   readonly #workers = new PerClient<Worker>()
 
-  async take({ client, name, query, schemas, signal }: Call): Promise<Response> {
+  async take({ client, retainClient, name, query, schemas, signal }: Call): Promise<Response> {
     const [limit, waitMs, decode] = [query.integer('limit') ?? 1, query.integer('waitMs') ?? 0, query.flag('decode')]
     const worker = this.#workerOf(client)
     const source = await sourceOf(worker, { client, name })
@@ -55,6 +55,8 @@ export class JobRoutes {
     try {
       const texts = await Array.fromAsync(jobs, jsonOf)
       signal.throwIfAborted()
+      // A lock ends with the connection on which it was acquired or renewed.
+      for (const { lockMs } of jobs) retainClient(lockMs)
       return jsonResponse(`{"jobs":[${texts.join(',')}]}`)
     } catch (error) {
       // These jobs were never delivered to a worker, so they are returned to the queue. If that fails, their locks expire.
@@ -63,13 +65,15 @@ export class JobRoutes {
     }
   }
 
-  async acknowledge({ client, name, body }: Call, type: Acknowledgement): Promise<Response> {
+  async acknowledge({ client, retainClient, name, body }: Call, type: Acknowledgement): Promise<Response> {
     const texts = receiptsIn(body)
     const receipts = texts.map(parseReceipt)
     const { locks } = this.#workerOf(client)
-    const errors = await Promise.all(
-      receipts.map((receipt) => locks.acknowledge(name, { receipt, type }).then(() => null, failureOf)),
-    )
+    const acknowledge = async (receipt: Receipt): Promise<null> => {
+      retainClient(await locks.acknowledge(name, { receipt, type }))
+      return null
+    }
+    const errors = await Promise.all(receipts.map((receipt) => acknowledge(receipt).catch(failureOf)))
     const acknowledged = texts.filter((_, i) => errors[i] === null)
     const failed = errors.flatMap((error, i) =>
       error === null ? [] : [{ receipt: texts[i], message: error.message, code: error.code ?? undefined }],

@@ -41,6 +41,7 @@ export interface FixtureOptions {
   /** Enables SASL and ACLs, with these users and the super user `admin`. */
   readonly users?: readonly string[]
   readonly call?: RuntimePorts['call']
+  readonly callersMax?: number
 }
 
 export class Gateway implements AsyncDisposable {
@@ -103,7 +104,7 @@ export class Gateway implements AsyncDisposable {
   }
 }
 
-export async function gatewayFixture({ settings = {}, brokerSettings, users, call }: FixtureOptions = {}) {
+export async function gatewayFixture({ settings = {}, brokerSettings, users, call, callersMax }: FixtureOptions = {}) {
   await using stack = new AsyncDisposableStack()
   const broker = stack.use(
     await Broker.start({ storage: 'memory', port: 0, settings: { ...(users && securedBy(users)), ...brokerSettings } }),
@@ -116,7 +117,8 @@ export async function gatewayFixture({ settings = {}, brokerSettings, users, cal
   }
   const openGateway = async (): Promise<Gateway> => {
     const cluster = { bootstrap, mechanisms: users ? (['PLAIN'] as const) : [], tls: null, shortcuts: [] }
-    const config = { name: 'gateway', settings, access: { bodies: 'any' } as const, cluster, listeners: {} }
+    const access = { bodies: 'any', ...(callersMax && { callersMax }) } as const
+    const config = { name: 'gateway', settings, access, cluster, listeners: {} }
     const ports = { logger: new MemoryLogger(), traffic: async () => null, ...(call && { call }) }
     return later.use(new Gateway(await ServiceRuntime.open(service, config, ports)))
   }
