@@ -50,6 +50,17 @@ test('rejects JSON that DuckDB cannot read', () => {
   assert.throws(() => copy(`{"a":${'['.repeat(1e5)}${']'.repeat(1e5)}}`), /nested too deeply/)
 })
 
+test('a rejected record adds no column and changes no type', () => {
+  const { copy, typeOf } = fixture()
+  copy('{"a":1}')
+  const wide = Array.from({ length: COLUMNS_MAX - 1 }, (_, i) => `"c${i}":1`).join()
+  for (const rest of ['"b":2', '"c":"\\ud83d"', `"c":${'['.repeat(600)}${']'.repeat(600)}`, wide]) {
+    assert.throws(() => copy(`{"b":1,${rest}}`), { name: 'FormatError' })
+    assert.throws(() => copy(`{"a":"x","b":1,${rest}}`), { name: 'FormatError' })
+    assert.deepEqual([typeOf('a'), typeOf('b')], ['BIGINT', undefined])
+  }
+})
+
 test('infers a column type that can represent all values of the column', () => {
   const cases: readonly (readonly [values: readonly string[], type: string])[] = [
     [['null'], 'VARCHAR'],

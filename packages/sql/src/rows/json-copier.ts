@@ -7,7 +7,7 @@
  */
 import { isUtf8 } from 'node:buffer'
 import { FormatError } from '@ottla/schemas'
-import { COLUMNS_MAX, type Field, KIND, type Shape } from './shape.ts'
+import { COLUMNS_MAX, type Field, KIND, Shape } from './shape.ts'
 import type { Spool } from './spool.ts'
 
 const TAB = 9
@@ -37,9 +37,14 @@ const SAFE_DIGITS = 15
 const DOUBLE_DIGITS_MAX = 17
 const INT64_DIGITS = 19
 const NOT_JSON = 'the value is not valid JSON'
+const TOO_MANY_COLUMNS = `the table would have over ${COLUMNS_MAX} columns`
+
+type Output = Pick<Spool, 'bytes' | 'text' | 'unfoldLine'>
+/** The output of a dry run. */
+const DISCARD: Output = { bytes() {}, text() {}, unfoldLine() {} }
 
 export class JsonCopier {
-  readonly #spool: Spool
+  readonly #spool: Output
   readonly #row: Shape
   #bytes: Buffer = Buffer.alloc(0)
   #at = 0
@@ -50,7 +55,7 @@ export class JsonCopier {
   #hasLineBreak = false
   #hasNonAscii = false
 
-  constructor(spool: Spool, row: Shape) {
+  constructor(spool: Output, row: Shape) {
     this.#spool = spool
     this.#row = row
   }
@@ -106,15 +111,14 @@ export class JsonCopier {
     shape.kinds |= kind
   }
 
-  /** Validates the record before it changes the columns, so that a malformed record cannot affect them. */
+  /** Copies the record in a dry run before it changes the columns, so that a rejected record cannot affect them. */
   #validate(): void {
-    if (this.#isValidated) return
-    try {
-      JSON.parse(this.#bytes.toString())
-    } catch {
-      throw new FormatError(NOT_JSON)
-    }
-    if (!isUtf8(this.#bytes)) throw new FormatError(NOT_JSON)
+    if (this.#isValidated || this.#spool === DISCARD) return
+    const own = new Shape()
+    new JsonCopier(DISCARD, own).copy(this.#bytes, false)
+    const { fields } = this.#row
+    const added = [...own.fields.keys()].filter((name) => !fields.has(name))
+    if (fields.size + added.length > COLUMNS_MAX) throw new FormatError(TOO_MANY_COLUMNS)
     this.#isValidated = true
   }
 
@@ -176,7 +180,7 @@ export class JsonCopier {
     const name: string = token.includes('\\') ? JSON.parse(token) : token.slice(1, -1)
     if (!shape.fields.has(name)) this.#validate()
     const field = shape.field(name)
-    if (field === null && shape === this.#row) throw new FormatError(`the table would have over ${COLUMNS_MAX} columns`)
+    if (field === null && shape === this.#row) throw new FormatError(TOO_MANY_COLUMNS)
     return field
   }
 
