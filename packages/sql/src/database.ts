@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import type * as duckdb from '@duckdb/node-api'
 import { LazyModule, MissingModuleError } from '@ottla/base'
-import { literal } from './query/sql-text.ts'
+import { identifier, literal } from './query/sql-text.ts'
 
 const library = new LazyModule<typeof duckdb>('@duckdb/node-api')
 
@@ -83,6 +83,21 @@ export class Database implements Disposable {
     } finally {
       signal.removeEventListener('abort', interrupt)
       signal.throwIfAborted()
+    }
+  }
+
+  /** Copies a result into a new temporary table. */
+  async store(result: duckdb.DuckDBResult, table: string): Promise<void> {
+    const chunks = await result.fetchAllChunks()
+    const nulls = result
+      .columnTypes()
+      .map((type, i) => `null::${type.alias ?? type} as ${identifier(result.columnName(i))}`)
+    await this.rows(`create temp table ${table} as select ${nulls.join(', ')} limit 0`)
+    const appender = await this.#connection.createAppender(table, 'main', 'temp')
+    try {
+      for (const chunk of chunks) appender.appendDataChunk(chunk)
+    } finally {
+      appender.closeSync()
     }
   }
 

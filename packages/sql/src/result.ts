@@ -6,7 +6,8 @@ import { assert } from '@ottla/base'
 import type { Database } from './database.ts'
 import { identifier, literal } from './query/sql-text.ts'
 
-export const RESULT_TABLE = 'temp.main.ottla_result'
+export const RESULT_NAME = 'ottla_result'
+export const RESULT_TABLE = `temp.main.${RESULT_NAME}`
 
 export interface ResultColumn {
   readonly name: string

@@ -9,7 +9,7 @@ import { Database } from './database.ts'
 import { PrivateDirectory } from './files.ts'
 import { identifier, literal } from './query/sql-text.ts'
 import type { TableReference } from './query/table-references.ts'
-import { QueryResult, RESULT_TABLE } from './result.ts'
+import { QueryResult, RESULT_NAME, RESULT_TABLE } from './result.ts'
 import { Statement } from './statement.ts'
 import { type Notice, VIEWS } from './topic-snapshot.ts'
 import {
@@ -33,7 +33,7 @@ export interface SessionOptions extends Omit<TopicTablesOptions, 'directory'> {
   readonly onNotice: (text: string) => void
 }
 
-/** A query has a result. Other statements may have text for the user, such as the plan of EXPLAIN. */
+/** A statement that returns rows has a result. Other statements may have text for the user, such as the plan of EXPLAIN. */
 export type Outcome = QueryResult | string
 
 interface Execution {
@@ -48,7 +48,8 @@ const SETUP = `${VIEWS.map((view) => `create schema ${view};`).join(' ')}
   create macro header(headers, name) as list_filter(headers, lambda h: h.key = name)[-1].value;
   set search_path = 'main,topics';
   set lock_configuration = true`
-const USER_TABLES = `select lower(table_name), lower(table_schema) from information_schema.tables`
+const USER_TABLES = `select lower(table_name), lower(table_schema) from information_schema.tables
+  where table_catalog in ('memory', 'temp')`
 
 export class SqlSession implements Disposable {
   readonly #options: SessionOptions
@@ -194,8 +195,10 @@ export class SqlSession implements Disposable {
     }
     const result = await this.#database.run(sql, { signal })
     if (result.returnType !== Database.load().ResultReturnType.QUERY_RESULT) return ''
-    const rows = await result.getRows()
-    return rows.map((row) => `${outline.startsWith('explain') ? row.at(-1) : row.join('  ')}\n`).join('')
+    if (outline.startsWith('explain')) return (await result.getRows()).map((row) => `${row.at(-1)}\n`).join('')
+    // EXECUTE, CALL, PRAGMA and RETURNING produce rows, but cannot be subqueries.
+    await this.#database.store(result, RESULT_NAME)
+    return null
   }
 
   [Symbol.dispose](): void {

@@ -142,7 +142,7 @@ test('JSON columns preserve fields that appear late, values of mixed types, all 
     '{"big":9007199254740993,"huge":18446744073709551617,"fine":1.10000000000000000000000,"v":"1","o":{"a":[1],"b":null},"__proto__":1,"V_1":null,"_key_1":null}',
     '{"big":null,"huge":null,"fine":0.12345678901234567890123,"v":"x","o":{"a":null,"b":"é"},"__proto__":null,"V_1":2,"_key_1":3}',
   ])
-  assert.deepEqual(await csv('select late from events where _partition = 0 and _offset = 0'), ['late'])
+  assert.deepEqual(await csv('select late from events where _partition = 0 and _offset = 0'), ['late', '""'])
 })
 
 test('a number keeps its precision regardless of the other values in its column', async () => {
@@ -165,6 +165,10 @@ test('a column name resolves to a field of the topic, even if no record in the s
     'select count(*) as n from orders where id in (select id from sparse s, range(1) where s._offset = 0)',
     `with recent as ${first} select count(*) as n from orders where id in (select id from recent)`,
     `select count(k) as n from orders, (select id as k from ${first})`,
+    'select count(*) as n from (select n as id from sparse where _offset = 0 and id = 1)',
+    'select count(k) as n from (select n as id, id + 1 as k from sparse where _offset = 0)',
+    `select count(*) as n from ${first} natural join (select 1 as n, 1 as id)`,
+    'select count(*) as n from sparse where _offset = 0 and columns(* exclude (_key)) is not null',
   ]) {
     assert.deepEqual(await csv(query), ['n', '0'], query)
   }
@@ -330,6 +334,7 @@ test('predicate pushdown narrows the scan and never changes the result', async (
     'events where not (_offset < 100 or _offset >= 199.5)',
     `events where _offset between '10' and 20 or (_partition = 2 and _offset = 99)`,
     'events where _offset > 1e6',
+    '(select sum(k) as k from (select n as k from events where _offset < 9) having k > 0 order by k)',
     '(with a as (from events where _offset < 9) select a.n from range(2), a)',
     '(select n from events where _offset < 9 union all select n from events where _offset = 20)',
     'events where _offset < 9 and n in (select id from orders)',
@@ -388,6 +393,24 @@ test('text values are escaped for terminal, spreadsheet and JSON output', async 
   assert.match((await csv(query, '--keep-formulas'))[1]!, /^=1/)
   assert.match(await ottla(['sql', query]), /\\u001b\\u009b/)
   assert.match((await jsonl(query))[0]!, /"c":"\\u001b\\u009b"/i)
+})
+
+test('a CSV row whose only column is NULL is not an empty line', async () => {
+  assert.deepEqual(await csv('select unnest([null, 1]) as a'), ['a', '""', '1'])
+})
+
+test('EXECUTE, CALL and RETURNING use the output format', async () => {
+  const cells = `1.50 as d, {'a "b': [now() - now()]} as s, '{"a":1}'::json as j, null as z, 'it''s'::enum('it''s') as e, id, id`
+  const query = `select ${cells} from orders order by id desc`
+  assert.deepEqual(await jsonl(`prepare p as ${query}; execute p`), await jsonl(query))
+  assert.deepEqual(await csv('call range(2)'), ['range', '0', '1'])
+  const insert = 'create table t (a int); insert into t select id from orders where id = 2 returning a'
+  assert.deepEqual(await jsonl(insert), ['{"a":2}'])
+})
+
+test('a table of an attached database does not hide a topic', async () => {
+  const script = `attach ':memory:' as other; create table other.orders (a int); select count(*) as n from orders`
+  assert.deepEqual(await csv(script), ['n', '3'])
 })
 
 test('an export is lossless, and a failed export leaves the target unchanged and no temporary file', async () => {

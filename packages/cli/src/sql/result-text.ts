@@ -61,7 +61,8 @@ async function* csvText(result: QueryResult, style: ResultStyle): AsyncGenerator
     return text === '' || /[",;\t\r\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text
   }
   yield `${columns.map(({ name }) => field(name)).join(',')}\n`
-  const line = (row: Row): string => `${row.map((cell, i) => field(cell, columns[i])).join(',')}\n`
+  // A row whose only column is NULL would be an empty line, which many readers skip.
+  const line = (row: Row): string => `${row.map((cell, i) => field(cell, columns[i])).join(',') || '""'}\n`
   for await (const rows of result.rows('text', style)) yield rows.map(line).join('')
 }
 

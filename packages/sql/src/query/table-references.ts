@@ -12,6 +12,9 @@ export interface SyntaxNode {
   readonly select_list?: readonly SyntaxNode[]
   readonly from_table?: SyntaxNode
   readonly where_clause?: SyntaxNode
+  readonly qualify?: SyntaxNode
+  /** Whether a star is a `COLUMNS(...)` expression. */
+  readonly columns?: boolean
   readonly modifiers?: readonly SyntaxNode[]
   readonly limit?: SyntaxNode
   readonly offset?: SyntaxNode
@@ -41,7 +44,7 @@ export interface TableReference {
    * The number of rows, whichever they are, that suffices for a correct result. Infinity unless the query is a plain SELECT with a LIMIT.
    */
   readonly rowsMax: number
-  /** The names in the statement, in lower case, that DuckDB binds to a function or to a whole row if the table lacks such a column. */
+  /** The names in the statement, in lower case, that DuckDB binds to a function, an alias or a row if the table lacks such a column. */
   readonly columns: readonly string[]
 }
 
@@ -79,7 +82,8 @@ const PLAIN_MEMBERS = ['type', 'cte_map', 'select_list', 'from_table', 'modifier
 export async function tableReferences(tree: SyntaxNode, evaluate: Evaluate): Promise<TableReference[]> {
   const finder = new TableFinder()
   finder.visit(tree, new Set(), false)
-  const columns = [...finder.names].filter((name) => SESSION_VALUE.test(name) || finder.rowNames.has(name))
+  const ambiguous = namesIn(tree).filter((name) => SESSION_VALUE.test(name) || finder.rowNames.has(name))
+  const columns = [...new Set([...ambiguous, ...finder.usedAliases])]
   const references: TableReference[] = []
   for (const table of finder.tables) {
     const path = table.qualified_name?.path ?? []
@@ -97,11 +101,11 @@ class TableFinder {
   readonly tables: SyntaxNode[] = []
   /** Maps a table to the SELECT whose WHERE clause can be pushed down to the table before its joins. */
   readonly selects = new Map<SyntaxNode, SyntaxNode>()
-  /** The unqualified names in expressions, in lower case. */
-  readonly names = new Set<string>()
+  /** See `usedAliasesOf`. */
+  readonly usedAliases = new Set<string>()
   /** The names and aliases of the items of FROM clauses, in lower case. */
   readonly rowNames = new Set<string>()
-  /** False if a table may be read through a table function, or if a query that can be correlated reads a CTE. */
+  /** False if the statement has implicit inputs, or if a query that can be correlated reads a CTE. */
   allowsNarrowing = true
 
   visit(value: unknown, outerCtes: ReadonlySet<string>, canCorrelate: boolean): void {
@@ -109,9 +113,10 @@ class TableFinder {
     const { cte_map: cteMap, ...node } = value as SyntaxNode
     const ctes = this.#visitCtes(cteMap, outerCtes, canCorrelate)
     const path = (node.qualified_name?.path ?? []).map((part) => part.toLowerCase())
-    this.#noteNames(node, path)
-    if (node.type === 'TABLE_FUNCTION' && !SELF_CONTAINED_FUNCTION.test(node.function?.function_name ?? ''))
-      this.allowsNarrowing = false
+    // Only expressions have a class.
+    if (node.class === undefined) this.rowNames.add(node.alias?.toLowerCase() ?? path.at(-1) ?? '')
+    for (const alias of usedAliasesOf(node)) this.usedAliases.add(alias)
+    if (hasImplicitInputs(node)) this.allowsNarrowing = false
     if (node.type === 'SELECT_NODE' && node.sample === undefined && !canCorrelate) {
       for (const table of filterableTables(node.from_table)) this.selects.set(table, value)
     }
@@ -125,14 +130,6 @@ class TableFinder {
     }
   }
 
-  #noteNames(node: SyntaxNode, path: readonly string[]): void {
-    if (node.column_names?.length === 1) this.names.add(node.column_names[0]!.toLowerCase())
-    // DuckDB reads `name.upper()` as `upper(name)`.
-    if (node.class === 'FUNCTION' && path.length === 2) this.names.add(path[0]!)
-    // Only expressions have a class.
-    if (node.class === undefined) this.rowNames.add(node.alias?.toLowerCase() ?? path.at(-1) ?? '')
-  }
-
   /** A CTE hides a table from the CTEs after it and from the query. A recursive reference counts as a table, which costs at most a scan. */
   #visitCtes(cteMap: SyntaxNode['cte_map'], outer: ReadonlySet<string>, canCorrelate: boolean): ReadonlySet<string> {
     let ctes = outer
@@ -142,6 +139,32 @@ class TableFinder {
     }
     return ctes
   }
+}
+
+/** Whether the node may read a table or a column that the syntax tree does not name. */
+function hasImplicitInputs(node: SyntaxNode): boolean {
+  if (node.type === 'TABLE_FUNCTION') return !SELF_CONTAINED_FUNCTION.test(node.function?.function_name ?? '')
+  return node.ref_type === 'NATURAL' || node.columns === true
+}
+
+/** The unqualified names in all expressions of a subtree, in lower case. */
+function namesIn(value: unknown): string[] {
+  if (typeof value !== 'object' || value === null) return []
+  const node = value as SyntaxNode
+  // DuckDB reads `name.upper()` as `upper(name)`.
+  const path = node.class === 'FUNCTION' ? node.qualified_name?.path?.slice(0, -1) : node.column_names
+  const own = path?.length === 1 ? [path[0]!.toLowerCase()] : []
+  return [...own, ...Object.values(node).flatMap(namesIn)]
+}
+
+/** The aliases of a SELECT that it uses in later items, WHERE or QUALIFY. There, a column of the same name takes precedence. */
+function usedAliasesOf({ select_list: items = [], where_clause: where, qualify }: SyntaxNode): string[] {
+  const aliases = new Set<string | undefined>()
+  return [...items, where, qualify].flatMap((expression) => {
+    const used = namesIn(expression).filter((name) => aliases.has(name))
+    aliases.add(expression?.alias?.toLowerCase())
+    return used
+  })
 }
 
 /**
