@@ -44,7 +44,7 @@ export class CallerSchemas {
   readonly #isMasked: boolean
   readonly #reader: RecordReader
   readonly #latest = new RecentResults<Encode>(systemClock, LATEST_AGE_MS_MAX)
-  /** Compiled encoders by schema id. They are cached because compiling is expensive and a schema never changes. */
+  /** Compiled encoders by schema id and subject. They are cached because compiling is expensive and a schema never changes. */
   readonly #formats = new RecentResults<JsonEncoder>(systemClock, Number.POSITIVE_INFINITY)
 
   constructor(access: RegistryAccess | null, masks: Masks | null) {
@@ -92,7 +92,7 @@ export class CallerSchemas {
     const { connection, formats } = this.#registry
     const latest = await connection.ask({ path: `/subjects/${encodeURIComponent(subject)}/versions/latest` })
     const [id, type] = [Number(latest['id']), latest['schemaType']]
-    return await this.#formats.get(String(id), async () => jsonEncoder(formats, { id, type }))
+    return await this.#formats.get(`${id} ${subject}`, async () => jsonEncoder(formats, { id, type }))
   }
 
   async #displayed(record: ConsumerRecord, decode: boolean): Promise<string> {

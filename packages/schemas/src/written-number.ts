@@ -1,4 +1,4 @@
-/** A number from a JSON text that keeps its written digits. An Avro decimal stores those digits, and a float or double rounds them. */
+/** A number from a JSON text that keeps its written digits. An Avro decimal stores them, a float or double rounds them, and an integer rejects them. */
 export class WrittenNumber extends Number {
   readonly #text: string
 
@@ -10,4 +10,9 @@ export class WrittenNumber extends Number {
   override toString(): string {
     return this.#text
   }
+}
+
+/** Converts a WrittenNumber to the nearest double, and returns any other value unchanged. */
+export function rounded(value: unknown): unknown {
+  return value instanceof WrittenNumber ? value.valueOf() : value
 }

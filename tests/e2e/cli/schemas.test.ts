@@ -125,3 +125,36 @@ test('a subject in a context uses the ids, references and imports of that contex
   const size = file('size.proto', 'syntax = "proto3"; import "unit.proto"; message Size { Unit unit = 1; }')
   assert.match(await ottla(['schema', 'register', ':.eu:sizes-value', size]), /^:.eu:unit.proto +1 /m)
 })
+
+test('produce rejects a fraction that a double would round into a Protobuf integer, and rounds it for a double', async () => {
+  const schema = 'syntax = "proto3"; message Count { int64 count = 1; double rate = 2; float share = 3; }'
+  await ottla(['schema', 'register', 'counts-value', file('count.proto', schema)])
+  const produce = ['produce', 'counts', '--schema', 'latest']
+  for (const count of ['9007199254740990.6', '1.00000000000000000001', '1e-400']) {
+    const failure = await ottla(produce, { file: `{"count":${count}}`, code: 1 })
+    assert.ok(failure.includes(`count: a 64-bit integer is needed, not ${count}`), failure)
+  }
+  await ottla(produce, {
+    file: '{"count":1.000000000000000000e2,"rate":0.10000000000000000001,"share":0.50000000000000000001}',
+  })
+  assert.equal(await ottla(['consume', 'counts', '--decode']), '{"count":100,"rate":0.1,"share":0.5}\n')
+})
+
+test('ids and references are resolved in the context of the topic for writing and for queries', async () => {
+  await using own = await TestCluster.start()
+  const run = (args: string[], input = '') => ottlaAt(own.bootstrap)(args, { files, file: input })
+  await run(['schema', 'register', 'point', file('yx.avsc', avro({ y: 'int', x: 'int' }))])
+  await run(['schema', 'register', ':.eu:point', file('xy.avsc', avro({ x: 'int', y: 'int' }))])
+  await run(['schema', 'register', ':.eu:points-value', '/xy.avsc'])
+  const json = '{"x":1,"y":2}\n'
+  await run(['produce', 'points', '--schema', '1'], json)
+  assert.equal(await run(['consume', 'points', '--decode']), json)
+  assert.equal(await run(['sql', 'select x, y from points', '--format', 'jsonl']), json)
+
+  const registry = new SchemaRegistry({ url: own.registryUrl })
+  const references = [{ name: 'Order', subject: 'point', version: 1 }]
+  const format = registry.avro({ type: 'array', items: 'Order' }, { references, subject: () => ':.eu:paths-value' })
+  const part = { topic: 'paths', part: 'value' as const, headers: [] }
+  const bytes = Buffer.from(await format.encode([{ x: 1, y: 2 }], part))
+  assert.deepEqual(await registry.avro().decode(bytes, part), [{ x: 1, y: 2 }])
+})

@@ -52,7 +52,8 @@ export async function get(
   const { id } = options
   if ((subject === undefined) === (id === undefined)) throw new UsageError('Specify either a subject or --id')
   await withRegistry(context, options, async (registry) => {
-    const path = subject === undefined ? idPath(id!) : versionPath({ subject, version }) + deletedQuery(options)
+    const path =
+      subject === undefined ? `/schemas/${idPath(id!)}` : versionPath({ subject, version }) + deletedQuery(options)
     const found = await registry.ask({ path })
     if (options.json === true) return json(found)
     const text = `${String(found['schema']).trimEnd()}\n`

@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer'
 import { SchemaRegistryError } from '@ottla/client/errors'
 import type { ProducerRecord } from '@ottla/client/producer'
-import { contextPrefixOf, type RegistryAddress, SchemaRegistry } from '@ottla/client/registry'
+import { contextPrefixOf, fetchSchema, type RegistryAddress, SchemaRegistry } from '@ottla/client/registry'
 import { InputError } from '@ottla/insight/record-json'
 import { type JsonEncoder, jsonEncoder } from '@ottla/insight/records'
 import { UsageError } from '../arguments.ts'
@@ -34,10 +34,11 @@ export async function recordEncoder(
   ] as const) {
     if (schema === undefined) continue
     const isId = /^\d+$/.test(schema)
-    const path = isId
-      ? idPath(schema)
-      : versionPath(parseSubjectVersion(schema === 'latest' ? `${topic}-${part}` : schema))
-    const { id, schemaType: type, subject = '' } = await registry.ask({ path }).catch(throwWithExitCode)
+    const topicSubject = `${topic}-${part}`
+    const response = isId
+      ? fetchSchema(registry, idPath(schema), topicSubject)
+      : registry.ask({ path: versionPath(parseSubjectVersion(schema === 'latest' ? topicSubject : schema)) })
+    const { id, schemaType: type, subject = '' } = await response.catch(throwWithExitCode)
     if (message !== undefined && type !== 'PROTOBUF')
       throw new UsageError(`The ${part} schema is not Protobuf, so it has no messages`)
     const formats = new SchemaRegistry({ url: [], address: () => inContextOf(registry.address, String(subject)) })

@@ -27,9 +27,10 @@ export function versionPath({ subject, version }: SubjectVersion): string {
   return `${subjectPath(subject)}/versions/${version}`
 }
 
+/** Returns the path below `/schemas`, in the form that `fetchSchema` takes. */
 export function idPath(id: string): string {
   if (!/^[1-9]\d{0,9}$/.test(id)) throw new UsageError(`"${id}" is not a schema id: expected a number from 1`)
-  return `/schemas/ids/${id}`
+  return `ids/${id}`
 }
 
 /** Resolves with null if the registry reports that the resource does not exist. */

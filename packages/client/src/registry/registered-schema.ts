@@ -14,6 +14,7 @@ export interface SchemaReference {
 type Asks = Pick<RegistryConnection, 'ask'>
 
 const REFERENCES_MAX = 200
+const FORBIDDEN = 403
 
 /** Returns the context prefix of a subject, such as `:.eu:`. The prefix of the default context is empty. */
 export function contextPrefixOf(subject: string): string {
@@ -28,12 +29,13 @@ export function referencedSubject(subject: string, referrer: string): string {
 /**
  * Fetches a schema by `ids/ID` or `guids/GUID`. Ids are unique only within a context, so the request names the subject, as Confluent's
  * deserializers do. If the registry rejects that request, the id is looked up alone, because the schema may belong to another subject.
+ * A denied request is not repeated, because the id alone could select another context's schema.
  */
 export async function fetchSchema(registry: Asks, schema: string, subject: string): ReturnType<Asks['ask']> {
   const path = `/schemas/${schema}`
   if (!schema.startsWith('ids/')) return await registry.ask({ path })
   return await registry.ask({ path: `${path}?subject=${encodeURIComponent(subject)}` }).catch((error) => {
-    if (!(error instanceof SchemaRegistryError) || error.isTemporary) throw error
+    if (!(error instanceof SchemaRegistryError) || error.isTemporary || error.status === FORBIDDEN) throw error
     return registry.ask({ path })
   })
 }

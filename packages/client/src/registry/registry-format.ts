@@ -89,7 +89,7 @@ export class RegistryFormat implements AsyncFormat<unknown> {
   readonly #writers: KeptAnswers<Writer>
   /** The decoders, by the schema id or GUID in the record and the subject of its topic. */
   readonly #readers: KeptAnswers<Decode>
-  /** The application's schema and the implementation of its schema type, which are the same for all topics. */
+  /** The application's schema and the implementation of its schema type. See `#ownOf` for the keys. */
   readonly #own: KeptAnswers<OwnSchema>
 
   constructor(parts: RegistryFormatParts) {
@@ -97,7 +97,7 @@ export class RegistryFormat implements AsyncFormat<unknown> {
     const { clock } = parts.registry
     const isTemporary = (error: unknown): boolean => error instanceof SchemaRegistryError && error.isTemporary
     const forEver = { clock, isTemporary, ageMsMax: Number.POSITIVE_INFINITY }
-    this.#own = new KeptAnswers({ ...forEver, ask: async () => await this.#findOwn() })
+    this.#own = new KeptAnswers({ ...forEver, ask: async (subject) => await this.#findOwn(subject) })
     this.#readers = new KeptAnswers({ ...forEver, ask: async (key) => await this.#findReader(key) })
     const ageMsMax = parts.schema === 'latest' ? LATEST_AGE_MS_MAX : Number.POSITIVE_INFINITY
     this.#writers = new KeptAnswers({ clock, isTemporary, ageMsMax, ask: async (key) => await this.#findWriter(key) })
@@ -130,9 +130,14 @@ export class RegistryFormat implements AsyncFormat<unknown> {
     return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
   }
 
-  async #findOwn(): Promise<OwnSchema> {
+  /** An id is resolved for each topic, in the context in which its consumers resolve it. Other schemas are the same for all topics. */
+  #ownOf(subject: string): Promise<OwnSchema> {
+    return this.#own.find(typeof this.#parts.schema === 'number' ? subject : '')
+  }
+
+  async #findOwn(subject: string): Promise<OwnSchema> {
     try {
-      const schema = await this.#ownSchema()
+      const schema = await this.#ownSchema(subject)
       const { type, longs, message } = this.#parts
       return { kind: await loadKind(type, { wanted: schema, longs, message }), schema }
     } catch (cause) {
@@ -144,16 +149,16 @@ export class RegistryFormat implements AsyncFormat<unknown> {
     }
   }
 
-  async #ownSchema(): Promise<RegisteredSchema | null> {
+  async #ownSchema(subject: string): Promise<RegisteredSchema | null> {
     const { registry, type, schema, options } = this.#parts
     if (schema === 'latest') return null
-    if (typeof schema === 'number') return await this.#fetched(`/schemas/ids/${schema}`, `schema ${schema}`)
+    if (typeof schema === 'number') return await this.#fetchedById(`ids/${schema}`, subject)
     return { type, text: schema, references: await referencedSchemas(registry, options.references ?? []) }
   }
 
   async #findReader(key: string): Promise<Decode> {
     const [path, subject] = key.split(' ') as [string, string]
-    const { kind } = await this.#own.find('')
+    const { kind } = await this.#ownOf(subject)
     // JSON can be decoded without the writer schema, so no registry request is needed.
     if (kind.type === 'JSON') return kind.reader(NO_SCHEMA)
     try {
@@ -179,7 +184,7 @@ export class RegistryFormat implements AsyncFormat<unknown> {
   async #findWriter(key: string): Promise<Writer> {
     const { schema: given } = this.#parts
     const [part, topic] = key.split(' ') as ['key' | 'value', string]
-    const { kind, schema } = await this.#own.find('')
+    const { kind, schema } = await this.#ownOf(`${topic}-${part}`)
     if (schema === null) {
       const subject = this.#subject({ topic, part, recordName: null })
       const path = `/subjects/${encodeURIComponent(subject)}/versions/latest`
@@ -190,9 +195,9 @@ export class RegistryFormat implements AsyncFormat<unknown> {
     if (typeof given === 'number') return { ...writer, id: given, guid: (schema as { guid?: string }).guid ?? null }
     const subject = this.#subject({ topic, part, recordName: writer.recordName })
     const ids = await this.#registered(subject)
-    if (!writer.placeDependsOnText) return { ...writer, ...ids }
-    const stored = await this.#fetchedById(`ids/${ids.id}`, subject)
-    return { ...writer, ...ids, place: kind.writer(stored).place }
+    if (!writer.placeDependsOnText && schema.references.length === 0) return { ...writer, ...ids }
+    // Consumers decode with the stored schema, whose references the registry resolves in the context of the subject.
+    return { ...kind.writer(await this.#fetchedById(`ids/${ids.id}`, subject)), ...ids }
   }
 
   /** Registering an existing schema returns its id, so the request can be retried after a lost response. */

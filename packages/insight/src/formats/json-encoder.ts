@@ -17,7 +17,7 @@ export function jsonEncoder(
 ): JsonEncoder {
   const protobuf = () => registry.protobuf(id, message === undefined ? {} : { message })
   const format = type === 'JSON' ? registry.json(id) : type === 'PROTOBUF' ? protobuf() : registry.avro(id)
-  const parse = type === 'JSON' ? parseVerbatim : (json: string) => parseExact(json, type !== 'PROTOBUF')
+  const parse = type === 'JSON' ? parseVerbatim : parseExact
   return async (json, part) => {
     const value = parse(json)
     try {
@@ -48,13 +48,19 @@ function parseVerbatim(json: string): unknown {
   return parseNumbers(json, (value, source) => (String(value) === source ? value : rawJSON(source)))
 }
 
-/** Large integers become bigints. If the format has decimals, a fraction that a double would print differently keeps its digits. */
-function parseExact(json: string, hasDecimals: boolean): unknown {
-  if (!/[\d.]{16}|\.0{6}|\de\+?\d{3}/i.test(json)) return JSON.parse(json)
+/** Large integers become bigints. Any other number that a double would print differently keeps its digits. */
+function parseExact(json: string): unknown {
+  if (!/[\d.]{16}|\.0{6}|\de[+-]?\d{3}/i.test(json)) return JSON.parse(json)
   return parseNumbers(json, (value, source) => {
     if (!Number.isSafeInteger(value) && /^-?\d+$/.test(source)) return BigInt(source)
     if (!Number.isFinite(value)) throw new RangeError(`${source} is too large for a 64-bit float`)
-    const isChanged = /^-?([\d.]{17}|0\.0{6})/.test(source) && source.replace(/\.0+$/, '') !== String(value)
-    return hasDecimals && isChanged ? new WrittenNumber(source) : value
+    const printed = String(value)
+    const isChanged = printed.includes('e') || significantDigits(printed) !== significantDigits(source)
+    return isChanged ? new WrittenNumber(source) : value
   })
+}
+
+function significantDigits(number: string): string {
+  const digits = number.replace(/e.*|[-.]/gi, '')
+  return /[1-9](?:\d*[1-9])?/.exec(digits)?.[0] ?? ''
 }

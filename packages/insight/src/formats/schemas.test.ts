@@ -8,19 +8,22 @@ import { RegistryConnection } from '@ottla/client/registry'
 import { Schemas } from './schemas.ts'
 
 /** `answer` returns either an HTTP status or the schema. */
-function open(answer: (path: string) => Promise<number | object>, login: { login?: string; token?: string } = {}) {
+function open(
+  answer: (path: string, query: string) => Promise<number | object>,
+  login: { login?: string; token?: string } = {},
+) {
   const time = new FakeTime()
   const asked: OutgoingRequest[] = []
   const request = async (one: OutgoingRequest): Promise<HttpReply> => {
     asked.push(one)
-    const reply = await answer(one.url.pathname)
+    const reply = await answer(one.url.pathname, one.url.search)
     const body = JSON.stringify(reply === 404 ? { error_code: 40403, message: 'Schema not found' } : reply)
     return { status: typeof reply === 'number' ? reply : 200, body }
   }
   const address = { urls: ['http://registry.invalid/api/'], login: null, ...login }
   const schemas = new Schemas(new RegistryConnection(address, request), { clock: time, timers: time })
   const reasonOf = (id: number): string | undefined => {
-    const found = schemas.known(`ids/${id}`)
+    const found = schemas.known(`ids/${id}`, 't-value')
     return found !== undefined && 'reasonCode' in found ? found.reasonCode : undefined
   }
   return { time, asked, schemas, reasonOf }
@@ -35,43 +38,43 @@ test('fetches a schema once, with credentials, and with all its references', asy
     '/api/subjects/i/versions/1': inner,
   }
   const { schemas, asked } = open(async (path) => replies[path] ?? 404, { login: 'reader:secret' })
-  await Promise.all([schemas.load('ids/7'), schemas.load('ids/7')])
-  await schemas.load('ids/7')
-  const found = schemas.known('ids/7')!
+  await Promise.all([schemas.load('ids/7', 't-value'), schemas.load('ids/7', 't-value')])
+  await schemas.load('ids/7', 't-value')
+  const found = schemas.known('ids/7', 't-value')!
   assert.ok('read' in found)
   assert.equal(found.read(Buffer.from([2, 6])), '{"in":{"n":3}}')
   assert.equal(asked.length, 3)
   assert.equal(asked[0]!.headers!['authorization'], `Basic ${Buffer.from('reader:secret').toString('base64')}`)
   const other = open(async () => 404, { login: 'reader:secret', token: 'abc' })
-  await other.schemas.load('ids/1')
+  await other.schemas.load('ids/1', 't-value')
   assert.equal(other.asked[0]!.headers!['authorization'], 'Bearer abc')
 })
 
 test('a slow registry delays one request for a second, and its schema is used when it arrives', async () => {
   const late = deferred<object>()
   const { time, schemas, reasonOf, asked } = open(async () => await late.promise)
-  const first = schemas.load('ids/1')
+  const first = schemas.load('ids/1', 't-value')
   await time.advance(1_000)
   await first
   assert.equal(reasonOf(1), 'registry-slow')
-  await schemas.load('ids/2')
+  await schemas.load('ids/2', 't-value')
   assert.equal(asked.length, 1)
   late.resolve({ schema: '"string"' })
   await time.advance(10_000)
-  await schemas.load('ids/1')
-  assert.ok('read' in schemas.known('ids/1')!)
+  await schemas.load('ids/1', 't-value')
+  assert.ok('read' in schemas.known('ids/1', 't-value')!)
   assert.equal(asked.length, 1)
 })
 
 test('a pause of the local process is not mistaken for a slow registry', async () => {
   const answer = deferred<object>()
   const { time, schemas } = open(async () => await answer.promise)
-  const looked = schemas.load('ids/1')
+  const looked = schemas.load('ids/1', 't-value')
   time.stall(60_000)
   time.advance(0)
   answer.resolve({ schema: '"string"' })
   await looked
-  assert.ok('read' in schemas.known('ids/1')!)
+  assert.ok('read' in schemas.known('ids/1', 't-value')!)
 })
 
 test('backs off from an unavailable or rejecting registry, and then retries', async () => {
@@ -79,17 +82,17 @@ test('backs off from an unavailable or rejecting registry, and then retries', as
     throw new NetworkError('Cannot ask', 'ECONNREFUSED')
   }
   const { time, schemas, reasonOf, asked } = open(async () => reply())
-  await schemas.load('ids/1')
-  await schemas.load('ids/2')
+  await schemas.load('ids/1', 't-value')
+  await schemas.load('ids/2', 't-value')
   assert.deepEqual([reasonOf(1), reasonOf(2), asked.length], ['registry-away', 'registry-away', 1])
   reply = () => 401
   await time.advance(10_000)
-  await schemas.load('ids/1')
+  await schemas.load('ids/1', 't-value')
   assert.equal(reasonOf(1), 'registry-refuses')
   reply = () => ({ schema: '"string"' })
   await time.advance(10_000)
-  await schemas.load('ids/1')
-  assert.ok('read' in schemas.known('ids/1')!)
+  await schemas.load('ids/1', 't-value')
+  assert.ok('read' in schemas.known('ids/1', 't-value')!)
 })
 
 test('reports an unknown or invalid schema, and still loads others', async () => {
@@ -99,7 +102,7 @@ test('reports an unknown or invalid schema, and still loads others', async () =>
   const { schemas, reasonOf } = open(async (path) => replies[path.slice(-1)]!)
   const reasons: (string | undefined)[] = []
   for (const id of [1, 2, 3, 4, 5]) {
-    await schemas.load(`ids/${id}`)
+    await schemas.load(`ids/${id}`, 't-value')
     reasons.push(reasonOf(id))
   }
   const unreadable = 'schema-unreadable'
@@ -108,12 +111,18 @@ test('reports an unknown or invalid schema, and still loads others', async () =>
 
 test('numbers that look like schema ids do not each cause a registry lookup', async () => {
   const { time, schemas, reasonOf, asked } = open(async (path) => (path.endsWith('/1') ? { schema: '"string"' } : 404))
-  await schemas.load('ids/1')
-  for (let id = 1_000; id < 2_000; id++) await schemas.load(`ids/${id}`)
-  assert.equal(asked.length, 101)
+  await schemas.load('ids/1', 't-value')
+  for (let id = 1_000; id < 2_000; id++) await schemas.load(`ids/${id}`, 't-value')
+  assert.equal(asked.length, 201)
   assert.equal(reasonOf(1_999), 'schema-unknown')
-  assert.ok('read' in schemas.known('ids/1')!)
+  assert.ok('read' in schemas.known('ids/1', 't-value')!)
   await time.advance(10_000)
-  await schemas.load('ids/1999')
-  assert.equal(asked.length, 102)
+  await schemas.load('ids/1999', 't-value')
+  assert.equal(asked.length, 203)
+})
+
+test('a denied lookup for a subject does not fall back to the schema of the default context', async () => {
+  const { schemas, reasonOf } = open(async (_path, query) => (query === '' ? { schema: '"string"' } : 403))
+  await schemas.load('ids/1', 't-value')
+  assert.equal(reasonOf(1), 'registry-refuses')
 })

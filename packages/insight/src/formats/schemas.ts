@@ -1,11 +1,11 @@
 /**
- * Caches schema decoders by id. A schema is immutable, so it is fetched only once. A slow or unavailable registry briefly delays one page
+ * Caches schema decoders by id and subject. A schema is immutable, so it is fetched only once. A slow or unavailable registry briefly delays one page
  * load. For a while after that, no page waits for the registry, and schemas that arrive late are used on the next load.
  */
 import { deferred, getOrInsert } from '@ottla/base'
 import { type Clock, systemClock, systemTimers, type Timer, type Timers } from '@ottla/base/time'
 import { SchemaRegistryError } from '@ottla/client/errors'
-import { type RegistryConnection, schemaOf } from '@ottla/client/registry'
+import { fetchSchema, type RegistryConnection, schemaOf } from '@ottla/client/registry'
 import {
   ByteReader,
   decimalText,
@@ -108,7 +108,6 @@ export class Schemas {
   readonly #clock: Clock
   readonly #timers: Pick<Timers, 'after'>
   readonly #waitMsMax: number
-  /** Keyed by the end of the schema's path in the registry, such as `ids/17`. */
   readonly #entries = new Map<string, Entry>()
   readonly #asked = new Map<string, Asked>()
   #unknown = { sinceMs: Number.NEGATIVE_INFINITY, count: 0 }
@@ -124,10 +123,10 @@ export class Schemas {
     this.#waitMsMax = time.waitMsMax ?? WAIT_MS_MAX
   }
 
-  /** Returns undefined if the schema has not been loaded; call `load` first. */
-  known(path: string): SchemaDecoder | Unreadable | undefined {
+  /** `path` is as `readSchema` returns it. Returns undefined if the schema has not been loaded; call `load` first. */
+  known(path: string, subject: string): SchemaDecoder | Unreadable | undefined {
     if (this.#registry === null) return withoutRegistry(path)
-    const entry = this.#entries.get(path)
+    const entry = this.#entries.get(keyOf(path, subject))
     const nowMs = this.#clock.monotonicMs()
     if (entry !== undefined && nowMs < entry.untilMs) return entry.found
     if (this.#pause !== null && nowMs < this.#pause.untilMs) return this.#pause.why
@@ -140,11 +139,11 @@ export class Schemas {
   }
 
   /** Resolves when the schema, or the reason why it is unavailable, is known. Never rejects. */
-  async load(path: string): Promise<void> {
-    if (this.known(path) !== undefined) return
-    const { answered, read } = getOrInsert(this.#asked, path, () => this.#ask(path))
+  async load(path: string, subject: string): Promise<void> {
+    if (this.known(path, subject) !== undefined) return
+    const { answered, read } = getOrInsert(this.#asked, keyOf(path, subject), () => this.#ask(path, subject))
     if (await this.#isInTime(answered)) return await read
-    if (this.known(path) === undefined)
+    if (this.known(path, subject) === undefined)
       this.#rest(unreadable('registry-slow', 'The schema registry is slow to respond'))
   }
 
@@ -162,23 +161,23 @@ export class Schemas {
     return isInTime
   }
 
-  #ask(path: string): Asked {
-    const schema = this.#schema(path)
-    return { answered: schema.catch(() => {}), read: this.#read(path, schema) }
+  #ask(path: string, subject: string): Asked {
+    const schema = this.#schema(path, subject)
+    return { answered: schema.catch(() => {}), read: this.#read(path, keyOf(path, subject), schema) }
   }
 
-  async #read(path: string, schema: Promise<RegisteredSchema>): Promise<void> {
+  async #read(path: string, key: string, schema: Promise<RegisteredSchema>): Promise<void> {
     const found = await schema.then(decoderOf).catch((error: Error) => this.#failure(path, error))
-    this.#asked.delete(path)
+    this.#asked.delete(key)
     if (found === null) return
     const untilMs = 'read' in found ? Number.POSITIVE_INFINITY : this.#clock.monotonicMs() + PAUSE_MS
-    this.#entries.set(path, { found, untilMs })
+    this.#entries.set(key, { found, untilMs })
     dropOldest(this.#entries, SCHEMAS_MAX)
   }
 
-  async #schema(path: string): Promise<RegisteredSchema> {
+  async #schema(path: string, subject: string): Promise<RegisteredSchema> {
     const registry = this.#registry!
-    return await schemaOf(registry, await registry.ask({ path: `/schemas/${path}` }))
+    return await schemaOf(registry, await fetchSchema(registry, path, subject))
   }
 
   /** Returns the reason why this schema is unusable, or null if the failure concerns the whole registry. */
@@ -208,6 +207,11 @@ export class Schemas {
   #rest(why: Unreadable): void {
     this.#pause = { untilMs: this.#clock.monotonicMs() + PAUSE_MS, why }
   }
+}
+
+/** The subject is part of the key, because topics in different contexts use the same ids for different schemas. */
+function keyOf(path: string, subject: string): string {
+  return `${path} ${subject}`
 }
 
 function withoutRegistry(path: string): Unreadable {

@@ -66,8 +66,8 @@ async function* arriving(
       const turn = share.next()
       if (turn !== null) await turn
       const whole = filtered(record)
-      await reader.loading(whole)
-      if (!filter.matches(reader.searched(whole))) continue
+      await reader.loading(whole, record.topic)
+      if (!filter.matches(reader.searched(whole, record.topic))) continue
       counts.found++
       if (second.shown >= SHOWN_PER_SECOND_MAX) counts.skipped++
       else {

@@ -28,7 +28,6 @@ const SCHEMA_HEADER_BYTES = 5
 const LONG_BYTES = 8
 /** The fields of a longer value are not extracted for a list, because that would block other requests. */
 const COLUMN_TEXT_MAX = 4 * 1024 * 1024
-const NONE: readonly string[] = []
 /** The text common to the names of all headers that identify a schema. */
 const SCHEMA_HEADER = '_schema_id'
 
@@ -38,10 +37,15 @@ const PARSED_BYTES_MAX = 262_144
 type Part = 'key' | 'value'
 type Headers = Readonly<ReturnType<FilteredRecord['headers']>>
 
-/** A key or a value that is shown or searched. */
-interface Shown {
-  readonly part: Part
+/** The properties of a record that select its schemas, besides the ids in its key and value. */
+interface Origin {
+  readonly topic: string
   readonly headers: Headers
+}
+
+/** A key or a value that is shown or searched. */
+interface Shown extends Origin {
+  readonly part: Part
   /** Whether the record key or header name identifies this content as a masked field. */
   readonly isNamed?: boolean
 }
@@ -82,11 +86,11 @@ export class RecordReader {
     record: ReadRecord,
     { isWhole = false, columns = [] }: { isWhole?: boolean; columns?: readonly string[] } = {},
   ): Promise<RecordRow> {
-    const { partition, offset, timestampMs, key, value, headers, transaction } = record
-    await this.loading(filtered(record))
+    const { topic, partition, offset, timestampMs, key, value, headers, transaction } = record
+    await this.loading(filtered(record), topic)
     const bytesMax = isWhole ? Number.POSITIVE_INFINITY : LIST_BYTES_MAX
-    const isNamed = this.#isNamedBy(key, headers)
-    const shown = { bytesMax, headers }
+    const isNamed = this.#isNamedBy(key, record)
+    const shown = { bytesMax, topic, headers }
     const shownHeaders = headers.slice(0, shownCountOf(headers, isWhole))
     const moreHeaders = headers.length - shownHeaders.length
     const shownValue = this.#content(value, { ...shown, part: 'value', isNamed })
@@ -100,14 +104,14 @@ export class RecordReader {
       headers: shownHeaders.map((header) => ({ name: header.key, value: this.#header(header, bytesMax) })),
       ...(moreHeaders === 0 ? {} : { moreHeaders }),
       ...(transaction === undefined ? {} : { transaction }),
-      ...(columns.length > 0 && shownValue.cut ? { columns: this.#columns(value, headers, columns) } : {}),
+      ...(columns.length > 0 && shownValue.cut ? { columns: this.#columns(value, record, columns) } : {}),
     }
   }
 
   /** Whether the key names a masked field. Configuration topics store a field's name as the key, and its content as the value. */
-  #isNamedBy(key: Buffer | null, headers: Headers): boolean {
+  #isNamedBy(key: Buffer | null, { topic, headers }: Origin): boolean {
     if (key === null || this.#masks === null) return false
-    const decoded = this.#decoded(key, 'key', headers)
+    const decoded = this.#decoded(key, { topic, part: 'key', headers })
     return this.#masks.names((decoded !== null && 'text' in decoded ? decoded.text : plainText(key)) ?? '')
   }
 
@@ -115,8 +119,8 @@ export class RecordReader {
    * Extracts the requested JSON fields. This is not called for a value that is masked because of its key, which is masked entirely and thus
    * never truncated.
    */
-  #columns(value: Buffer | null, headers: Headers, paths: readonly string[]): Record<string, string | null> {
-    const { text } = this.#content(value, { part: 'value', bytesMax: Number.POSITIVE_INFINITY, headers })
+  #columns(value: Buffer | null, { topic, headers }: Origin, paths: readonly string[]): Record<string, string | null> {
+    const { text } = this.#content(value, { part: 'value', bytesMax: Number.POSITIVE_INFINITY, topic, headers })
     const json = text.length > COLUMN_TEXT_MAX ? null : readJson(text)
     const textOf = (path: string): string | null =>
       text.length > COLUMN_TEXT_MAX ? UNKNOWN_FIELD : fieldText(json, path)
@@ -124,15 +128,18 @@ export class RecordReader {
   }
 
   /** Loads the schemas that are needed to read the key and value. Returns null if nothing has to be loaded. */
-  loading(record: FilteredRecord): Promise<unknown> | null {
+  loading(record: FilteredRecord, topic: string): Promise<unknown> | null {
     const headers = schemaHeaders(record)
-    const paths = [...this.#unknown(record.key(), 'key', headers), ...this.#unknown(record.value(), 'value', headers)]
-    return paths.length === 0 ? null : Promise.all(paths.map((path) => this.#schemas.load(path)))
+    const key = this.#loading(record.key(), { topic, part: 'key', headers })
+    const value = this.#loading(record.value(), { topic, part: 'value', headers })
+    return key === null && value === null ? null : Promise.all([key, value])
   }
 
-  #unknown(bytes: Buffer | null, part: Part, headers: Headers): readonly string[] {
+  #loading(bytes: Buffer | null, { topic, part, headers }: Shown): Promise<void> | null {
     const path = bytes === null ? undefined : markOf(bytes, part, headers)?.path
-    return path !== undefined && this.#schemas.known(path) === undefined ? [path] : NONE
+    if (path === undefined) return null
+    const subject = `${topic}-${part}`
+    return this.#schemas.known(path, subject) === undefined ? this.#schemas.load(path, subject) : null
   }
 
   /** Whether the raw bytes of these uncompressed records contain the displayed texts. Otherwise a search examines each record. */
@@ -147,21 +154,22 @@ export class RecordReader {
   }
 
   /** Returns the record with the texts that a search must compare. The schemas must be loaded. */
-  searched(record: FilteredRecord): FilteredRecord {
+  searched(record: FilteredRecord, topic: string): FilteredRecord {
     const [key, value] = [record.key(), record.value()]
     const isPlain = (bytes: Buffer | null): boolean => bytes === null || bytes.length === 0 || !isEncoded(bytes, 0)
     const told = schemaHeaders(record)
     if (this.#masks === null && isPlain(key) && isPlain(value) && told.length === 0) return record
-    const ownKey = this.#searched(key, { part: 'key', headers: told })
-    const ownValue = this.#searched(value, { part: 'value', headers: told, isNamed: this.#isNamedBy(key, told) })
+    const origin = { topic, headers: told }
+    const ownKey = this.#searched(key, { ...origin, part: 'key' })
+    const ownValue = this.#searched(value, { ...origin, part: 'value', isNamed: this.#isNamedBy(key, origin) })
     const headers = (): ReturnType<FilteredRecord['headers']> =>
       record.headers().map((header) => ({ key: header.key, value: this.#searchedHeader(header) }))
     return { key: () => ownKey, value: () => ownValue, headerCount: record.headerCount, headers }
   }
 
-  #searched(bytes: Buffer | null, { part, headers, isNamed = false }: Shown): Buffer | null {
+  #searched(bytes: Buffer | null, { topic, part, headers, isNamed = false }: Shown): Buffer | null {
     if (bytes === null) return null
-    const decoded = this.#decoded(bytes, part, headers)
+    const decoded = this.#decoded(bytes, { topic, part, headers })
     if (this.#masks !== null) return Buffer.from(this.#masked(bytes, decoded, { part, isNamed }).text)
     return decoded !== null && 'text' in decoded ? Buffer.from(decoded.text) : bytes
   }
@@ -181,10 +189,10 @@ export class RecordReader {
 
   #content(
     bytes: Buffer | null,
-    { part, bytesMax, headers, isNamed = false }: Shown & { readonly bytesMax: number },
+    { topic, part, bytesMax, headers, isNamed = false }: Shown & { readonly bytesMax: number },
   ): Content {
     if (bytes === null) return contentOf(null)
-    const decoded = this.#decoded(bytes, part, headers)
+    const decoded = this.#decoded(bytes, { topic, part, headers })
     if (this.#masks !== null) return cutTo(this.#masked(bytes, decoded, { part, isNamed }), bytesMax)
     if (decoded === null) return contentOf(bytes, bytesMax)
     if (!('text' in decoded)) return { ...contentOf(bytes, bytesMax), ...decoded }
@@ -212,7 +220,7 @@ export class RecordReader {
   }
 
   /** Decodes the bytes. Returns null if they are shown without decoding. */
-  #decoded(bytes: Buffer, part: Part, headers: Headers): Decoded | Undecoded | null {
+  #decoded(bytes: Buffer, { topic, part, headers }: Shown): Decoded | Undecoded | null {
     const mark = markOf(bytes, part, headers)
     if (mark === null) {
       const text = messagePackJson(bytes)
@@ -222,7 +230,8 @@ export class RecordReader {
     const told = mark.schemaId === undefined ? {} : { schemaId: mark.schemaId }
     // A JSON schema is not needed to read JSON.
     if (isObject(payload)) return { as: 'json', text: payload.toString(), ...told }
-    const schema = this.#schemas.known(path) ?? unreadable('registry-slow', 'The schema is not loaded yet')
+    const schema =
+      this.#schemas.known(path, `${topic}-${part}`) ?? unreadable('registry-slow', 'The schema is not loaded yet')
     const mayBeLong = head === undefined && bytes.length === LONG_BYTES
     if (!('read' in schema)) return mayBeLong && isLong(schema.reasonCode) ? null : { ...schema, ...told }
     try {

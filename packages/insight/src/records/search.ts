@@ -208,9 +208,9 @@ export class Search {
       const offset = baseOffset + cursor.offsetDelta
       if (offset < from || !scan.wants(offset)) continue
       if (!filter.isEmpty) {
-        const loading = reader.loading(cursor)
+        const loading = reader.loading(cursor, topic)
         if (loading !== null) await loading
-        if (!filter.matches(reader.searched(cursor))) continue
+        if (!filter.matches(reader.searched(cursor, topic))) continue
       }
       const timestampMs = fixedMs ?? baseTimestampMs + cursor.timestampDelta
       const [key, value, headers] = [cursor.key(), cursor.value(), cursor.headers()]

@@ -12,7 +12,7 @@ import { plainValues } from '../plain-values.ts'
 import { timeFromText } from '../time-text.ts'
 import { errorWithin, ValueError, wrongType } from '../value-error.ts'
 import type { StoredTime } from '../value-maker.ts'
-import { WrittenNumber } from '../written-number.ts'
+import { rounded } from '../written-number.ts'
 import { defaultBytes } from './avro-defaults.ts'
 import { avroReader } from './avro-reader.ts'
 import type {
@@ -351,10 +351,6 @@ function numberWriter(kind: 'float' | 'double'): Write {
     if (typeof value !== 'number') throw wrongType('a number', value)
     to.double(value)
   }
-}
-
-function rounded(value: unknown): unknown {
-  return value instanceof WrittenNumber ? value.valueOf() : value
 }
 
 function bytesFrom(value: unknown): Uint8Array {

@@ -5,6 +5,7 @@ import protobuf, { type Field } from 'protobufjs'
 import { float32, hasProperties, isInstance, type Properties, utf8Text } from '../exact-values.ts'
 import { timeFromText } from '../time-text.ts'
 import { errorWithin, ValueError, wrongType } from '../value-error.ts'
+import { rounded } from '../written-number.ts'
 import { fieldName, isMapEntry } from './protobuf-reader.ts'
 import { isClosed } from './protobuf-schema.ts'
 
@@ -126,9 +127,9 @@ function single({ type, resolvedType }: Field, value: unknown, depth: number): u
     case 'bytes':
       return checked(value instanceof Uint8Array, 'a Buffer', value)
     case 'double':
-      return checked(typeof value === 'number', 'a number', value)
+      return checked(typeof rounded(value) === 'number', 'a number', rounded(value))
     case 'float':
-      return float32(value)
+      return float32(rounded(value))
     default:
       return integer(type, value)
   }

@@ -135,7 +135,7 @@ export class RowWriter {
     if (hasSchemaId(record, 'value')) {
       const { schema, head, body } = readMark(value, { part: 'value', headers: record.headers })
       const decode = this.#values.get(schema)
-      if (decode === undefined) return this.#values.load(schema)
+      if (decode === undefined) return this.#values.load(schema, `${record.topic}-value`)
       json = decode(head, body)
     }
     if (typeof json !== 'string') {
@@ -180,7 +180,7 @@ export class RowWriter {
     try {
       const { schema, head, body } = readMark(key, { part: 'key', headers })
       const decode = this.#keys.get(schema)
-      if (decode === undefined) return this.#keys.load(schema)
+      if (decode === undefined) return this.#keys.load(schema, `${topic}-key`)
       const json = String(decode(head, body))
       return json.startsWith('"') ? JSON.parse(json) : json
     } catch {

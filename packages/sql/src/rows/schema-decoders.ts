@@ -1,7 +1,7 @@
 /** Owns the schemas of one scan: fetches each from the registry once, adds its fields to the columns, and compiles a decoder to JSON text. */
 import { getOrInsert } from '@ottla/base'
 import { SchemaRegistryError } from '@ottla/client/errors'
-import { type RegistryConnection, schemaOf } from '@ottla/client/registry'
+import { fetchSchema, type RegistryConnection, schemaOf } from '@ottla/client/registry'
 import { type ByteReader, FormatError, type RegisteredSchema, type ValueMaker } from '@ottla/schemas'
 import { jsonValues } from './json-values.ts'
 import { declareAvro, declareJson, declareProtobuf, PROTOBUF_TIMESTAMP } from './schema-shapes.ts'
@@ -46,9 +46,9 @@ export class SchemaDecoders {
   }
 
   /** Rejects if a registry that the user has named is unavailable, because the records are not at fault. */
-  async load(schema: string): Promise<void> {
+  async load(schema: string, subject: string): Promise<void> {
     try {
-      const registered = await schemaOf(this.#registry, await this.#registry.ask({ path: `/schemas/${schema}` }))
+      const registered = await schemaOf(this.#registry, await fetchSchema(this.#registry, schema, subject))
       this.#decoders.set(schema, await this.#compile(registered))
     } catch (cause) {
       const { message } = cause as Error
