@@ -157,4 +157,10 @@ test('ids and references are resolved in the context of the topic for writing an
   const part = { topic: 'paths', part: 'value' as const, headers: [] }
   const bytes = Buffer.from(await format.encode([{ x: 1, y: 2 }], part))
   assert.deepEqual(await registry.avro().decode(bytes, part), [{ x: 1, y: 2 }])
+
+  // This schema has the same GUID as the previous one, but its reference leads to the default context.
+  const plain = registry.avro({ type: 'array', items: 'Order' }, { references, idIn: 'headers' })
+  const plainPart = { topic: 'plain', part: 'value' as const, headers: [] }
+  const plainBytes = Buffer.from(await plain.encode([{ x: 1, y: 2 }], plainPart))
+  assert.deepEqual(await registry.avro().decode(plainBytes, plainPart), [{ x: 1, y: 2 }])
 })

@@ -27,13 +27,12 @@ export function referencedSubject(subject: string, referrer: string): string {
 }
 
 /**
- * Fetches a schema by `ids/ID` or `guids/GUID`. Ids are unique only within a context, so the request names the subject, as Confluent's
- * deserializers do. If the registry rejects that request, the id is looked up alone, because the schema may belong to another subject.
- * A denied request is not repeated, because the id alone could select another context's schema.
+ * Fetches a schema by `ids/ID` or `guids/GUID`. The meaning of ids and references depends on the context, so the request names the
+ * subject. If the registry rejects that request, the id is looked up alone, because the schema may belong to another subject. A denied
+ * request is not repeated, because the id alone could select another context's schema.
  */
 export async function fetchSchema(registry: Asks, schema: string, subject: string): ReturnType<Asks['ask']> {
   const path = `/schemas/${schema}`
-  if (!schema.startsWith('ids/')) return await registry.ask({ path })
   return await registry.ask({ path: `${path}?subject=${encodeURIComponent(subject)}` }).catch((error) => {
     if (!(error instanceof SchemaRegistryError) || error.isTemporary || error.status === FORBIDDEN) throw error
     return registry.ask({ path })

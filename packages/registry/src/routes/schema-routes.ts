@@ -1,7 +1,7 @@
 /** The routes below /schemas. */
 import { deferred } from '@ottla/base'
 import { RegistryError } from '../errors.ts'
-import { findId, isVisible, listSubjects, visibleVersions } from '../rules/lookups.ts'
+import { findGuid, findId, isVisible, listSubjects, visibleVersions } from '../rules/lookups.ts'
 import { SCHEMA_TYPES } from '../rules/references.ts'
 import { resolveAlias } from '../rules/settings.ts'
 import type { Registered, RegistryState, Version } from '../store/state.ts'
@@ -76,8 +76,8 @@ export const SCHEMA_ROUTES: readonly Route[] = [
   {
     method: 'GET',
     path: '/schemas/guids/:guid',
-    query: ['format'],
-    about: 'Returns the schema with a GUID.',
+    query: ['subject', 'format'],
+    about: 'Returns the schema with a GUID. `subject` selects the context of its references.',
     handle: async (call) => await showRegistered(call, await readSchema(call, (current) => byGuid(call, current))),
   },
   {
@@ -131,14 +131,16 @@ async function authorized(call: Call, found: readonly Registered[]): Promise<rea
 
 function byId(call: Call, state: RegistryState): Registered[] {
   const id = call.params['id'] ?? ''
-  const scope = resolveAlias(state, qualify(call.query.get('subject') ?? '', call.context))
-  const found = /^\d+$/.test(id) ? findId(state, Number(id), scope) : undefined
+  const found = /^\d+$/.test(id) ? findId(state, Number(id), lookupScope(call, state)) : undefined
   return found === undefined ? [] : [found]
 }
 
 function byGuid(call: Call, state: RegistryState): Registered[] {
-  const guid = call.params['guid']?.toLowerCase() ?? ''
-  return state.byHash(guid).filter(({ schema }) => schema.guid === guid)
+  return findGuid(state, call.params['guid']?.toLowerCase() ?? '', lookupScope(call, state))
+}
+
+function lookupScope(call: Call, state: RegistryState): string {
+  return resolveAlias(state, qualify(call.query.get('subject') ?? '', call.context))
 }
 
 async function versionsOfId(call: Call): Promise<Version[]> {

@@ -1,7 +1,7 @@
 /** Finds subjects, versions and ids in the state, and throws the API's errors for missing ones. */
 import { RegistryError } from '../errors.ts'
 import type { Registered, RegistryState, Version } from '../store/state.ts'
-import { ALL_CONTEXTS, contextOf, DEFAULT_CONTEXT, joinSubject, splitSubject } from '../subject-names.ts'
+import { ALL_CONTEXTS, contextOf, DEFAULT_CONTEXT, joinSubject, qualify, splitSubject } from '../subject-names.ts'
 
 /** Which versions a request sees: those that are not soft-deleted, all, or only the soft-deleted ones. */
 export type Visibility = 'live' | 'all' | 'deleted'
@@ -67,6 +67,20 @@ export function findId(state: RegistryState, id: number, scope: string): Registe
     if (state.versionsOf(subject).some(({ schema }) => schema.id === id)) return state.byId(context, id)
   }
   return own
+}
+
+/**
+ * Finds a GUID in all contexts. Its references may lead to different schemas in each one, so the context that `findId` would select for
+ * `scope` comes first.
+ */
+export function findGuid(state: RegistryState, guid: string, scope: string): Registered[] {
+  const rank = ({ context, versions }: Registered): number => {
+    const wanted = qualify(scope, context)
+    const hasSubject = contextOf(wanted) === context && versions.some(({ subject }) => subject === wanted)
+    return (hasSubject ? 0 : 2) + (context === contextOf(scope) ? 0 : 1)
+  }
+  const found = state.byHash(guid).filter(({ schema }) => schema.guid === guid)
+  return found.sort((a, b) => rank(a) - rank(b))
 }
 
 export function subjectNotFound(subject: string): RegistryError {
