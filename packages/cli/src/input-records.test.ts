@@ -78,6 +78,7 @@ test('the error for an invalid JSON line contains the line number and the reason
     '{"value":"v","headers":[{"key":"k","valeu":"v"}]}',
     '{"value":{"base64":"%%"}}',
     '{"value":"\\ud800"}',
+    '{"value":"v","headers":{"\\ud800":"v"}}',
     '{"value":"v","Value":"w"}',
   ]
   for (const line of wrong)

@@ -107,10 +107,9 @@ export class CallerSchemas {
       )
     const jsonOf = (content: Content, bytes: Buffer | null, isDecoded: boolean): string => {
       // Line breaks in valid JSON occur only as whitespace, so they can be replaced safely.
-      if (isDecoded && isStructured(content)) return content.text.replace(/[\r\n]/g, ' ')
+      if (isDecoded && isJson(content)) return content.text.replace(/[\r\n]/g, ' ')
       // The stored bytes may contain more than the text that the masks have examined.
-      const isText =
-        bytes !== null && (this.#isMasked || (content.schemaId !== undefined && content.reason === undefined))
+      const isText = bytes !== null && (this.#isMasked || content.scalar !== undefined)
       return JSON.stringify(isText ? content.text : jsonBytes(bytes))
     }
     const headers = row.headers.map(
@@ -124,6 +123,7 @@ export class CallerSchemas {
       `"key":${jsonOf(row.key, record.key, decode)}`,
       `"value":${jsonOf(row.value, record.value, decode)}`,
       `"headers":[${headers.join(',')}]`,
+      ...(row.moreHeaders === undefined ? [] : [`"omittedHeaders":${row.moreHeaders}`]),
       ...(isMasked ? ['"masked":true'] : []),
       ...(decode && undecoded !== undefined ? [`"undecoded":${JSON.stringify(undecoded.reason)}`] : []),
     ]
@@ -131,9 +131,9 @@ export class CallerSchemas {
   }
 }
 
-/** Whether the text can be embedded as JSON. The reader classifies a large value only by its first and last character. */
-function isStructured({ as, text }: Content): boolean {
-  if (as === 'text' || as === 'hex' || !/^\s*[{[]/.test(text)) return false
+/** Whether the text can be embedded as JSON. It is parsed, because a mask can replace it, and a large value is not validated. */
+function isJson({ as, text, scalar }: Content): boolean {
+  if (as === 'null' || as === 'text' || as === 'hex' || scalar === 'string') return false
   try {
     JSON.parse(text)
     return true

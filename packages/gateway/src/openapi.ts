@@ -58,6 +58,10 @@ const SCHEMAS: Properties = {
       headers: HEADERS,
     },
     {
+      omittedHeaders: described(
+        INTEGER,
+        'The number of headers beyond the limit that applies with decode=true or masks.',
+      ),
       masked: described({ const: true }, 'Some values are masked.'),
       undecoded: described(TEXT, 'Why the key or the value could not be decoded with its schema.'),
     },

@@ -172,6 +172,8 @@ function headersOf(value: unknown, lineNumber: number): { key: string; value: st
       ? Object.entries(value)
       : null
   if (pairs === null) throw new InputError(lineNumber, 'headers are not an object or a list of {"key", "value"}')
+  if (pairs.some(([key]) => !key.isWellFormed()))
+    throw new InputError(lineNumber, 'a header name contains an unpaired surrogate (\\ud800 to \\udfff)')
   return pairs.map(([key, bytes]) => ({ key, value: bytesOf(bytes, `header ${key}`, lineNumber) }))
 }
 

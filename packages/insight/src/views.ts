@@ -130,6 +130,8 @@ export interface Content {
   readonly as: 'null' | 'json' | 'text' | 'hex' | 'avro' | 'protobuf' | 'message-pack'
   /** The displayed text. JSON is returned exactly as it was written, with all digits of its numbers. */
   readonly text: string
+  /** Set if the decoded value is neither an object nor an array. The text of a `string` has no quotes, and that of a `literal` is JSON. */
+  readonly scalar?: 'string' | 'literal'
   readonly bytes: number
   /** Whether the text is truncated. The stored record is complete. */
   readonly cut: boolean

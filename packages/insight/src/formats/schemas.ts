@@ -73,7 +73,8 @@ const PAUSE_MS = 10_000
 const SCHEMAS_MAX = 2_000
 /**
  * Numbers and other binary data that begin with a zero byte look like schema-encoded data, nearly always with different ids. Lookups pause
- * after this many unknown ids within PAUSE_MS, because a search would otherwise query the registry for each record.
+ * after this many unknown ids within PAUSE_MS, because a search would otherwise query the registry for each record. Each subject has its own
+ * count, so that numeric keys do not prevent the decoding of values, or of other topics.
  */
 const UNKNOWN_MAX = 100
 
@@ -110,7 +111,8 @@ export class Schemas {
   readonly #waitMsMax: number
   readonly #entries = new Map<string, Entry>()
   readonly #asked = new Map<string, Asked>()
-  #unknown = { sinceMs: Number.NEGATIVE_INFINITY, count: 0 }
+  /** The recent lookups that found no schema, by subject. */
+  readonly #unknown = new Map<string, { readonly untilMs: number; count: number }>()
   #pause: { readonly untilMs: number; readonly why: Unreadable } | null = null
 
   constructor(
@@ -130,8 +132,8 @@ export class Schemas {
     const nowMs = this.#clock.monotonicMs()
     if (entry !== undefined && nowMs < entry.untilMs) return entry.found
     if (this.#pause !== null && nowMs < this.#pause.untilMs) return this.#pause.why
-    const { sinceMs, count } = this.#unknown
-    if (count < UNKNOWN_MAX || nowMs >= sinceMs + PAUSE_MS) return undefined
+    const unknown = this.#unknown.get(subject)
+    if (unknown === undefined || unknown.count < UNKNOWN_MAX || nowMs >= unknown.untilMs) return undefined
     return unreadable(
       'schema-unknown',
       'Schema lookups are paused, because the registry found no schema for many similar records',
@@ -163,11 +165,12 @@ export class Schemas {
 
   #ask(path: string, subject: string): Asked {
     const schema = this.#schema(path, subject)
-    return { answered: schema.catch(() => {}), read: this.#read(path, keyOf(path, subject), schema) }
+    return { answered: schema.catch(() => {}), read: this.#read(path, subject, schema) }
   }
 
-  async #read(path: string, key: string, schema: Promise<RegisteredSchema>): Promise<void> {
-    const found = await schema.then(decoderOf).catch((error: Error) => this.#failure(path, error))
+  async #read(path: string, subject: string, schema: Promise<RegisteredSchema>): Promise<void> {
+    const key = keyOf(path, subject)
+    const found = await schema.then(decoderOf).catch((error: Error) => this.#failure(path, subject, error))
     this.#asked.delete(key)
     if (found === null) return
     const untilMs = 'read' in found ? Number.POSITIVE_INFINITY : this.#clock.monotonicMs() + PAUSE_MS
@@ -181,27 +184,29 @@ export class Schemas {
   }
 
   /** Returns the reason why this schema is unusable, or null if the failure concerns the whole registry. */
-  #failure(path: string, error: Error): Unreadable | null {
+  #failure(path: string, subject: string, error: Error): Unreadable | null {
     if (error instanceof NoRegistryError) {
-      this.#countUnknown()
+      this.#countUnknown(subject)
       return withoutRegistry(path)
     }
     // ACLs apply to each subject, so the caller may still read other schemas.
     if (error instanceof SchemaRegistryError && error.status === 403) {
-      this.#countUnknown()
+      this.#countUnknown(subject)
       return unreadable('registry-refuses', `Cannot fetch the schema from the registry: ${error.message}`)
     }
     const code = error instanceof SchemaRegistryError ? REASONS[error.code] : 'schema-unreadable'
-    if (code === 'schema-unknown') this.#countUnknown()
+    if (code === 'schema-unknown') this.#countUnknown(subject)
     if (code === 'schema-unknown' || code === 'schema-unreadable') return unreadable(code, error.message)
     this.#rest(unreadable(code, `Cannot fetch the schema from the registry: ${error.message}`))
     return null
   }
 
-  #countUnknown(): void {
+  #countUnknown(subject: string): void {
     const nowMs = this.#clock.monotonicMs()
-    const { sinceMs, count } = this.#unknown
-    this.#unknown = nowMs < sinceMs + PAUSE_MS ? { sinceMs, count: count + 1 } : { sinceMs: nowMs, count: 1 }
+    const unknown = this.#unknown.get(subject)
+    if (unknown !== undefined && nowMs < unknown.untilMs) unknown.count++
+    else this.#unknown.set(subject, { untilMs: nowMs + PAUSE_MS, count: 1 })
+    dropOldest(this.#unknown, SCHEMAS_MAX)
   }
 
   #rest(why: Unreadable): void {

@@ -61,11 +61,7 @@ interface SchemaMark {
   readonly head?: Buffer
 }
 
-interface Decoded {
-  readonly as: Content['as']
-  readonly text: string
-  readonly schemaId?: number
-}
+type Decoded = Pick<Content, 'as' | 'text' | 'scalar' | 'schemaId'>
 
 type Undecoded = Unreadable & { readonly schemaId?: number }
 
@@ -210,7 +206,10 @@ export class RecordReader {
     const { text, masked } = this.#masks!.applied(isText && !isNamed ? plain.text : null, part)
     const size = { bytes: bytes.length, cut: false }
     const schema = plain.schemaId === undefined ? {} : { schemaId: plain.schemaId }
-    if (isText) return { as: plain.as, text, ...size, ...schema, ...(masked ? { masked } : {}) }
+    if (isText) {
+      const { as, scalar } = plain
+      return { as, text, ...size, ...schema, ...(scalar && { scalar }), ...(masked ? { masked } : {}) }
+    }
     const hidden = 'Hidden because masking is enabled and the fields of this content cannot be identified'
     const why =
       'reason' in plain && plain.reasonCode !== undefined
@@ -228,23 +227,27 @@ export class RecordReader {
     }
     const { path, payload, head } = mark
     const told = mark.schemaId === undefined ? {} : { schemaId: mark.schemaId }
-    // A JSON schema is not needed to read JSON.
-    if (isObject(payload)) return { as: 'json', text: payload.toString(), ...told }
+    // JSON is readable without its schema. The schema has precedence, because a short Avro record can also be valid JSON.
+    const asJson = (): Decoded | null => (isObject(payload) ? { as: 'json', text: payload.toString(), ...told } : null)
     const schema =
       this.#schemas.known(path, `${topic}-${part}`) ?? unreadable('registry-slow', 'The schema is not loaded yet')
     const mayBeLong = head === undefined && bytes.length === LONG_BYTES
-    if (!('read' in schema)) return mayBeLong && isLong(schema.reasonCode) ? null : { ...schema, ...told }
+    if (!('read' in schema)) return asJson() ?? (mayBeLong && isLong(schema.reasonCode) ? null : { ...schema, ...told })
     try {
-      const json = schema.read(payload, head)
-      return { as: schema.as, text: json.startsWith('"') ? (JSON.parse(json) as string) : json, ...told }
+      return { as: schema.as, ...displayedJson(schema.read(payload, head)), ...told }
     } catch (error) {
-      if (mayBeLong) return null
       // The error message may contain a part of the value.
       const why = this.#masks === null ? `: ${(error as Error).message}` : ''
       const reason = `The bytes do not match schema ${schemaName(path)}${why}`
-      return { ...unreadable('other-schema', reason), ...told }
+      return asJson() ?? (mayBeLong ? null : { ...unreadable('other-schema', reason), ...told })
     }
   }
+}
+
+/** A string is displayed without its quotes. */
+function displayedJson(json: string): Pick<Content, 'text' | 'scalar'> {
+  if (json.startsWith('"')) return { text: JSON.parse(json) as string, scalar: 'string' }
+  return /^\s*[{[]/.test(json) ? { text: json } : { text: json, scalar: 'literal' }
 }
 
 /** The number of headers that are shown. */

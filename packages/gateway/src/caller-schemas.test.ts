@@ -1,0 +1,60 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { type FixtureOptions, gatewayFixture } from './testing/gateway-fixture.ts'
+
+const URL = '/topics/t/records'
+const GUID = '00000000-0000-0000-0000-000000000007'
+const MASKED = { 'console.masked.fields': 'password' }
+const POINT = '{"type":"record","name":"P","fields":[{"name":"x","type":"int"},{"name":"y","type":"int"}]}'
+
+/** A registry whose only schema has the id 7. */
+function registryWith(schema: string, schemaType = 'AVRO'): NonNullable<FixtureOptions['call']> {
+  return async ({ url }) =>
+    new RegExp(`/(?:latest|ids/7|guids/${GUID})(?:\\?|$)`).test(url)
+      ? { status: 200, body: JSON.stringify({ id: 7, schemaType, schema }) }
+      : { status: 404, body: '{"error_code":40403,"message":"Schema not found"}' }
+}
+
+const ROUND_TRIPS: readonly (readonly [name: string, type: string, schema: string, values: readonly string[]])[] = [
+  ['an Avro long', 'AVRO', '"long"', ['17', '9223372036854775807']],
+  ['an Avro string', 'AVRO', '"string"', ['"17"', '"null"', '"[1]"', '""']],
+  ['a JSON scalar', 'JSON', '{}', ['true', '"true"', 'null', '"null"', '1.10']],
+  // The first value is encoded as the bytes of `[]`, and the second as those of `{}`.
+  ['an Avro record whose bytes are valid JSON', 'AVRO', POINT, ['{"x":-46,"y":-47}', '{"x":-62,"y":-63}']],
+]
+
+for (const [name, type, schema, values] of ROUND_TRIPS) {
+  test(`decodes ${name} to the JSON that was written, with and without masks`, async () => {
+    for (const settings of [{}, MASKED]) {
+      await using fixture = await gatewayFixture({ settings, call: registryWith(schema, type) })
+      for (const body of values) await fixture.gateway.ask(`${URL}?encode=value`, { body })
+      const { text } = await fixture.gateway.ask(`${URL}?decode=true`)
+      const decoded = Array.from(text.matchAll(/"value":(.*),"headers"/g), ([, value]) => value)
+      assert.deepEqual(decoded, values)
+    }
+  })
+}
+
+test('decodes a string whose schema is identified by a GUID in a header', async () => {
+  await using fixture = await gatewayFixture({ call: registryWith('"string"') })
+  const guid = Buffer.from(`01${GUID.replaceAll('-', '')}`, 'hex').toString('base64')
+  await fixture.gateway.postLines(URL, [{ value: '\x04ab', headers: { __value_schema_id: { base64: guid } } }])
+  assert.equal((await fixture.gateway.ask(`${URL}?decode=true`)).json.value, 'ab')
+})
+
+test('decodes values after many binary keys that resemble schema ids', async () => {
+  await using fixture = await gatewayFixture({ call: registryWith(POINT) })
+  const lines = Array.from({ length: 150 }, (_, i) => ({
+    key: { base64: Buffer.from([0, 6, 0, 0, i, 0, 0, 0]).toString('base64') },
+    value: null,
+  }))
+  await fixture.gateway.postLines(`${URL}?encode=value`, [...lines, { value: { x: 1, y: 2 } }])
+  assert.deepEqual((await fixture.gateway.ask(`${URL}?decode=true`)).lines.at(-1).value, { x: 1, y: 2 })
+})
+
+test('reports the number of headers that a decoded record omits', async () => {
+  await using fixture = await gatewayFixture()
+  await fixture.gateway.postLines(URL, [{ value: 'v', headers: Array(100_002).fill({ key: 'h', value: null }) }])
+  const { headers, omittedHeaders } = (await fixture.gateway.ask(`${URL}?decode=true`)).json
+  assert.deepEqual([headers.length, omittedHeaders], [100_000, 2])
+})
