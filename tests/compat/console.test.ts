@@ -18,6 +18,7 @@ import { Queue } from '@ottla/client/queue'
 import { readValues } from '@ottla/client/testing/whole-topic.ts'
 import type { Page, Route } from 'playwright-core'
 import { needs } from '../support/debian.ts'
+import { waitUntil } from '../support/wait-until.ts'
 import { ConsoleBrowser } from './console-browser.ts'
 
 const HTML = '<img src=x onerror="document.title=1">'
@@ -177,7 +178,7 @@ describe('the console', available, () => {
     await page.keyboard.type('25')
     await page.waitForURL(new RegExp(`from=time%3A${Date.UTC(2025, 11, 22, 9)}`))
     await page.goBack()
-    await page.waitForFunction('document.querySelector(".start input").value === "2026-12-22T09:00"')
+    await untilTrueIn(page, 'document.querySelector(".start input").value === "2026-12-22T09:00"')
     await page.getByLabel('Start', { exact: true }).selectOption('offset')
     await page.getByLabel('From an offset').pressSequentially('4')
     await drawAgain()
@@ -597,7 +598,7 @@ describe('the console', available, () => {
       }
       // The last page has a failure whose code is one long word.
       const rightOf = (selector: string) => `document.querySelector('${selector}')?.getBoundingClientRect().right`
-      await page.waitForFunction(`${rightOf('.failure button')} < ${rightOf('.failure')}`)
+      await untilTrueIn(page, `${rightOf('.failure button')} < ${rightOf('.failure')}`)
       await page.context().close()
     })
   }
@@ -617,3 +618,8 @@ describe('the console', available, () => {
     await page.locator('.waiting').waitFor({ state: 'detached' })
   }
 })
+
+/** Playwright's `waitForFunction` repeats the expression with `eval`, which the content security policy of the console forbids. */
+async function untilTrueIn(page: Page, expression: string): Promise<void> {
+  await waitUntil(expression, async () => (await page.evaluate(expression)) === true)
+}

@@ -286,7 +286,7 @@ test('the package declares each module that it loads but does not bundle as a de
 /** The packages that a built file loads, at its start or later. */
 function packagesIn(path: string): string[] {
   const text = readFileSync(user.of('node_modules/ottla', path), 'utf8')
-  const loads = /\b(?:require|import|LazyModule[\w$]*)\("([^"]+)"[),]/g
+  const loads = /\b(?:(?<!\w\.)require|import|LazyModule[\w$]*)\("([^"]+)"[),]/g
   // ajv contains source templates that it can write to files, and an error message of the AWS client suggests loading a package.
   const isText = (name: string): boolean => /^(ajv|@aws-sdk)\//.test(name)
   const isOther = (name: string): boolean => !name.startsWith('.') && !isText(name) && !isBuiltin(name)
