@@ -73,6 +73,21 @@ test('in other topics, a leader without space for a copy of its tail keeps the t
   assert.deepEqual(savedReasons(w), ['possibly-committed'])
 })
 
+for (const how of ['restart', 'crash']) {
+  test(`a leader that cannot save its tail does not commit it, so the uploaded records survive a ${how}`, async () => {
+    await using w = await tieredFixture(REPLICAS)
+    const { cluster } = w
+    const freeSpace = cluster.fillDisk(2, 8_000_000)!
+    await electWithUncommittedTail(w)
+    if (how === 'restart') await cluster.stopBroker(2)
+    else cluster.crashBroker(2, { power: false })
+    freeSpace()
+    await cluster.startBroker(2)
+    await cluster.time.run(10_000)
+    assert.deepEqual(await w.read(), numbers(9))
+  })
+}
+
 test('a follower reads no uploaded segment while the manifest ends inside its oldest local segment', async (t) => {
   await using w = await tieredFixture({ replicas: [2, 3], configs: { 'internal.segment.bytes': '100000' } })
   const { time } = w.cluster

@@ -360,6 +360,7 @@ export class Partition implements FollowedPartition, TieredPartition {
       removedTombstones: this.removedTombstones,
       logStartOffset: () => this.logStartOffset,
       highWatermark: this.#highWatermark,
+      awaitsComparison: () => this.isTiered && this.remote?.comparison.blocksAppends() === true,
       fetches: this.waiters,
       cluster: this.#cluster,
       clock: this.#clock,

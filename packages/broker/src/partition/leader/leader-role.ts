@@ -42,6 +42,8 @@ export interface LeaderRoleOptions extends LeaderAppendsOptions {
   /** The partition's start offset. With tiered storage it may be below the local log start offset. */
   readonly logStartOffset: () => number
   readonly highWatermark: HighWatermark
+  /** Whether the log of a tiered partition may still be discarded in favor of the uploaded records (remote/log-comparison.ts). */
+  readonly awaitsComparison: () => boolean
   readonly fetches: FetchWaiters
   readonly cluster: LeaderCluster
   readonly timers: Timers
@@ -54,6 +56,7 @@ export class LeaderRole {
   readonly #log: Log
   readonly #logStartOffset: () => number
   readonly #highWatermark: HighWatermark
+  readonly #awaitsComparison: () => boolean
   readonly #fetches: FetchWaiters
   readonly #cluster: LeaderCluster
   readonly #clock: Clock
@@ -73,6 +76,7 @@ export class LeaderRole {
     this.#log = options.log
     this.#logStartOffset = options.logStartOffset
     this.#highWatermark = options.highWatermark
+    this.#awaitsComparison = options.awaitsComparison
     this.#fetches = options.fetches
     this.#cluster = options.cluster
     this.#clock = options.clock
@@ -231,7 +235,8 @@ export class LeaderRole {
    * 5. a new leader epoch (`Partition.#takeRole`),
    * 6. the controller has rejected a proposed ISR (`#propose`),
    * 7. the topic's settings have changed (`configure`),
-   * and by `lookAgainLater`, in case an awaited follower has died.
+   * 8. a tiered log has been compared with its manifest (`LogComparison.compare`),
+   * and by `lookAgainLater`, in case an awaited follower has died or the comparison has timed out.
    */
   readonly advance = (): void => {
     // A truncation that this replica began as a follower may still remove records. The leader epoch state is reset when it completes.
@@ -247,6 +252,8 @@ export class LeaderRole {
     const syncedOffset = isCaching ? writtenOffset : this.#log.syncedOffset
     const own = { writtenOffset, syncedOffset, firstUnsyncedAcksAll: this.#acknowledgements.firstUnsyncedAcksAll }
     const next = this.#withoutLosingJoiners(term.highWatermark(own, this.#rules.minInSyncReplicas))
+    // A committed record takes precedence over an uploaded one after the next election or restart, so a stale tail must stay uncommitted.
+    if (next > this.#highWatermark.offset && this.#awaitsComparison()) return this.#cluster.lookAgainLater(this.advance)
     if (!this.#highWatermark.advance(next)) return
     this.#acknowledgements.committed(next)
     this.#fetches.wake()

@@ -125,6 +125,7 @@ export class LogComparison implements LogDoubt {
       : this.#compareEpochs(segments)
     if (comparison.kind === 'contained') this.#isUnproven = false
     this.#state = comparison.kind === 'manifest ahead' ? 'behind' : 'verified'
+    this.#partition.leaderRole?.advance()
     return comparison
   }
 

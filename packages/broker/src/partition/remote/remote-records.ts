@@ -65,7 +65,7 @@ export interface TieredPartition {
    */
   needsEpochAbove(epoch: number): void
   /** Null while another broker leads. */
-  readonly leaderRole: { readonly producersWaiting: number } | null
+  readonly leaderRole: { readonly producersWaiting: number; advance(): void } | null
   /**
    * Restarts a leader's log after the last uploaded record, because the log is older than the object store. No producer may be waiting for
    * an acknowledgement.
@@ -105,7 +105,7 @@ export interface RemoteMetrics {
 
 /** Tracks whether the log may be older than the object store: see log-comparison.ts. */
 export interface LogDoubt {
-  /** Whether appends must wait for the comparison. Called only on the leader. */
+  /** Whether appends and the high watermark must wait for the comparison. Called only on the leader. */
   blocksAppends(): boolean
   /** Whether a comparison has been pending for at most a few seconds. */
   readonly isRecent: boolean
