@@ -115,3 +115,15 @@ test('the memory of an evicted chunk is freed only after its waiting readers hav
     [0, CHUNK_BYTES, CHUNK_BYTES],
   )
 })
+
+test('a reader that understates the size of an object does not hide its end from other readers', async () => {
+  const stored = Buffer.from('records, producers')
+  const get = async (_: string, { position, bytesMax }: ObjectRange) => ({
+    content: stored.subarray(position, position + bytesMax),
+  })
+  const chunks = new ObjectChunks({ store: { get }, bytesMax: CHUNK_BYTES, readsMax: () => 1, waitingMax: 1 })
+  await chunks.read({ key: 'a', bytes: 7 }, Buffer.alloc(7), 0)
+  const into = Buffer.alloc(9)
+  await chunks.read({ key: 'a', bytes: stored.length }, into, 9)
+  assert.equal(into.toString(), 'producers')
+})

@@ -20,6 +20,12 @@ export interface ObjectChunksOptions {
   readonly waitingMax: number
 }
 
+interface SizedObject {
+  readonly key: string
+  /** The manifest entry of a truncated segment understates the size, so readers of one object may pass different values. */
+  readonly bytes: number
+}
+
 interface Chunk {
   /** Resolves when the chunk has arrived. */
   readonly content: Promise<Buffer>
@@ -32,7 +38,7 @@ interface Chunk {
 export class ObjectChunks {
   readonly #options: ObjectChunksOptions
   readonly #chunksMax: number
-  /** Keyed by object key and chunk number, least recently used first. */
+  /** Keyed by `idOf`, least recently used first. */
   readonly #chunks = new Map<string, Chunk>()
   #reading = 0
   readonly #waiting: Deferred<void>[] = []
@@ -46,16 +52,12 @@ export class ObjectChunks {
   }
 
   /** Fills `into` with the bytes from `position` on. Rejects with ObjectStoreError. */
-  async read(
-    object: { readonly key: string; readonly bytes: number },
-    into: Uint8Array,
-    position: number,
-  ): Promise<void> {
+  async read(object: SizedObject, into: Uint8Array, position: number): Promise<void> {
     assert(position >= 0 && position + into.length <= object.bytes, 'A read must lie within its object')
     for (let done = 0; done < into.length; ) {
       const at = position + done
       const number = Math.floor(at / CHUNK_BYTES)
-      const isInOrder = this.#chunks.get(idOf(object.key, number - 1))?.hasArrived === true
+      const isInOrder = this.#chunks.get(idOf(object, number - 1))?.hasArrived === true
       const chunk = this.#take(object, number)
       chunk.readers++
       if (isInOrder) this.#readAhead(object, number)
@@ -75,8 +77,9 @@ export class ObjectChunks {
    * `CHUNK_BYTES`.
    */
   keep(key: string, chunks: readonly Buffer[]): void {
+    const bytes = chunks.reduce((sum, { length }) => sum + length, 0)
     for (const [number, content] of chunks.entries()) {
-      this.#chunks.set(idOf(key, number), {
+      this.#chunks.set(idOf({ key, bytes }, number), {
         content: Promise.resolve(content),
         hasArrived: true,
         readers: 0,
@@ -86,8 +89,8 @@ export class ObjectChunks {
     this.#makeRoom()
   }
 
-  #take(object: { readonly key: string; readonly bytes: number }, number: number): Chunk {
-    const id = idOf(object.key, number)
+  #take(object: SizedObject, number: number): Chunk {
+    const id = idOf(object, number)
     const known = this.#chunks.get(id)
     if (known !== undefined) {
       this.#chunks.delete(id)
@@ -109,13 +112,13 @@ export class ObjectChunks {
     return chunk
   }
 
-  #readAhead(object: { readonly key: string; readonly bytes: number }, number: number): void {
+  #readAhead(object: SizedObject, number: number): void {
     const last = Math.min(number + AHEAD_MAX, Math.ceil(object.bytes / CHUNK_BYTES) - 1)
     const isRoom = (): boolean => this.#reading < this.#options.readsMax() && this.#reading + 2 < this.#chunksMax
     for (let next = number + 1; next <= last && isRoom(); next++) this.#take(object, next)
   }
 
-  async #load({ key, bytes }: { readonly key: string; readonly bytes: number }, number: number): Promise<Buffer> {
+  async #load({ key, bytes }: SizedObject, number: number): Promise<Buffer> {
     await this.#turn()
     const position = number * CHUNK_BYTES
     try {
@@ -161,6 +164,7 @@ export class ObjectChunks {
   }
 }
 
-function idOf(key: string, number: number): string {
-  return `${number} ${key}`
+/** Includes the object's size, which determines the length of its last chunk. */
+function idOf({ key, bytes }: SizedObject, number: number): string {
+  return `${number} ${bytes} ${key}`
 }

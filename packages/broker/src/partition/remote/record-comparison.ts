@@ -7,7 +7,7 @@
 import { hasFailed } from '@ottla/base/objects'
 import { type BatchHeader, DELETE_HORIZON_FLAG, readBatchHeader } from '@ottla/protocol/records'
 import { CorruptLogError, type ReadLease, readSegment } from '@ottla/storage'
-import { type RemoteSegment, segmentFrom, segmentsBelow, segmentsFrom } from '@ottla/storage/remote'
+import { type RemoteSegment, segmentsBelow, segmentsFrom } from '@ottla/storage/remote'
 import type { RemoteParts } from './remote-parts.ts'
 import type { TieredPartition } from './remote-records.ts'
 
@@ -30,37 +30,29 @@ export async function firstDifferentOffset(
   { segments, endOffset }: { readonly segments: readonly RemoteSegment[]; readonly endOffset: number },
 ): Promise<number | null> {
   const overlap = segmentsFrom(segmentsBelow(segments, endOffset), host.partition.log.logStartOffset)
-  const compareLastBatch = (index: number): Promise<Verdict> => {
-    const offset = overlap[index]!.endOffset - 1
-    // The entry of a truncated segment understates the size of its object, and the cache would retain a truncated chunk.
-    return compareBatch(host, { segment: segmentFrom(segments, offset)!, offset })
-  }
   let [low, high] = [0, overlap.length - 1]
-  if (high < 0 || (await compareLastBatch(high)) !== 'different') return null
+  if (high < 0 || (await compareLastBatch(host, overlap[high]!)) !== 'different') return null
   while (low < high) {
     const middle = (low + high) >>> 1
-    if ((await compareLastBatch(middle)) === 'same') low = middle + 1
+    if ((await compareLastBatch(host, overlap[middle]!)) === 'same') low = middle + 1
     else high = middle
   }
   return overlap[high]!.startOffset
 }
 
-async function compareBatch(
-  host: ComparisonHost,
-  { segment, offset }: { readonly segment: RemoteSegment; readonly offset: number },
-): Promise<Verdict> {
+async function compareLastBatch(host: ComparisonHost, segment: RemoteSegment): Promise<Verdict> {
   const { partition, parts } = host
   const { log } = partition
-  const request = { offset, maxOffset: Infinity, maxBytes: 1, minOneBatch: true }
-  if (!log.isUsable || offset < log.logStartOffset || offset >= log.logEndOffset) return 'unknown'
+  const request = { offset: segment.endOffset - 1, maxOffset: Infinity, maxBytes: 1, minOneBatch: true }
+  if (!log.isUsable || request.offset < log.logStartOffset || request.offset >= log.logEndOffset) return 'unknown'
   try {
-    const local = originalHeader(await log.read({ ...request, maxOffset: log.logEndOffset }), offset)
+    const local = originalHeader(await log.read({ ...request, maxOffset: log.logEndOffset }), request.offset)
     if (local === null) return 'unknown'
     // The last batch usually has the largest timestamp of its segment. Comparing the timestamps first means that most elections download no
     // records.
     if (local.maxTimestampMs > 0 && local.maxTimestampMs === segment.maxTimestamp) return 'same'
     const opened = await parts.opened.open(host.keyOf(segment.name), segment)
-    const uploaded = originalHeader(await readSegment(opened, request, parts.openSegments), offset)
+    const uploaded = originalHeader(await readSegment(opened, request, parts.openSegments), request.offset)
     if (uploaded === null) return 'unknown'
     return IDENTITY.every((field) => local[field] === uploaded[field]) ? 'same' : 'different'
   } catch (error) {
