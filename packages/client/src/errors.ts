@@ -129,11 +129,18 @@ export class SchemaRegistryError extends Error {
   readonly code: 'away' | 'failing' | 'refused' | 'unknown' | 'incompatible' | 'invalid'
   /** The HTTP status of the registry's response, or null if the error has another cause. */
   readonly status: number | null
+  /** The `error_code` of the registry's response, such as 40403, or null if there is none. */
+  readonly errorCode?: number | null
 
-  constructor(message: string, code: SchemaRegistryError['code'], options?: ErrorOptions & { status?: number | null }) {
+  constructor(
+    message: string,
+    code: SchemaRegistryError['code'],
+    options?: ErrorOptions & { status?: number | null; errorCode?: number | null },
+  ) {
     super(message, options)
     this.code = code
     this.status = options?.status ?? null
+    this.errorCode = options?.errorCode ?? null
   }
 
   /** Whether the same request may succeed later. */

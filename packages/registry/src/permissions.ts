@@ -9,7 +9,7 @@ import { ACL_OPERATIONS, ProtocolError } from '@ottla/protocol'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { DescribeCluster } from '@ottla/protocol/apis/60-describe-cluster.ts'
 import type { RunCheck, Source } from './checks/check-types.ts'
-import { RegistryError } from './errors.ts'
+import { RegistryError, type RegistryErrorKind } from './errors.ts'
 import { SCHEMAS_TOPIC } from './store/reader.ts'
 import { isContextScope } from './subject-names.ts'
 
@@ -98,13 +98,13 @@ export class Permissions {
       throw forbidden('the registry', 'AlterConfigs on the cluster')
   }
 
-  /** Rejects with FORBIDDEN unless the caller may read at least one of the subjects that have a schema. */
+  /** Rejects with SCHEMA_FORBIDDEN unless the caller may read at least one of the subjects that have a schema. */
   async requireAnyReadable(versions: readonly { readonly subject: string }[]): Promise<void> {
     // The subjects are checked in batches, because thousands of them can share a schema.
     for (let from = 0; from < versions.length; from += TOPICS_PER_REQUEST_MAX) {
       if ((await this.readable(versions.slice(from, from + TOPICS_PER_REQUEST_MAX))).length > 0) return
     }
-    throw forbidden('this schema', 'Describe on the topic of one of its subjects')
+    throw forbidden('this schema', 'Describe on the topic of one of its subjects', 'SCHEMA_FORBIDDEN')
   }
 
   /** Returns the items whose subject the caller may read. */
@@ -142,9 +142,6 @@ function allows(operations: number, operation: Operation): boolean {
   return (operations & (1 << ACL_OPERATIONS[operation])) !== 0
 }
 
-function forbidden(target: string, acl: string): RegistryError {
-  return new RegistryError(
-    'FORBIDDEN',
-    `Not authorized for this operation on ${target}: it needs the permission ${acl}`,
-  )
+function forbidden(target: string, acl: string, kind: RegistryErrorKind = 'FORBIDDEN'): RegistryError {
+  return new RegistryError(kind, `Not authorized for this operation on ${target}: it needs the permission ${acl}`)
 }

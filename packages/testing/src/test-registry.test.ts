@@ -52,3 +52,18 @@ test('a topic can require the id of a registered schema', async () => {
   await new TypedTopic('orders', { value: registry.avro('string') }).send(producer, { value: 'Emma' })
   await assert.rejects(producer.send('orders', { value: Buffer.from([0, 0, 0, 0, 9, 0]) }), /not registered/)
 })
+
+test('a topic that requires schema ids accepts the schemas of an alias into another context, and no others', async () => {
+  const configs = { 'confluent.value.schema.validation': 'true' }
+  await using cluster = await TestCluster.start({ topics: [{ name: 'orders', configs }] })
+  await using kafka = new Kafka({ brokers: cluster.bootstrap })
+  const [registry, producer] = [await kafka.registry(), await kafka.producer()]
+  const body = JSON.stringify({ alias: ':.eu:books' })
+  const headers = { 'content-type': 'application/json' }
+  await fetch(`${cluster.registryUrl}/config/orders-value`, { method: 'PUT', headers, body })
+  for (const idIn of ['value', 'headers'] as const) {
+    await new TypedTopic('orders', { value: registry.avro('string', { idIn }) }).send(producer, { value: 'Emma' })
+    const other = new TypedTopic('orders', { value: registry.avro('int', { idIn, subject: () => ':.eu:counts' }) })
+    await assert.rejects(other.send(producer, { value: 1 }), /not registered/)
+  }
+})

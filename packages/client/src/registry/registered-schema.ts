@@ -14,7 +14,8 @@ export interface SchemaReference {
 type Asks = Pick<RegistryConnection, 'ask'>
 
 const REFERENCES_MAX = 200
-const FORBIDDEN = 403
+/** The error code with which Ottla's registry reports that it has found the schema, and that the caller may not read it. */
+const SCHEMA_FORBIDDEN = 40390
 
 /** Returns the context prefix of a subject, such as `:.eu:`. The prefix of the default context is empty. */
 export function contextPrefixOf(subject: string): string {
@@ -28,13 +29,15 @@ export function referencedSubject(subject: string, referrer: string): string {
 
 /**
  * Fetches a schema by `ids/ID` or `guids/GUID`. The meaning of ids and references depends on the context, so the request names the
- * subject. If the registry rejects that request, the id is looked up alone, because the schema may belong to another subject. A denied
- * request is not repeated, because the id alone could select another context's schema.
+ * subject. If the registry rejects that request, the id is looked up alone, because the schema may belong to another subject, or be
+ * readable only through another one. That lookup uses the default context, so it is skipped if the subject names a context, or if the
+ * registry has found the schema.
  */
 export async function fetchSchema(registry: Asks, schema: string, subject: string): ReturnType<Asks['ask']> {
   const path = `/schemas/${schema}`
   return await registry.ask({ path: `${path}?subject=${encodeURIComponent(subject)}` }).catch((error) => {
-    if (!(error instanceof SchemaRegistryError) || error.isTemporary || error.status === FORBIDDEN) throw error
+    if (!(error instanceof SchemaRegistryError) || error.isTemporary) throw error
+    if (contextPrefixOf(subject) !== '' || error.errorCode === SCHEMA_FORBIDDEN) throw error
     return registry.ask({ path })
   })
 }

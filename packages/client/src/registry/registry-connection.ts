@@ -128,11 +128,12 @@ function answerOf({ status, body }: HttpReply, { loginAdvice }: RegistryAddress)
   const text = `The registry responded with ${status}${reason}${advice}`
   // A server that is not a registry responds with a plain 404. A registry includes an error code, even for an impossible id, or for a GUID
   // if it does not support GUIDs.
-  const isUnknown = status === 404 && Number.isInteger(errorCode)
-  if (isUnknown) throw new SchemaRegistryError(`Not found in the registry${reason}`, 'unknown', { status })
-  if (status === 409) throw new SchemaRegistryError(text, 'incompatible', { status })
-  if (status === 422) throw new SchemaRegistryError(text, 'invalid', { status })
-  throw new SchemaRegistryError(text, status >= 500 || BUSY.includes(status) ? 'failing' : 'refused', { status })
+  const response = { status, errorCode: Number.isInteger(errorCode) ? (errorCode as number) : null }
+  const isUnknown = status === 404 && response.errorCode !== null
+  if (isUnknown) throw new SchemaRegistryError(`Not found in the registry${reason}`, 'unknown', response)
+  if (status === 409) throw new SchemaRegistryError(text, 'incompatible', response)
+  if (status === 422) throw new SchemaRegistryError(text, 'invalid', response)
+  throw new SchemaRegistryError(text, status >= 500 || BUSY.includes(status) ? 'failing' : 'refused', response)
 }
 
 /** Returns null if the body is not JSON. */

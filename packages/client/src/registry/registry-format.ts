@@ -23,14 +23,21 @@ import {
 } from '@ottla/schemas'
 import { SchemaRegistryError } from '../errors.ts'
 import type { AsyncFormat, NewRecordPart, RecordPart } from '../formats.ts'
-import { fetchSchema, referencedSchemas, type SchemaReference, schemaOf } from './registered-schema.ts'
+import {
+  fetchSchema,
+  referencedSchemas,
+  referencedSubject,
+  type SchemaReference,
+  schemaOf,
+} from './registered-schema.ts'
 import type { Question } from './registry-connection.ts'
 import type { RetryingRegistry } from './retrying-registry.ts'
 
 /** Values nested more deeply are not copied. */
 const SNAPSHOT_DEPTH_MAX = 100
 
-const ANSWERS_MAX = 1_000
+/** The size of each cache. A consumer needs one entry for each schema of each topic. */
+const ANSWERS_MAX = 10_000
 /** How long an error is cached, so that a busy consumer does not send a request for each record. */
 const ERROR_AGE_MS_MAX = 5_000
 
@@ -196,8 +203,25 @@ export class RegistryFormat implements AsyncFormat<unknown> {
     const subject = this.#subject({ topic, part, recordName: writer.recordName })
     const ids = await this.#registered(subject)
     if (!writer.placeDependsOnText && schema.references.length === 0) return { ...writer, ...ids }
-    // Consumers decode with the stored schema, whose references the registry resolves in the context of the subject.
-    return { ...kind.writer(await this.#fetchedById(`ids/${ids.id}`, subject)), ...ids }
+    const stored = await this.#stored(ids.id, subject)
+    return { ...(stored === null ? writer : kind.writer(stored)), ...ids }
+  }
+
+  /**
+   * Consumers decode with the stored schema, whose references the registry resolves in the context of the subject. Other registries may not
+   * return it: the producer may be allowed only to register, or a replica may lag. The result is then null, unless the application's
+   * references lead to other schemas in that context.
+   */
+  async #stored(id: number, subject: string): Promise<RegisteredSchema | null> {
+    try {
+      return await this.#fetchedById(`ids/${id}`, subject)
+    } catch (error) {
+      const { references = [] } = this.#parts.options
+      const dependsOnContext = references.some((one) => referencedSubject(one.subject, subject) !== one.subject)
+      const isWithheld = error instanceof SchemaRegistryError && (error.status === 403 || error.status === 404)
+      if (dependsOnContext || !isWithheld) throw error
+      return null
+    }
   }
 
   /** Registering an existing schema returns its id, so the request can be retried after a lost response. */

@@ -41,7 +41,11 @@ export class RetryingRegistry {
       if (!(cause instanceof SchemaRegistryError)) throw cause
       const advice = ADVICE[cause.code]
       const text = `${what}: ${cause.message}${advice === undefined ? '' : `. ${advice}`}`
-      throw new SchemaRegistryError(text, cause.code, { cause, status: cause.status })
+      throw new SchemaRegistryError(text, cause.code, {
+        cause,
+        status: cause.status,
+        errorCode: cause.errorCode ?? null,
+      })
     }
   }
 }

@@ -437,3 +437,50 @@ test('concurrent callers share one request to a slow registry', async () => {
   assert.equal((await Promise.all(all)).length, 100)
   assert.equal(fake.asked.length, 1)
 })
+
+const BOOK = { schema: '{"type":"record","name":"shop.Book","fields":[{"name":"title","type":"string"}]}' }
+const BOOKS = { type: 'array', items: 'shop.Book' }
+const BOOK_REFERENCES = [{ name: 'shop.Book', subject: 'books', version: 1 }]
+
+test('a producer with references works if the registry does not return the schema that it has registered', async () => {
+  for (const status of [403, 404]) {
+    const { registry, fake } = open()
+    fake.register('books', BOOK)
+    fake.intercept = (question) =>
+      question.startsWith('GET /schemas/') ? { status, body: { error_code: status * 100 + 3 } } : null
+    const topic = orders(registry.avro(BOOKS, { references: BOOK_REFERENCES }))
+    const record = await topic.encode({ value: [{ title: 'A' }] })
+    assert.equal((record.value as Buffer).toString('hex'), '000000000202024100')
+  }
+})
+
+test("a producer never encodes for a subject in a context with the default context's schema", async () => {
+  const { ports, fake } = open()
+  fake.register('books', BOOK)
+  const request: typeof fake.request = async (one) =>
+    one.url.searchParams.has('subject') ? { status: 404, body: '{"error_code":40403}' } : await fake.request(one)
+  const registry = new SchemaRegistry({ url: 'http://a', ports: { ...ports, request } })
+  const format = registry.avro(BOOKS, { references: BOOK_REFERENCES, subject: () => ':.eu:orders-value' })
+  await assert.rejects(orders(format).encode({ value: [] }), { code: 'unknown' })
+})
+
+test("an id that is denied for the topic's subject is looked up alone, unless Ottla's registry has found the schema", async () => {
+  const { ports, fake, registry } = open()
+  const record = await orders(registry.avro<Order>(ORDER)).encode({ value: EMMA })
+  const decodedAfter = (errorCode: number) => {
+    const denial = { status: 403, body: JSON.stringify({ error_code: errorCode }) }
+    const request: typeof fake.request = async (one) => (one.url.search === '' ? await fake.request(one) : denial)
+    return decoded(orders(new SchemaRegistry({ url: 'http://a', ports: { ...ports, request } }).avro()), record)
+  }
+  for (const errorCode of [403, 40301]) assert.deepEqual(await decodedAfter(errorCode), EMMA)
+  await assert.rejects(decodedAfter(40390), { code: 'refused', errorCode: 40390 })
+})
+
+test('a consumer of more than a thousand topics looks up each schema only once for each topic', async () => {
+  const { registry, fake } = open()
+  fake.register('numbers', { schema: '"int"' })
+  const format = registry.avro()
+  for (let i = 0; i < 2_200; i++)
+    await format.decode(Buffer.from([0, 0, 0, 0, 1, 2]), { topic: `t${i % 1_100}`, part: 'value', headers: [] })
+  assert.equal(fake.asked.length, 1_100)
+})

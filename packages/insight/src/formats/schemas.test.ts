@@ -17,7 +17,8 @@ function open(
   const request = async (one: OutgoingRequest): Promise<HttpReply> => {
     asked.push(one)
     const reply = await answer(one.url.pathname, one.url.search)
-    const body = JSON.stringify(reply === 404 ? { error_code: 40403, message: 'Schema not found' } : reply)
+    const errorCode = reply === 404 ? 40403 : reply === 403 ? 40390 : null
+    const body = JSON.stringify(errorCode === null ? reply : { error_code: errorCode, message: 'No schema' })
     return { status: typeof reply === 'number' ? reply : 200, body }
   }
   const address = { urls: ['http://registry.invalid/api/'], login: null, ...login }

@@ -46,8 +46,8 @@ export class RegisteredIds implements SchemaIds {
   }
 
   async #verify(key: string, { use, rules }: { use: SchemaUse; rules: SchemaRules }): Promise<string | null> {
-    const subjects = await this.#subjectsOf(use.id)
     const expected = expectedSubject(use, rules)
+    const subjects = await this.#subjectsOf(use.id, expected.subject ?? '')
     const isValid = subjects.some(expected.matches) || (await this.#isAliasOfAny(expected.subject, subjects))
     this.#verifiedMs.delete(key)
     if (!isValid) {
@@ -58,14 +58,18 @@ export class RegisteredIds implements SchemaIds {
     return null
   }
 
-  /** The subjects of the default context that have a live version with this schema. */
-  async #subjectsOf(id: number | string): Promise<readonly string[]> {
+  /** The subjects that have a live version with this schema. `subject` selects the context, as it does for consumers. */
+  async #subjectsOf(id: number | string, subject: string): Promise<readonly string[]> {
     const { query } = this.#options
-    if (typeof id === 'number') return ((await query(`/schemas/ids/${id}/subjects`)) as string[] | null) ?? []
+    if (typeof id === 'number')
+      return (
+        ((await query(`/schemas/ids/${id}/subjects?subject=${encodeURIComponent(subject)}`)) as string[] | null) ?? []
+      )
     const guid = id.replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')
     const ids = (await query(`/schemas/guids/${guid}/ids`)) as { context: string; id: number }[] | null
     const subjects: string[] = []
-    for (const one of ids ?? []) if (one.context === '.') subjects.push(...(await this.#subjectsOf(one.id)))
+    for (const { context, id } of ids ?? [])
+      if (context === '.' || subject !== '') subjects.push(...(await this.#subjectsOf(id, `:${context}:`)))
     return subjects
   }
 

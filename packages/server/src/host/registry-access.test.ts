@@ -12,6 +12,7 @@ import { httpSendOn } from '@ottla/broker/testing/http-get.ts'
 import { openClient } from '@ottla/client'
 import { createAcls, createTopics, listTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
+import { SchemaRegistry } from '@ottla/client/registry'
 import type { Acl } from '@ottla/protocol'
 import { SERVICES } from '../services.ts'
 import { serveAlone } from '../standalone.ts'
@@ -116,6 +117,21 @@ test('a subject is authorized by the ACLs of its topic, and callers get no acces
   for (const [caller, line, body, expected] of cases) assert.deepEqual(await caller!(line, body), expected, line)
   await using ofAnn = await openClient({ bootstrap: cluster.bootstrap, sasl: as('ann') })
   assert.deepEqual(await listTopics(ofAnn), [])
+})
+
+test("a consumer that may not read its topic's context does not decode with the default context's schema", async () => {
+  await using cluster = await startCluster(SASL, 1)
+  await using client = await openClient({ bootstrap: cluster.bootstrap, sasl: as('admin') })
+  await createAcls(client, [allow('bob', 'read', { resourceName: 'counts' })])
+  const admin = callerAt(cluster.first.port, { user: 'admin' })
+  await admin('POST /subjects/counts-value/versions', { schema: '"int"' })
+  await admin('POST /subjects/:.eu:orders-value/versions', STRING)
+  const url = `http://127.0.0.1:${cluster.first.port}/registry`
+  const format = new SchemaRegistry({ url, auth: { username: 'bob', password: 'pw' } }).avro()
+  const decode = async (topic: string) =>
+    await format.decode(Buffer.from([0, 0, 0, 0, 1, 0]), { topic, part: 'value', headers: [] })
+  assert.equal(await decode('counts'), 0)
+  await assert.rejects(decode('orders'), { status: 403 })
 })
 
 test('no response contains parts of a referenced schema that the caller may not read', async () => {
