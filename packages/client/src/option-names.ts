@@ -63,6 +63,7 @@ const FETCH = {
   bufferBytesMax: true,
   topicTimeoutMs: true,
   marksAborted: true,
+  rewindsRecreated: true,
   showsControl: true,
   reportsProgress: true,
   onPartitionError: true,

@@ -156,3 +156,20 @@ for (const protocol of ['classic', 'consumer'] as const) {
     assert.deepEqual([await next(), await next(), await next()], ['w', 'x', 'y'])
   })
 }
+
+for (const protocol of ['classic', 'consumer'] as const) {
+  test(`a member of a ${protocol} group that has not fetched yet skips no record of the recreated topic`, async () => {
+    await using w = await fixture(`unread ${protocol}`)
+    const { time } = w.cluster
+    for (const value of ['a', 'b', 'c']) await w.send(value)
+    const options = { group: GROUP, topics: [TOPIC], protocol, autoCommit: { everyMs: 20_000 } }
+    const consumer = w.owned(await time.until(GroupConsumer.join(await w.client(), options)))
+    await time.until(consumer.ready())
+    await w.recreate()
+    for (const value of ['u', 'v', 'w', 'x']) await w.send(value)
+    await time.run(25_000)
+    const committed = await time.until(listGroupOffsets(w.admin, GROUP))
+    assert.ok(committed.every(({ offset }) => offset === 0))
+    assert.equal(String((await time.until(consumer.records().next())).value!.value), 'u')
+  })
+}

@@ -32,6 +32,8 @@ export interface FetchOptions {
   readonly topicTimeoutMs?: number
   /** With read_committed, also delivers the records of aborted transactions, in batches marked as aborted. Default: false. @internal */
   readonly marksAborted?: boolean
+  /** Whether a recreated topic is read from its beginning even if `onOutOfRange` is `end`. Default: false. @internal */
+  readonly rewindsRecreated?: boolean
   /** Whether control batches are also delivered. Default: false. @internal */
   readonly showsControl?: boolean
   /** Wakes a waiting reader after each response, because positions also advance without records. Default: false. @internal */
@@ -45,6 +47,7 @@ export type FetcherSettings = Required<Omit<FetchOptions, 'onPartitionError'>> &
 export const FETCH_DEFAULTS: FetcherSettings = {
   isolation: 'read_uncommitted',
   marksAborted: false,
+  rewindsRecreated: false,
   showsControl: false,
   reportsProgress: false,
   rack: '',

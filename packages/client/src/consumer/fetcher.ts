@@ -290,10 +290,12 @@ export class Fetcher {
   async #beginAnew(position: PartitionPosition, topicId: string): Promise<void> {
     position.isFetching = true
     const { moves } = position
+    const { onOutOfRange, rewindsRecreated } = this.#settings
     try {
       const offset = await this.#unread.offsetByPolicy(
         position,
         'the topic was deleted and created again under the same name',
+        rewindsRecreated && onOutOfRange === 'end' ? 'beginning' : onOutOfRange,
       )
       if (offset === null || position.isRemoved) return
       this.#buffer.empty(position)

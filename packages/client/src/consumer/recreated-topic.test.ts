@@ -165,3 +165,23 @@ test('a member does not start at an offset that was committed for the previous t
   await records.return()
   await settled(it.time, consumer.leave(), 10_000)
 })
+
+test('a partition that was never fetched does not remove the topic id from the offsets of other partitions', async () => {
+  const it = await classicFixture()
+  it.script.assigned = places(0, 1)
+  const sent: string[] = []
+  it.broker.on(OffsetCommit, ({ topics }) => {
+    const { name, topicId, partitions } = topics[0]!
+    sent.push(...partitions.map(({ partitionIndex }) => `${partitionIndex} ${name || topicId}`))
+    const rows = partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode: 0 }))
+    return { topics: [{ name, topicId, partitions: rows }] }
+  })
+  const assigned = Promise.withResolvers<void>()
+  const consumer = await it.join({ autoCommit: false, onAssigned: () => assigned.promise })
+  await settled(it.time, consumer.seek(2, places(1)), 1000)
+  assigned.resolve()
+  await it.time.run(1000)
+  await settled(it.time, consumer.commit(), 1000)
+  await settled(it.time, consumer.leave(), 10_000)
+  assert.deepEqual(sent, [`0 ${TOPIC_ID}`, '1 t'])
+})

@@ -79,11 +79,15 @@ export class UnreadPartitions {
     position.lastEpoch = -1
   }
 
-  /** Returns the offset to reset to according to `onOutOfRange`, or null if the partition fails. */
-  async offsetByPolicy(position: PartitionPosition, reason: string): Promise<number | null> {
+  /** Returns the offset to reset to according to the policy, or null if the partition fails. */
+  async offsetByPolicy(
+    position: PartitionPosition,
+    reason: string,
+    onOutOfRange = this.#options.settings.onOutOfRange,
+  ): Promise<number | null> {
     const { topic, partition, offset } = position
     const { settings, signal } = this.#options
-    const { onOutOfRange, isolation } = settings
+    const { isolation } = settings
     if (onOutOfRange === 'error') {
       const advice =
         'records were deleted, or the offset was never written; read from beginning, end, or another offset'

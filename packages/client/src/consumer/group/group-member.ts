@@ -79,7 +79,7 @@ export class GroupMember implements CallHost {
     const { from = 'end', autoCommit, processingTimeoutMs: timeoutMs = PROCESSING_TIMEOUT_MS } = options
     const { signal } = this.#ending
     this.#lane = `member ${randomUuid(client.ports.random)}`
-    const whileAssigned = { topicTimeoutMs: Number.POSITIVE_INFINITY }
+    const whileAssigned = { topicTimeoutMs: Number.POSITIVE_INFINITY, rewindsRecreated: true }
     this.fetcher = new Fetcher(client, { ...whileAssigned, ...fetchOptions(options), onOutOfRange: from })
     this.#membership = this.#newMembership(coordinator, protocol)
     const identity = (): MemberIdentity => this.identity

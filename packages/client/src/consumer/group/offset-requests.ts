@@ -51,9 +51,10 @@ const GROUPS_VERSION_MIN = 8
 const STABLE_VERSION_MIN = 7
 
 type Attempt = { readonly timeoutMs?: number; readonly signal?: AbortSignal }
+type FetchCall = { partitions: readonly AskedPartition[] | null; identity: MemberIdentity | null } & Attempt
 
 /**
- * Sends one OffsetCommit without retrying, and returns one outcome per partition. Without an identity, this is an admin commit, which
+ * Sends OffsetCommit without retrying, and returns one outcome per partition. Without an identity, this is an admin commit, which
  * requires an empty group. With `unlessSubscribed`, Ottla also accepts an admin commit while no member subscribes to the topics.
  */
 export async function commitOnce(
@@ -61,6 +62,13 @@ export async function commitOnce(
   call: { offsets: readonly NewOffset[]; identity: MemberIdentity | null; unlessSubscribed?: boolean } & Attempt,
 ): Promise<OffsetOutcome[]> {
   const { offsets, identity, unlessSubscribed = false, ...attempt } = call
+  // A request identifies all topics in the same way. An offset without a topic id must not remove that protection from the others.
+  const kinds = [...Map.groupBy(offsets, (one) => haveIds([one])).values()]
+  if (kinds.length > 1) {
+    const outcomes: OffsetOutcome[][] = []
+    for (const some of kinds) outcomes.push(await commitOnce(coordinator, { ...call, offsets: some }))
+    return outcomes.flat()
+  }
   const names = new Map(offsets.map(({ topic, topicId = ZERO_UUID }) => [topicId, topic]))
   const answer = await coordinator.once({
     api: OffsetCommit,
@@ -131,10 +139,12 @@ function topicsById(offsets: readonly NewOffset[]) {
  * UNSTABLE_OFFSET_COMMIT until the transaction has ended. Without an identity, the coordinator returns the committed offsets immediately,
  * because a busy group almost always has an open transaction, and an operator still wants to see its lag.
  */
-export async function fetchOnce(
-  coordinator: Coordinator,
-  call: { partitions: readonly AskedPartition[] | null; identity: MemberIdentity | null } & Attempt,
-): Promise<CommittedOffset[]> {
+export async function fetchOnce(coordinator: Coordinator, call: FetchCall): Promise<CommittedOffset[]> {
+  return (await fetchAllOnce(coordinator, call)).filter(({ offset }) => offset >= 0)
+}
+
+/** Like `fetchOnce`, but includes the partitions without a committed offset, with an offset of −1. */
+export async function fetchAllOnce(coordinator: Coordinator, call: FetchCall): Promise<CommittedOffset[]> {
   const { partitions, identity, ...attempt } = call
   const groupId = coordinator.key
   const ids = new Map(partitions?.map(({ topic, topicId = ZERO_UUID }) => [topic, topicId]))
@@ -167,11 +177,11 @@ export async function fetchOnce(
   const byName = answer.topics.map((topic) => ({ ...topic, topicId: ZERO_UUID }))
   return (answer.groups[0]?.topics ?? byName).flatMap(({ name, topicId, partitions: rows }) => {
     const place = topicId === ZERO_UUID ? { topic: name } : { topic: names.get(topicId)!, topicId }
-    return rows
-      .filter(({ committedOffset }) => committedOffset >= 0)
-      .map(({ partitionIndex: partition, committedOffset: offset, committedLeaderEpoch: leaderEpoch, metadata }) => {
+    return rows.map(
+      ({ partitionIndex: partition, committedOffset: offset, committedLeaderEpoch: leaderEpoch, metadata }) => {
         return { ...place, partition, offset, leaderEpoch, metadata: metadata ?? '' }
-      })
+      },
+    )
   })
 }
 

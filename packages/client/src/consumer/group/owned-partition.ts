@@ -48,13 +48,14 @@ export class OwnedPartition implements GroupPartition {
     return this.#progress
   }
 
-  /** Sets the start position. The caller adds the position to the fetcher. */
-  start(offset: number, committed: CommittedOffset | undefined): PartitionPosition {
+  /** Sets the start position. `row` is the result of the offset lookup, if there was one. The caller adds the position to the fetcher. */
+  start(offset: number, row: CommittedOffset | undefined): PartitionPosition {
+    const committed = row !== undefined && row.offset >= 0 ? row : undefined
     const { topic, partition } = this
     this.position = new PartitionPosition({ topic, partition, offset, untilOffset: Number.POSITIVE_INFINITY })
     this.position.lastEpoch = committed?.leaderEpoch ?? -1
-    // If the topic is recreated before the first fetch, the fetcher starts over.
-    this.position.topicId = committed?.topicId ?? ZERO_UUID
+    // If the topic is recreated before the first fetch, the fetcher starts over, and the coordinator rejects a commit of this offset.
+    this.position.topicId = row?.topicId ?? ZERO_UUID
     this.position.isPaused = this.progress.isPaused
     if (committed === undefined) this.progress.seek(offset)
     else this.progress.startAt(committed)

@@ -13,7 +13,7 @@ import type { Fetcher } from '../fetcher.ts'
 import type { SeekTarget } from '../group-consumer-options.ts'
 import type { GroupOffset } from './group-offset.ts'
 import { type GroupPartition, type MemberIdentity, partitionKey } from './membership.ts'
-import { type CommittedOffset, fetchOnce, type NewOffset } from './offset-requests.ts'
+import { type CommittedOffset, fetchAllOnce, type NewOffset } from './offset-requests.ts'
 import { OwnedPartition } from './owned-partition.ts'
 import type { PartitionsAtStart } from './partitions-at-start.ts'
 
@@ -38,6 +38,9 @@ const REBALANCING: readonly ErrorName[] = ['STALE_MEMBER_EPOCH', 'UNKNOWN_MEMBER
  * topics would otherwise accumulate them indefinitely.
  */
 export const FORMER_PARTITIONS_MAX = 10_000
+
+/** The results of an offset lookup, by partition key. A partition without a committed offset has an offset of −1. */
+type Lookup = ReadonlyMap<string, CommittedOffset>
 
 interface FormerPartition {
   readonly isLost: boolean
@@ -203,7 +206,7 @@ export class OwnedPartitions {
     const { progress } = doubted
     await this.#untilKnown({
       open: () => (progress.isReadable && progress.needsLookup ? [doubted] : []),
-      lookUp: async (open) => progress.learn((await this.#committed(open))[0]),
+      lookUp: async (open) => progress.learn((await this.#committed(open)).find(({ offset }) => offset >= 0)),
     })
   }
 
@@ -241,31 +244,31 @@ export class OwnedPartitions {
     const asked = partitions.map(({ topic, partition }) => {
       return { topic, partition, topicId: client.metadata.topic(topic)?.topicId ?? ZERO_UUID }
     })
-    return await fetchOnce(coordinator, { partitions: asked, identity: identity(), signal })
+    return await fetchAllOnce(coordinator, { partitions: asked, identity: identity(), signal })
   }
 
   async #lookUp(open: readonly OwnedPartition[]): Promise<void> {
-    const known = new Map((await this.#committed(open)).map((row) => [partitionKey(row), row]))
-    const isKnown = (owned: OwnedPartition): boolean => known.has(partitionKey(owned))
-    this.#start(open.filter(isKnown), known)
+    const lookup = new Map((await this.#committed(open)).map((row) => [partitionKey(row), row]))
+    const isKnown = (owned: OwnedPartition): boolean => (lookup.get(partitionKey(owned))?.offset ?? -1) >= 0
+    this.#start(open.filter(isKnown), lookup, lookup)
     const unknown = open.filter((owned) => !isKnown(owned))
-    if (unknown.length > 0) await this.#startByPolicy(unknown)
+    if (unknown.length > 0) await this.#startByPolicy(unknown, lookup)
   }
 
-  #start(some: readonly OwnedPartition[], offsets: ReadonlyMap<string, { offset: number } | CommittedOffset>): void {
+  #start(some: readonly OwnedPartition[], offsets: ReadonlyMap<string, { offset: number }>, lookup: Lookup): void {
     const positions = some
       .filter((owned) => owned.progress.isReadable && owned.position === null)
       .map((owned) => {
         const row = offsets.get(partitionKey(owned))
         assert(row !== undefined, 'Each partition must have an offset')
-        return owned.start(row.offset, 'metadata' in row ? row : undefined)
+        return owned.start(row.offset, lookup.get(partitionKey(owned)))
       })
     this.#options.fetcher.add(positions)
     this.changes.notifyAll()
   }
 
   /** Queries each leader separately, so that a missing leader does not delay the partitions of the others. */
-  async #startByPolicy(open: readonly OwnedPartition[]): Promise<void> {
+  async #startByPolicy(open: readonly OwnedPartition[], lookup: Lookup): Promise<void> {
     const { from, coordinator } = this.#options
     if (from === 'error') {
       const where = `"${open[0]!.topic}-${open[0]!.partition}"`
@@ -274,13 +277,13 @@ export class OwnedPartitions {
     }
     const leaders = await this.#leadersOf(open)
     const byLeader = Map.groupBy(leaders.keys(), (owned) => leaders.get(owned))
-    const starting = Array.from(byLeader.values(), async (some) => await this.#startAtLeader(some))
+    const starting = Array.from(byLeader.values(), async (some) => await this.#startAtLeader(some, lookup))
     const outcomes = await Promise.allSettled(starting)
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason
     if (leaders.size < open.length) throw new ProtocolError('LEADER_NOT_AVAILABLE')
   }
 
-  async #startAtLeader(some: readonly OwnedPartition[]): Promise<void> {
+  async #startAtLeader(some: readonly OwnedPartition[], lookup: Lookup): Promise<void> {
     const { client, atStart, isolation, signal } = this.#options
     const targetOf = (owned: OwnedPartition): SeekTarget =>
       atStart?.startOf(owned, client.metadata.topic(owned.topic)?.topicId ?? ZERO_UUID) ?? 'beginning'
@@ -291,7 +294,7 @@ export class OwnedPartitions {
       const offsets = typeof at === 'number' ? same.map(() => at) : await startOffsets(client, same, { at, ...asking })
       for (const [index, owned] of same.entries()) found.set(partitionKey(owned), { offset: offsets[index]! })
     }
-    this.#start(some, found)
+    this.#start(some, found, lookup)
   }
 
   /** Returns the leader of each partition. Omits partitions without a leader. */
