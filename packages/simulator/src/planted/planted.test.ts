@@ -24,5 +24,5 @@ test('reports a planted bug whose edit no longer applies instead of skipping it'
   const bug = { name: 'gone', what: '', focus: '', edits: [{ file: 'a.ts', from: 'two', to: 'three' }] }
   assert.equal(edited(bug, { file: 'a.ts', source: 'one two' }), 'one three')
   assert.throws(() => edited(bug, { file: 'a.ts', source: 'one' }), /Cannot plant "gone": a.ts must .* 0 times/)
-  assert.throws(() => edited(bug, { file: 'a.ts', source: 'two two' }), /has 2 places/)
+  assert.throws(() => edited(bug, { file: 'a.ts', source: 'two two' }), /contains it 2 times/)
 })
