@@ -18,6 +18,7 @@ function registryWith(schema: string, schemaType = 'AVRO'): NonNullable<FixtureO
 const ROUND_TRIPS: readonly (readonly [name: string, type: string, schema: string, values: readonly string[]])[] = [
   ['an Avro long', 'AVRO', '"long"', ['17', '9223372036854775807']],
   ['an Avro string', 'AVRO', '"string"', ['"17"', '"null"', '"[1]"', '""']],
+  ['an Avro record without fields', 'AVRO', '{"type":"record","name":"Ping","fields":[]}', ['{}']],
   ['a JSON scalar', 'JSON', '{}', ['true', '"true"', 'null', '"null"', '1.10']],
   // The first value is encoded as the bytes of `[]`, and the second as those of `{}`.
   ['an Avro record whose bytes are valid JSON', 'AVRO', POINT, ['{"x":-46,"y":-47}', '{"x":-62,"y":-63}']],
@@ -40,6 +41,23 @@ test('decodes a string whose schema is identified by a GUID in a header', async 
   const guid = Buffer.from(`01${GUID.replaceAll('-', '')}`, 'hex').toString('base64')
   await fixture.gateway.postLines(URL, [{ value: '\x04ab', headers: { __value_schema_id: { base64: guid } } }])
   assert.equal((await fixture.gateway.ask(`${URL}?decode=true`)).json.value, 'ab')
+})
+
+test('does not replace the bytes of JSON that is not UTF-8', async () => {
+  await using fixture = await gatewayFixture({ call: registryWith('{}', 'JSON') })
+  const body = Buffer.from('\0\0\0\0\x07{"name":"José"}', 'latin1')
+  await fixture.gateway.ask(URL, { body })
+  const { value, undecoded } = (await fixture.gateway.ask(`${URL}?decode=true`)).json
+  assert.deepEqual(value, { base64: body.toString('base64') })
+  assert.match(undecoded, /not valid UTF-8/)
+})
+
+test('masks do not change or flag JSON that ends with a line break', async () => {
+  await using fixture = await gatewayFixture({ settings: MASKED })
+  const body = '{"total":12,"note":"[1] "}\r\n'
+  await fixture.gateway.ask(URL, { body })
+  const { value, masked } = (await fixture.gateway.ask(URL)).json
+  assert.deepEqual([value, masked], [body, undefined])
 })
 
 test('decodes values after many binary keys that resemble schema ids', async () => {

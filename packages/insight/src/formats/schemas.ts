@@ -2,6 +2,7 @@
  * Caches schema decoders by id and subject. A schema is immutable, so it is fetched only once. A slow or unavailable registry briefly delays one page
  * load. For a while after that, no page waits for the registry, and schemas that arrive late are used on the next load.
  */
+import { isUtf8 } from 'node:buffer'
 import { deferred, getOrInsert } from '@ottla/base'
 import { type Clock, systemClock, systemTimers, type Timer, type Timers } from '@ottla/base/time'
 import { SchemaRegistryError } from '@ottla/client/errors'
@@ -249,6 +250,7 @@ export async function decoderOf({ type, text, references }: RegisteredSchema): P
  * id.
  */
 function jsonOf(bytes: Buffer): string {
+  if (!isUtf8(bytes)) throw new Error('the text is not valid UTF-8')
   const text = bytes.toString()
   JSON.parse(text)
   return text

@@ -178,7 +178,7 @@ export class Masks {
     try {
       const tokens = new Tokens(text, this.#budget)
       const masked = this.#value(tokens, rootOf(name))
-      return masked === null || !tokens.isAtEnd ? null : masked
+      return masked === null || !tokens.isAtEnd ? null : `${masked}${text.slice(text.trimEnd().length)}`
     } catch (error) {
       // The nesting is deeper than the stack allows.
       if (error instanceof RangeError) return null

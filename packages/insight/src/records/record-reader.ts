@@ -2,6 +2,7 @@
  * Renders the keys, values and headers of records for display: decoded and masked. A search compares the same texts, so it finds what is
  * shown, and cannot find what is masked.
  */
+import { isUtf8 } from 'node:buffer'
 import { truncatedText } from '@ottla/base'
 import { RecordCursor } from '@ottla/protocol/records'
 import { ByteReader, FormatError, readSchema, schemaHeader } from '@ottla/schemas'
@@ -22,7 +23,7 @@ const LIST_BYTES_MAX = 2_048
 const HEADERS_MAX = [100, 100_000] as const
 /** The limit for the total length of header names in a list. */
 const HEADER_NAMES_LENGTH_MAX = 16_384
-/** Serializers that use a registry begin with a zero byte and the schema's id in four bytes. Ids begin at 1. */
+/** Serializers that use a registry begin with a zero byte and the schema's id in four bytes. Ids begin at 1. The payload may be empty. */
 const SCHEMA_HEADER_BYTES = 5
 /** The size of a serialized Java long, which has no schema. A large long begins with bytes that look like a schema id. */
 const LONG_BYTES = 8
@@ -278,7 +279,7 @@ function markOf(bytes: Buffer, part: Part, headers: Headers): SchemaMark | null 
       if (!(error instanceof FormatError)) throw error
     }
   }
-  const schemaId = bytes[0] === 0 && bytes.length > SCHEMA_HEADER_BYTES ? bytes.readInt32BE(1) : 0
+  const schemaId = bytes[0] === 0 && bytes.length >= SCHEMA_HEADER_BYTES ? bytes.readInt32BE(1) : 0
   if (schemaId <= 0) return null
   return { path: `ids/${schemaId}`, schemaId, payload: bytes.subarray(SCHEMA_HEADER_BYTES) }
 }
@@ -297,7 +298,7 @@ function isEncoded(bytes: Buffer, at: number): boolean {
 }
 
 function isObject(payload: Buffer): boolean {
-  return (payload[0] === 0x7b || payload[0] === 0x5b) && isJson(payload, payload.toString())
+  return (payload[0] === 0x7b || payload[0] === 0x5b) && isUtf8(payload) && isJson(payload, payload.toString())
 }
 
 /** Truncates the text without splitting a surrogate pair. */
