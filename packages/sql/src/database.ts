@@ -91,7 +91,7 @@ export class Database implements Disposable {
     const chunks = await result.fetchAllChunks()
     const nulls = result
       .columnTypes()
-      .map((type, i) => `null::${type.alias ?? type} as ${identifier(result.columnName(i))}`)
+      .map((type, i) => `null::${typeText(type)} as ${identifier(result.columnName(i))}`)
     await this.rows(`create temp table ${table} as select ${nulls.join(', ')} limit 0`)
     const appender = await this.#connection.createAppender(table, 'main', 'temp')
     try {
@@ -110,4 +110,19 @@ export class Database implements Disposable {
     this.#connection.closeSync()
     this.#instance.closeSync()
   }
+}
+
+/** The SQL of a type. The type's own text omits aliases at any depth, which would turn JSON into VARCHAR. */
+function typeText(type: duckdb.DuckDBType): string {
+  const { DuckDBTypeId: Id } = Database.load()
+  const members = (names: readonly string[], types: readonly duckdb.DuckDBType[]): string =>
+    types.map((member, i) => `${identifier(names[i]!)} ${typeText(member)}`).join(', ')
+  if (type.alias !== undefined) return type.alias
+  if (type.typeId === Id.LIST) return `${typeText(type.valueType)}[]`
+  if (type.typeId === Id.ARRAY) return `${typeText(type.valueType)}[${type.length}]`
+  if (type.typeId === Id.MAP) return `MAP(${typeText(type.keyType)}, ${typeText(type.valueType)})`
+  if (type.typeId === Id.UNION) return `UNION(${members(type.memberTags, type.memberTypes)})`
+  if (type.typeId !== Id.STRUCT || type.entryTypes.length === 0) return String(type)
+  if (type.isTuple) return `TUPLE(${type.entryTypes.map(typeText).join(', ')})`
+  return `STRUCT(${members(type.entryNames, type.entryTypes)})`
 }

@@ -13,8 +13,8 @@ import { QueryResult, RESULT_NAME, RESULT_TABLE } from './result.ts'
 import { Statement } from './statement.ts'
 import { type Notice, VIEWS } from './topic-snapshot.ts'
 import {
+  hiddenTopicNotices,
   resolveTopic,
-  snapshotKey,
   type TopicReference,
   type TopicState,
   TopicTables,
@@ -160,14 +160,12 @@ export class SqlSession implements Disposable {
   }
 
   async #createViews(execution: Execution): Promise<{ views: string[]; notices: Notice[]; isPartial: boolean }> {
-    const { statement, states, narrows, signal } = execution
+    const { statement, topics } = execution
     const references = await this.#resolve(await statement.tablesWithConditions(), execution)
     const topicByView = new Map<string, string>()
-    const notices: Notice[] = []
-    let isPartial = false
-    for (const group of Map.groupBy(references, snapshotKey).values()) {
-      const taken = await this.#tables.snapshotFor(group, { state: states.get(group[0]!.topic)!, narrows, signal })
-      isPartial ||= taken.isPartial
+    const notices = references.flatMap((reference) => hiddenTopicNotices(reference, topics))
+    const bindings = await this.#tables.bind(references, execution)
+    for (const { references: group, snapshot } of bindings) {
       for (const { topic, view, schema, name } of group) {
         const qualified = `memory.${identifier(schema)}.${identifier(name)}`.toLowerCase()
         const other = topicByView.get(qualified)
@@ -175,12 +173,12 @@ export class SqlSession implements Disposable {
         if (other !== undefined)
           throw new Error(`One statement cannot read both "${other}" and "${topic}": SQL ignores case`)
         topicByView.set(qualified, topic)
-        const creation = `create view ${qualified} as ${taken.snapshot.sql(view)}`
+        const creation = `create view ${qualified} as ${snapshot.sql(view)}`
         await this.#database.rows(`create schema if not exists memory.${identifier(schema)}; ${creation}`)
-        notices.push(...taken.snapshot.notices(view))
+        notices.push(...snapshot.notices(view))
       }
     }
-    return { views: [...topicByView.keys()], notices, isPartial }
+    return { views: [...topicByView.keys()], notices, isPartial: bindings.some(({ isPartial }) => isPartial) }
   }
 
   /** Resolves with null if the result is in RESULT_TABLE. */

@@ -54,7 +54,8 @@ export class Statement {
   /** The tables without their conditions. */
   async tables(): Promise<TableReference[]> {
     if (this.#tree !== null) return await tableReferences(this.#tree, async () => null)
-    return possibleTables(this.tokens).map((path) => ({ path, condition: ALWAYS, rowsMax: Infinity, columns: [] }))
+    const whole = { condition: ALWAYS, rowsMax: Infinity, columns: [], reservedNames: [] }
+    return possibleTables(this.tokens).map((path) => ({ path, ...whole }))
   }
 
   /** Like `tables`. Call it in the transaction that runs the statement, in which `now()` is constant. */

@@ -3,10 +3,10 @@ import { join } from 'node:path'
 import type { Client } from '@ottla/client'
 import { describeTopics } from '@ottla/client/admin'
 import { type Condition, withoutUpperBounds } from './query/condition.ts'
-import { CURRENT_TIME, type TableReference } from './query/table-references.ts'
+import type { TableReference } from './query/table-references.ts'
 import type { RegistrySource } from './rows/schema-decoders.ts'
 import { extentOf, fullPlan, narrowedPlan, type OffsetRange, type ScanProgress } from './scan.ts'
-import { TopicSnapshot, VIEWS, type View } from './topic-snapshot.ts'
+import { type Notice, TopicSnapshot, VIEWS, type View } from './topic-snapshot.ts'
 
 export interface TopicReference extends TableReference {
   readonly topic: string
@@ -20,6 +20,13 @@ export interface TopicReference extends TableReference {
 export interface TopicState {
   readonly id: string
   readonly extent: readonly OffsetRange[]
+}
+
+/** A snapshot with the references that it serves. They name the same topic, and are all raw or all decoded. */
+export interface Binding {
+  readonly references: readonly TopicReference[]
+  readonly snapshot: TopicSnapshot
+  readonly isPartial: boolean
 }
 
 export interface TopicTablesOptions {
@@ -48,6 +55,15 @@ export function resolveTopic(reference: TableReference, topics: readonly string[
   return dotted === undefined ? null : { ...reference, topic: dotted, view: 'topics', schema, name }
 }
 
+/** Returns a notice if a name such as `raw.orders` resolved to a view of one topic, although another topic has that name. */
+export function hiddenTopicNotices({ path, topic }: TopicReference, topics: readonly string[]): Notice[] {
+  const written = path.join('.')
+  const hidden = topics.find((other) => other.toLowerCase() === written.toLowerCase())
+  if (hidden === undefined || hidden.toLowerCase() === topic.toLowerCase()) return []
+  const text = `${written} reads the topic "${topic}". To read the topic "${hidden}", write its name in double quotes`
+  return [{ text, isLoss: false }]
+}
+
 export class TopicTables {
   readonly #options: TopicTablesOptions
   /** The last snapshot of each topic, raw or decoded, and a description of what it holds. */
@@ -66,8 +82,23 @@ export class TopicTables {
     return { id: topicId, extent: await extentOf({ client, topic, signal }, numbers) }
   }
 
-  /** One snapshot serves all references, which name the same topic and are all raw or all decoded. */
-  async snapshotFor(
+  /** Takes the snapshots that the references of one statement need. */
+  async bind(
+    references: readonly TopicReference[],
+    options: { states: ReadonlyMap<string, TopicState>; narrows: boolean; signal: AbortSignal },
+  ): Promise<Binding[]> {
+    const bindings: Binding[] = []
+    for (const group of Map.groupBy(references, snapshotKey).values()) {
+      const state = options.states.get(group[0]!.topic)!
+      bindings.push({ references: group, ...(await this.#snapshotFor(group, { ...options, state })) })
+    }
+    const isReserved = ({ snapshot }: Binding): boolean =>
+      references.some(({ reservedNames }) => reservedNames.some((name) => snapshot.hasColumn(name)))
+    const isUnsafe = bindings.some(({ isPartial }) => isPartial) && bindings.some(isReserved)
+    return isUnsafe ? await this.bind(references, { ...options, narrows: false }) : bindings
+  }
+
+  async #snapshotFor(
     references: readonly TopicReference[],
     { state, narrows, signal }: { state: TopicState; narrows: boolean; signal: AbortSignal },
   ): Promise<{ snapshot: TopicSnapshot; isPartial: boolean }> {
@@ -88,13 +119,12 @@ export class TopicTables {
     this.#snapshots.set(key, { content, snapshot })
     const isPartial = content !== fullContent
     const expected = references.flatMap((one) => (one.view === 'topics' || one.view === 'latest' ? one.columns : []))
-    const has = (name: string): boolean => snapshot.hasColumn(name)
-    if (!isPartial || (expected.every(has) && !CURRENT_TIME.some(has))) return { snapshot, isPartial }
-    return await this.snapshotFor(references, { state, narrows: false, signal })
+    if (!isPartial || expected.every((name) => snapshot.hasColumn(name))) return { snapshot, isPartial }
+    return await this.#snapshotFor(references, { state, narrows: false, signal })
   }
 }
 
-export function snapshotKey({ topic, view }: TopicReference): string {
+function snapshotKey({ topic, view }: TopicReference): string {
   return view === 'raw' ? `raw/${topic}` : topic
 }
 

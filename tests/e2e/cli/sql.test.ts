@@ -174,6 +174,26 @@ test('a column name resolves to a field of the topic, even if no record in the s
   }
 })
 
+test('a qualified name resolves to a field of the topic rather than to a struct with the name of the topic', async () => {
+  await fill('invoices', ['{"id":1,"payer":{"name":"nested"}}'])
+  await fill('payer', ['{"id":1}', '{"id":2,"name":"Ada"}'])
+  for (const query of [
+    'select count(payer.name) as n from invoices join payer using (id) where payer._offset = 0',
+    'with payer as (from payer where _offset = 0) select count(payer.name.upper()) as n from invoices, payer',
+  ]) {
+    assert.deepEqual(await csv(query), ['n', '0'], query)
+  }
+})
+
+test('the command warns if a view of a topic hides another topic', async () => {
+  await fill('prices', ['{"n":1}'])
+  await fill('raw.prices', ['{"n":2}', '{"n":3}'])
+  assert.deepEqual(await csv('select count(*) as n from raw.prices; select count(*) as n from "raw.prices"'), [
+    'ottla: raw.prices reads the topic "prices". To read the topic "raw.prices", write its name in double quotes',
+    ...['n', '1', 'n', '2'],
+  ])
+})
+
 test('a field named current_date is not a constant', async () => {
   const value = '{"current_date":"2001-01-01"}'
   await fill('dated', [{ value, timestampMs: START_MS }, { value }])
@@ -401,7 +421,8 @@ test('a CSV row whose only column is NULL is not an empty line', async () => {
 
 test('EXECUTE, CALL and RETURNING use the output format', async () => {
   const cells = `1.50 as d, {'a "b': [now() - now()]} as s, '{"a":1}'::json as j, null as z, 'it''s'::enum('it''s') as e, id, id`
-  const query = `select ${cells} from orders order by id desc`
+  const nested = `{'l': [j], 'a': array_value(j), 'm': map {1: j}, 'u': union_value(u := j), 't': (j, 1)} as nested`
+  const query = `select ${cells}, ${nested} from orders order by id desc`
   assert.deepEqual(await jsonl(`prepare p as ${query}; execute p`), await jsonl(query))
   assert.deepEqual(await csv('call range(2)'), ['range', '0', '1'])
   const insert = 'create table t (a int); insert into t select id from orders where id = 2 returning a'

@@ -46,6 +46,8 @@ export interface TableReference {
   readonly rowsMax: number
   /** The names in the statement, in lower case, that DuckDB binds to a function, an alias or a row if the table lacks such a column. */
   readonly columns: readonly string[]
+  /** The names, in lower case, that narrowing treats as tables or constants. It is unsafe if any table has such a column. */
+  readonly reservedNames: readonly string[]
 }
 
 /** Computes a constant expression as a value of the column. Resolves with null if it has none. */
@@ -65,8 +67,8 @@ const MIRRORED = { '=': '=', '<>': '<>', '<': '>', '<=': '>=', '>': '<', '>=': '
 /** Functions whose results do not change within a transaction. */
 const STABLE_FUNCTION =
   /^([-+*/]|now|today|trunc|date_trunc|epoch_ms|make_(date|timestamp(tz)?)|to_(timestamp|[a-z]+s))$/i
-/** Conditions treat these names as constants, which is wrong for a table that has such a column. */
-export const CURRENT_TIME = ['current_date', 'current_timestamp']
+/** Conditions treat these names as constants. */
+const CURRENT_TIME = ['current_date', 'current_timestamp']
 /** The names that DuckDB interprets as function calls unless a column has the same name. */
 const SESSION_VALUE = /^((current_|session_)?user|current_(role|catalog|schema|time)|localtime(stamp)?)$/
 /** Other table functions, such as `query_table` and `histogram`, may read a table that is named in an argument. */
@@ -84,6 +86,9 @@ export async function tableReferences(tree: SyntaxNode, evaluate: Evaluate): Pro
   finder.visit(tree, new Set(), false)
   const ambiguous = namesIn(tree).filter((name) => SESSION_VALUE.test(name) || finder.rowNames.has(name))
   const columns = [...new Set([...ambiguous, ...finder.usedAliases])]
+  // If the table `a` lacks the column `b`, DuckDB binds `a.b` to a field of a column named `a`.
+  const qualifiers = pathsIn(tree).flatMap(([first, ...rest]) => (rest.length > 0 ? [first!] : []))
+  const reservedNames = [...CURRENT_TIME, ...new Set(qualifiers).intersection(finder.rowNames)]
   const references: TableReference[] = []
   for (const table of finder.tables) {
     const path = table.qualified_name?.path ?? []
@@ -92,7 +97,7 @@ export async function tableReferences(tree: SyntaxNode, evaluate: Evaluate): Pro
     const where = select?.where_clause
     const condition = where === undefined ? ALWAYS : await new ConditionReader(scope).read(where, false)
     const rowsMax = select !== undefined && scope.isAlone ? rowsMaxOf(select) : Infinity
-    references.push({ path, condition, rowsMax, columns })
+    references.push({ path, condition, rowsMax, columns, reservedNames })
   }
   return references
 }
@@ -147,14 +152,19 @@ function hasImplicitInputs(node: SyntaxNode): boolean {
   return node.ref_type === 'NATURAL' || node.columns === true
 }
 
-/** The unqualified names in all expressions of a subtree, in lower case. */
-function namesIn(value: unknown): string[] {
+/** The parts of the column names in all expressions of a subtree, in lower case. */
+function pathsIn(value: unknown): string[][] {
   if (typeof value !== 'object' || value === null) return []
   const node = value as SyntaxNode
   // DuckDB reads `name.upper()` as `upper(name)`.
   const path = node.class === 'FUNCTION' ? node.qualified_name?.path?.slice(0, -1) : node.column_names
-  const own = path?.length === 1 ? [path[0]!.toLowerCase()] : []
-  return [...own, ...Object.values(node).flatMap(namesIn)]
+  const own = path === undefined ? [] : [path.map((part) => part.toLowerCase())]
+  return [...own, ...Object.values(node).flatMap(pathsIn)]
+}
+
+/** The unqualified names among `pathsIn`. */
+function namesIn(value: unknown): string[] {
+  return pathsIn(value).flatMap((path) => (path.length === 1 ? path : []))
 }
 
 /** The aliases of a SELECT that it uses in later items, WHERE or QUALIFY. There, a column of the same name takes precedence. */
