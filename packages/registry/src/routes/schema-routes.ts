@@ -5,7 +5,7 @@ import { findGuid, findId, isVisible, listSubjects, visibleVersions } from '../r
 import { SCHEMA_TYPES } from '../rules/references.ts'
 import { resolveAlias } from '../rules/settings.ts'
 import type { Registered, RegistryState, Version } from '../store/state.ts'
-import { DEFAULT_CONTEXT, qualify } from '../subject-names.ts'
+import { contextOf, DEFAULT_CONTEXT, qualify } from '../subject-names.ts'
 import { type Call, PlainText, type Route } from './call.ts'
 
 const PAGE_SCHEMAS_MAX = 1_000
@@ -93,7 +93,7 @@ export const SCHEMA_ROUTES: readonly Route[] = [
 
 /**
  * The schema of an id never changes, so a cached one is served even while `_schemas` is unavailable, and consumers keep running. Only the
- * current state can show that a schema does not exist.
+ * current state can show that a schema does not exist, or that no other context has it under the requested subject.
  */
 async function readSchema(
   call: Call,
@@ -101,10 +101,21 @@ async function readSchema(
 ): Promise<[RegistryState, Registered]> {
   const { cached } = call.store
   const reading = call.store.read()
-  const state =
-    cached === null || find(cached).length === 0 ? await reading : ((await ifPrompt(call, reading)) ?? cached)
+  const canUseCached = cached !== null && isConclusive(call, cached, find(cached)[0])
+  const state = canUseCached ? ((await ifPrompt(call, reading)) ?? cached) : await reading
   const [registered] = await authorized(call, find(state))
   return [state, registered!]
+}
+
+/** Whether a result from a stale state holds even if the requested subject has since been registered in another context. */
+function isConclusive(call: Call, state: RegistryState, found: Registered | undefined): boolean {
+  if (found === undefined) return false
+  // The context of a GUID affects only its references.
+  if (call.params['guid'] !== undefined && found.schema.references.length === 0) return true
+  const scope = lookupScope(call, state)
+  if (scope === '') return true
+  if (contextOf(scope) !== DEFAULT_CONTEXT) return found.context === contextOf(scope)
+  return state.versionsOf(qualify(scope, found.context)).some(({ schema }) => schema.id === found.schema.id)
 }
 
 /** The response names a context other than the default, because a client needs it to resolve the references. */
