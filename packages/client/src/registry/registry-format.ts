@@ -202,7 +202,8 @@ export class RegistryFormat implements AsyncFormat<unknown> {
     if (typeof given === 'number') return { ...writer, id: given, guid: (schema as { guid?: string }).guid ?? null }
     const subject = this.#subject({ topic, part, recordName: writer.recordName })
     const ids = await this.#registered(subject)
-    if (!writer.placeDependsOnText && schema.references.length === 0) return { ...writer, ...ids }
+    if (writer.placeDependsOnText) return { ...kind.writer(await this.#fetchedById(`ids/${ids.id}`, subject)), ...ids }
+    if (schema.references.length === 0) return { ...writer, ...ids }
     const stored = await this.#stored(ids.id, subject)
     return { ...(stored === null ? writer : kind.writer(stored)), ...ids }
   }

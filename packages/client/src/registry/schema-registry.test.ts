@@ -484,3 +484,12 @@ test('a consumer of more than a thousand topics looks up each schema only once f
     await format.decode(Buffer.from([0, 0, 0, 0, 1, 2]), { topic: `t${i % 1_100}`, part: 'value', headers: [] })
   assert.equal(fake.asked.length, 1_100)
 })
+
+test("a producer does not guess message indexes that depend on the registry's text of the schema", async () => {
+  const { registry, fake } = open()
+  const text = 'syntax = "proto3"; message Shop { map<string, int32> stock = 1; message Item { string name = 1; } }'
+  fake.intercept = (question) =>
+    question.startsWith('GET /schemas/') ? { status: 404, body: { error_code: 40403 } } : null
+  const topic = orders(registry.protobuf(text, { message: 'Shop.Item' }))
+  await assert.rejects(topic.encode({ value: { name: 'A' } }), { code: 'unknown' })
+})
