@@ -13,13 +13,17 @@ export class NetworkFaults {
   }
 
   get all(): readonly Fault[] {
+    // All clients of a scenario may be down at the same time.
+    const ifClients = (inject: (id: number) => void) => (id: number) => {
+      if (this.#host.cluster.clients.hosts.length > 0) inject(id)
+    }
     return [
       ['broker-partition', (id) => this.#cut(broker(id), this.#otherBroker(id))],
       ['isolation', (id) => this.#isolate(id)],
-      ['client-partition', (id) => this.#cut(...this.#eitherWay(id))],
+      ['client-partition', ifClients((id) => this.#cut(...this.#eitherWay(id)))],
       ['slow-broker-link', (id) => this.#slow(broker(id), this.#otherBroker(id))],
-      ['slow-client-link', (id) => this.#slow(...this.#eitherWay(id))],
-      ['lost-client-responses', (id) => this.#loseAnswers(id, this.#client())],
+      ['slow-client-link', ifClients((id) => this.#slow(...this.#eitherWay(id)))],
+      ['lost-client-responses', ifClients((id) => this.#loseAnswers(id, this.#client()))],
       ['lost-broker-responses', (id) => this.#loseAnswers(id, this.#otherBroker(id))],
       ['connection-reset', (id) => this.#reset(id)],
     ]
