@@ -192,7 +192,7 @@ test('a codec is compiled only once, and defining a schema does not compile it',
 
 test('requesting the codec of an unknown version throws a programming error', () => {
   assert.throws(() => Sample.at(4), /Sample supports versions 0 to 3, not 4/)
-  assert.throws(() => Fetch.request.at(3), /FetchRequest has versions 4 to 18, not 3/)
+  assert.throws(() => Fetch.request.at(3), /FetchRequest supports versions 4 to 18, not 3/)
 })
 
 test('a field name that is not an identifier is rejected, and not compiled', () => {

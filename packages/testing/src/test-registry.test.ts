@@ -60,7 +60,7 @@ test('a topic that requires schema ids accepts the schemas of an alias into anot
   const [registry, producer] = [await kafka.registry(), await kafka.producer()]
   const body = JSON.stringify({ alias: ':.eu:books' })
   const headers = { 'content-type': 'application/json' }
-  await fetch(`${cluster.registryUrl}/config/orders-value`, { method: 'PUT', headers, body })
+  await httpRequest({ url: new URL(`${cluster.registryUrl}/config/orders-value`), method: 'PUT', headers, body })
   for (const idIn of ['value', 'headers'] as const) {
     await new TypedTopic('orders', { value: registry.avro('string', { idIn }) }).send(producer, { value: 'Emma' })
     const other = new TypedTopic('orders', { value: registry.avro('int', { idIn, subject: () => ':.eu:counts' }) })

@@ -15,7 +15,7 @@ export interface OutgoingRequest {
   /** The request body. If it is set, the request is a POST. */
   readonly body?: string
   /** The HTTP method. It defaults to GET, or to POST if there is a body. */
-  readonly method?: 'DELETE'
+  readonly method?: 'PUT' | 'DELETE'
   /** The maximum size of the response body. Default: 1 MiB. */
   readonly replyBytesMax?: number
   /** The TLS settings for an https URL. By default the public CAs are trusted. */
