@@ -153,8 +153,8 @@ class Simulation {
     if (machine.state === 'starting') {
       const isPublished = this.#random.below(8) > 0
       this.#raiseGeneration(id, isPublished)
-      // Without a session, the broker is not in the ISR or the ELR. It either dies before the metadata store has recorded its data
-      // generation, or continues to start.
+      // Without a session, the broker is not in the ISR or the ELR. If the metadata store has not recorded its data
+      // generation, the broker crashes here. Otherwise its startup continues.
       machine.state = isPublished ? 'running' : 'off'
       if (!isPublished) return
       const { incarnation } = this.image.brokers.get(id)!
@@ -177,7 +177,7 @@ class Simulation {
     this.#put(brokerDataKey(id), encodeBrokerData({ generation, directories: new Map([[directoryOf(id), '/data']]) }))
   }
 
-  /** Takes a copy of the broker's data, and then advances time by one minute. */
+  /** Takes a backup of the broker's data, and then advances time by one minute. */
   #copy(id: number): void {
     const machine = this.#machine(id)
     machine.copy = { log: [...machine.log], generation: machine.generation }
@@ -284,7 +284,7 @@ class Simulation {
     }
   }
 
-  /** A crash that silently loses fsynced records, while another candidate has all acknowledged records. */
+  /** Simulates a crash that silently loses fsynced records, but only if another leader candidate has all acknowledged records. */
   #damage(id: number): void {
     if (!this.#isRunning(id)) return
     const isComplete = (other: number): boolean => this.#acknowledged.isSubsetOf(new Set(this.#machine(other).log))
@@ -294,7 +294,7 @@ class Simulation {
     this.#end(id, 'power failure')
   }
 
-  /** All brokers crash at once, so none is fenced. Only this broker keeps its records, and it restarts first. */
+  /** Crashes all brokers at once, so that none is fenced. Only the leader keeps its records, and it restarts first. */
   #outage(id: number): void {
     if (id !== this.leader) return
     for (const one of IDS.filter((other) => this.#isRunning(other))) {
@@ -358,13 +358,13 @@ test('every leader has all acknowledged records under any broker failures, reass
   await live({ isCaching: false, events: [...ADMINS, 'power failure'] })
 })
 
-test('every leader has all acknowledged records, even if brokers restart with stale copies of their data', async () => {
+test('every leader has all acknowledged records, even if brokers restart with data restored from a stale backup', async () => {
   // This test runs no reassignments, because a sole replica becomes the leader even if its data is stale.
   const events = ['balance', 'configure', 'power failure', 'copy', 'restore', 'restore']
   await live({ isCaching: false, events, mayEndWithoutLeader: true })
 })
 
-test('with write.caching every leader has all acknowledged records as long as no machine fails', async () => {
+test('with write.caching, every leader has all acknowledged records as long as no machine fails', async () => {
   await live({ isCaching: true, events: [...ADMINS, 'switch caching'] })
 })
 

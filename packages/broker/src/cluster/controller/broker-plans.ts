@@ -138,7 +138,7 @@ export function missingDirectories(
   return known
 }
 
-/** The first broker of a cluster writes the cluster id and the initial feature levels. */
+/** Returns the writes of the cluster id and the initial feature levels, which the first broker of a cluster commits. */
 function formattedCluster(clusterId: Uuid, features: readonly SupportedFeature[]): { key: string; value: string }[] {
   const levels = new Map(features.map(({ name, initialLevel }) => [name, initialLevel]))
   return [

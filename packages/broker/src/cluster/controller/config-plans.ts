@@ -42,7 +42,7 @@ import { checkTiering, checkTopicConfigs } from './topic-plans.ts'
 
 type Values = ReadonlyMap<string, string>
 
-/** Topic settings of earlier Kafka versions, which scripts may still delete. */
+/** Topic settings that Kafka has removed. Requests to delete them are still accepted, because old scripts may send them. */
 const FORMER_KEYS: ReadonlySet<string> = new Set([
   'message.downconversion.enable',
   'message.format.version',
@@ -196,7 +196,7 @@ function checkBroker(
   config: BrokerConfig,
 ): void {
   const isForAll = command.name === ''
-  // Build the settings of the target broker as far as they are known here. The local static settings substitute for the target broker's.
+  // Approximate the target broker's configuration. Its static settings are unknown here, so use those of the local broker.
   const withOwn = (changed: Values): BrokerConfig =>
     config.withDynamic(isForAll ? { cluster: changed, broker: new Map() } : { broker: changed })
   const before = withOwn(own)
@@ -241,7 +241,7 @@ function changed(command: AlterConfig, own: Values, lookups: Lookups): Map<strin
   for (const change of command.changes) {
     if (change.operation === 'delete') {
       const isMisspelt = !own.has(change.key) && !FORMER_KEYS.has(change.key) && keyOf(change.key) === undefined
-      // Keep the misspelled name, so that validation rejects it with the same error as when a value is set for it.
+      // Add the unknown key with an empty value, so that validation rejects it with the same error as for a SET operation.
       if (isMisspelt) values.set(change.key, '')
       else values.delete(change.key)
     }

@@ -63,7 +63,7 @@ export class ControllerElection {
     while (!stopping.aborted) await retry(() => this.#takePart(), options)
   }
 
-  /** Serves one term as controller, or waits for the end of another broker's term. */
+  /** Serves one term as controller, or waits until the current controller's term ends. */
   async #takePart(): Promise<void> {
     const { store, brokerId, config, timers } = this.#options
     if (this.#isForOthers(this.#options.watcher.image)) {
@@ -92,7 +92,7 @@ export class ControllerElection {
     await serve(epoch, AbortSignal.any([lease.lost, stopping, this.#deposed(epoch)]))
   }
 
-  /** Whether this broker must leave the controller role to others, because it has no authorizer and another serving broker has one. */
+  /** Whether this broker is ineligible to be the controller, because it has no authorizer and another serving broker has one. */
   #isForOthers(image: MetadataImage): boolean {
     const { brokerId, config } = this.#options
     if (config().hasAuthorizer) return false

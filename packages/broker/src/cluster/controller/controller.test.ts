@@ -90,7 +90,7 @@ const REJECTED: readonly (readonly [ErrorName, CreateTopic])[] = [
   ['INVALID_PARTITIONS', topic('a', { partitionCount: -2 })],
   ['POLICY_VIOLATION', topic('a', { partitionCount: 10_001 })],
 ]
-test('rejects invalid topics individually', async () => {
+test('rejects each invalid topic creation request with the expected error, and writes no metadata', async () => {
   await using broker = await controllerFixture({ others: [plaintext(2)] })
   await broker.client.createTopics([topic('there.it.is')], NOW)
   const { revision } = broker.image()
@@ -125,13 +125,13 @@ test("topic creation uses the broker's defaults, and accepts manual assignments 
   )
 })
 
-test('creates only the first topic if several names in a request collide', async () => {
+test('creates only the first topic if several topic names in one request collide', async () => {
   await using broker = await controllerFixture()
   const outcomes = await broker.client.createTopics([topic('a.b'), topic('a_b')], NOW)
   assert.deepEqual(outcomes.map(errorOf), [null, 'INVALID_TOPIC_EXCEPTION'])
 })
 
-test('validateOnly changes nothing', async () => {
+test('a request with validateOnly does not change the metadata', async () => {
   await using broker = await controllerFixture()
   const { revision } = broker.image()
   assert.deepEqual((await broker.client.createTopics([topic('a')], CHECK)).map(errorOf), [null])
@@ -172,7 +172,7 @@ test('creates all topics of a large request', async () => {
   assert.equal(broker.image().topicsByName.size, 300)
 })
 
-test('adding partitions preserves existing ones, fills the last partitions document first, and returns Kafka’s errors', async () => {
+test('CreatePartitions preserves existing partitions, and rejects an invalid count, assignment or topic', async () => {
   await using broker = await controllerFixture({ others: [plaintext(2)] })
   await broker.client.createTopics([topic('a', { partitionCount: 2 })], NOW)
   const before = broker.image().topicsByName.get('a')!.partitions
@@ -201,7 +201,7 @@ test('after a topic is deleted, its name can be reused and its id is unknown', a
   assert.notEqual(broker.image().topicsByName.get('a')!.id, id)
 })
 
-test('producer ids stay unique across a restart, and increase with the metadata revision', async () => {
+test('producer ids are unique across a restart, and increase with the metadata store revision', async () => {
   const content = memoryContent()
   let end = 0
   for (let start = 0; start < 2; start++) {
@@ -216,7 +216,7 @@ test('producer ids stay unique across a restart, and increase with the metadata 
   }
 })
 
-test('producer ids are not reused by another cluster with the same history, or after a restore', () => {
+test('producer ids are not reused after a metadata restore, or by another cluster with identical metadata', () => {
   const firstIds = [1_700_000_000_000, 1_700_000_001_000].map((nowMs) => {
     const plan = planProducerIds({ ...emptyImage, revision: 13 }, nowMs)
     assert.ok('success' in plan)
@@ -346,7 +346,7 @@ test('dynamic broker settings change the defaults that topics inherit', async ()
   assert.equal(await change('', 'log.retention.ms', 'x'), 'INVALID_REQUEST')
 })
 
-/** A topic on brokers 1 and 2, whose only in-sync replica, broker 2, has died. */
+/** Creates a leaderless topic on brokers 1 and 2. Its only in-sync replica is on broker 2, which has failed. */
 async function withoutLeader(): Promise<ControllerFixture> {
   const broker = await controllerFixture({ others: [plaintext(2)] })
   await broker.client.createTopics([topic('a', assigned([2, 1]))], NOW)
@@ -354,7 +354,7 @@ async function withoutLeader(): Promise<ControllerFixture> {
   const value = encodePartitions([{ ...partitions[0]!, isr: [2] }])
   await broker.store.commit({ ifRevision: [], puts: [{ key: partitionsKey(id, 0), value }], deletes: [] })
   await broker.registrations[1]![Symbol.asyncDispose]()
-  // A newly elected controller waits for one session timeout, because missing brokers may return.
+  // A newly elected controller waits for one session timeout, before it fences brokers, because they may be restarting.
   await broker.timers.run(10_000)
   assert.equal(broker.image().topicsByName.get('a')!.partitions[0]!.leader, NO_LEADER)
   return broker
@@ -414,7 +414,7 @@ test('a partially written topic creation or expansion stays invisible, and is cl
   )
 })
 
-test('the controller replaces a dead leader before it runs queued operations', async () => {
+test('the controller elects a new leader for a failed broker’s partition before it runs queued operations', async () => {
   await using broker = await controllerFixture({ others: [plaintext(2)] })
   await broker.client.createTopics([topic('led', assigned([2, 1]))], NOW)
   const creating = Array.from({ length: 100 }, (_, i) => broker.client.createTopics([topic(`t${i}`)], NOW))
@@ -451,7 +451,7 @@ class SlowStore extends MemoryStore {
   }
 }
 
-test('an operation that began in an earlier controller term writes nothing in the next term', async () => {
+test('an operation that began in an earlier controller epoch cannot commit in the next epoch', async () => {
   const store = new SlowStore()
   await using broker = await controllerFixture({ store })
   const epoch = broker.image().controllerEpoch
@@ -468,7 +468,7 @@ test('an operation that began in an earlier controller term writes nothing in th
   assert.deepEqual((await broker.client.createTopics([topic('big')], NOW)).map(errorOf), [null])
 })
 
-/** A delayed commit has an unknown outcome, and is applied when `arrive` is called. */
+/** A store that can delay a commit: it reports an unknown outcome, and applies the commit when `arrive` is called. */
 class DelayingStore extends MemoryStore {
   isDelayed: (request: CommitRequest) => boolean = () => false
   #delayed: CommitRequest | null = null

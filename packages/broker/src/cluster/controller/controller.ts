@@ -134,7 +134,7 @@ export class Controller implements ControllerClient, AsyncDisposable {
     this.#isrRequests = new IsrRequests({ timers: options.timers, alter: (requests) => this.#alterIsr(requests) })
   }
 
-  /** Starts participating in controller elections. Called once, when other brokers can reach this broker or soon will. */
+  /** Starts participating in controller elections. Called once, when this broker is, or is about to be, reachable by other brokers. */
   stand(): void {
     this.#electing = this.#election.run().catch((error) => this.#failed(error))
   }
@@ -309,7 +309,7 @@ export class Controller implements ControllerClient, AsyncDisposable {
     const result = this.#lastOperation.then(operation).finally(() => {
       this.#operationsWaiting -= 1
     })
-    // The caller receives a failure through `result`. The next operation starts regardless.
+    // Ignore a failure here, so that the next operation still starts. The caller receives the error through `result`.
     this.#lastOperation = result.catch(() => undefined)
     return result
   }
@@ -396,7 +396,7 @@ export class Controller implements ControllerClient, AsyncDisposable {
     }
   }
 
-  /** An error during shutdown is a consequence of the shutdown, and is not reported. */
+  /** Reports a fatal error. Errors during shutdown are ignored, because the shutdown itself causes them. */
   #failed(error: unknown): void {
     if (!this.#stop.signal.aborted) this.#options.onFailure(error)
   }

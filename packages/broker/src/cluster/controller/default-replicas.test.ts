@@ -46,14 +46,14 @@ function created(
 
 const THREE = clusterOf({ machines: ['a', 'b', 'c'] })
 
-test('a new topic gets one replica per machine up to three, with min.insync.replicas=2 at three replicas', () => {
+test('the default replication factor is the number of machines, at most 3, and a factor of 3 sets min.insync.replicas=2', () => {
   assert.deepEqual(created(clusterOf({ machines: ['a'] })), [1, undefined])
   assert.deepEqual(created(clusterOf({ machines: ['a', 'b'] })), [2, undefined])
   assert.deepEqual(created(THREE), [3, '2'])
   assert.deepEqual(created(clusterOf({ machines: ['a', 'b', 'c', 'd', 'e'] })), [3, '2'])
 })
 
-test('brokers on the same machine count as one for the default replication factor', () => {
+test('brokers on the same machine are counted once for the default replication factor', () => {
   assert.deepEqual(created(clusterOf({ machines: ['a', 'a', 'a'] })), [1, undefined])
   assert.deepEqual(created(clusterOf({ machines: ['a', 'a', 'b', 'b'] })), [2, undefined])
   const hosts = ['10.0.0.1', '10.0.0.1', '10.0.0.1']
@@ -85,7 +85,7 @@ test('a new topic is writable even while most machines are stopped', () => {
   assert.deepEqual(created(clusterOf({ machines: ['a', 'b', 'c'], stopped: [2, 3] })), [2, undefined])
 })
 
-test('brokers on a rebooted machine count as one machine, even if only one of them has restarted', () => {
+test('a rebooted machine is counted once, even if only one of its brokers has restarted', () => {
   const hosts = ['10.0.0.1', '10.0.0.1', '10.0.0.1']
   const machines = ['second boot', 'first boot', 'first boot']
   assert.deepEqual(created(clusterOf({ machines, hosts, stopped: [2, 3] })), [1, undefined])

@@ -32,7 +32,7 @@ export interface ElectionSchedulerOptions {
 const RETRY_MS = 1000
 /** How long a live candidate may take to report its log before a warning is logged. */
 const REPORT_WAIT_MS = 5000
-/** The maximum number of partitions in one log line. */
+/** The maximum number of partitions that one log message lists. */
 const NAMED_MAX = 10
 
 export class ElectionScheduler implements AsyncDisposable {
@@ -92,7 +92,7 @@ export class ElectionScheduler implements AsyncDisposable {
     const isDone = !(outcome instanceof ProtocolError) && outcome.every(({ error }) => error === null)
     if (recovery === 'complete' && !(outcome instanceof ProtocolError)) this.#logUnreported(partitions, outcome)
     if (!isDone) await pause(RETRY_MS, { timers, signal: ended })
-    // This cleanup is skipped after an error, which is harmless because the broker then stops.
+    // After an error, these entries are not removed. That is harmless, because the error stops the broker.
     for (const one of partitions) this.#running.delete(keyOf(one))
     this.schedule()
   }

@@ -18,7 +18,7 @@ function after(partition: Partial<PartitionImage>, { one = log(), options = {} a
   const failed = { brokerId, brokerEpoch: 10 + brokerId, logs: [one] }
   const next = written(image, planFailedLogs(image, failed, CONFIG).sets)
   const { leader, isr, leaderEpoch, partitionEpoch, elr = [] } = partitionIn(next)
-  // Send the report again. Every report of lost files fences the leader's earlier requests.
+  // Retry the report. A report of lost files always bumps the partition epoch, which fences the leader's in-flight requests.
   const retried = partitionIn(written(next, planFailedLogs(next, failed, CONFIG).sets))
   const isNewEpoch = one.isLost === true && retried.partitionEpoch > partitionEpoch
   const expected = isNewEpoch ? { ...partitionIn(next), partitionEpoch: partitionEpoch + 1 } : partitionIn(next)
@@ -37,7 +37,7 @@ test('a follower whose log has failed leaves the ISR, and the leader and its epo
   assert.deepEqual(after({}, { brokerId: 3 }), expected)
 })
 
-test('a leader with a failed log keeps leadership if no other replica is electable, with a single leader epoch bump', () => {
+test('a leader with a failed log keeps leadership if no other replica is electable, and its leader epoch is bumped once', () => {
   const alone = { isr: [1], replicas: [1, 2, 3] }
   assert.deepEqual(after(alone), { leader: 1, isr: [1], elr: [], leaderEpoch: 5, partitionEpoch: 8 })
   assert.equal(after(alone, { options: { fenced: [2, 3] } }).leaderEpoch, 5)
@@ -70,7 +70,7 @@ test('a failed log triggers an unclean election if the topic allows it and anoth
   assert.equal(after({ isr: [1] }).leader, 1)
 })
 
-test('ignores log failure reports for sole replicas, unknown or leaderless partitions, and earlier broker incarnations', () => {
+test('ignores a log failure report from an earlier broker epoch, or for a single-replica, unknown or leaderless partition', () => {
   assert.equal(after({ replicas: [1], isr: [1] }).partitionEpoch, 7)
   assert.equal(after({}, { one: log({ index: 9 }) }).partitionEpoch, 7)
   assert.equal(after({}, { one: log({ topicId: 'AAAAAAAAAAAAAAAAAAAAAg' }) }).partitionEpoch, 7)
@@ -109,7 +109,7 @@ test('a replica that lost its files is neither added to the ISR by a stale reque
   assert.deepEqual([partitionIn(next).leader, partitionIn(next).lastKnownElr], [NO_LEADER, undefined])
 })
 
-test('bumps only the leader epoch, above the epochs in an imported log, even for a sole replica', () => {
+test('importing a log raises the leader epoch above the log’s epochs, and leaves the leader and the ISR unchanged', () => {
   const one = log({ isCopied: true, failedEpoch: 14 })
   for (const replicas of [[1], [1, 2, 3]]) {
     const state = after({ replicas, isr: replicas }, { one })

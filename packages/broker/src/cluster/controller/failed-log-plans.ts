@@ -21,7 +21,7 @@ import { electionRules, PartitionChanges, type TopicRules } from './partition-wr
 import type { Plan } from './plan.ts'
 
 /**
- * The number of leader epochs to skip after a log was copied. The logs of other replicas may have been copied from brokers that saw later
+ * The number of leader epochs to skip after a log is imported. The logs of other replicas may have been copied from brokers that saw later
  * epochs, and a new leader must not reuse those epochs.
  */
 export const EPOCHS_SKIPPED = 1000
@@ -81,8 +81,8 @@ function withoutLog(
   if (!isInSync && !possibleLeaders(before).includes(brokerId)) return withoutEarlierRequests(before)
   const isEligible = (id: number): boolean => id !== brokerId && rules.isEligible(id)
   const others = isr.filter((id) => id !== brokerId)
-  // Two ELR members with offline logs would be elected alternately. If that would keep a third replica from being elected, the reporting
-  // replica leaves the ELR.
+  // Leadership could alternate indefinitely between two ELR members with offline logs. If a third replica could lead instead, remove the
+  // reporting replica from the ELR.
   const successors = (rules.allowsUnclean ? before.replicas : possibleLeaders(before)).filter(isEligible)
   const doubted = leader === brokerId && others.length === 0 && successors.length > 1 ? [brokerId] : []
   const after = changePartition(before, { isr: others, lost, doubted }, { ...rules, isEligible })

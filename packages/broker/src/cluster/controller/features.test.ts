@@ -35,7 +35,7 @@ test('accepts supported feature levels, and rejects an unsupported level or feat
   }
 })
 
-test('does not upgrade a feature that a broker has not advertised', () => {
+test('rejects a feature upgrade if a broker has not advertised support for the feature', () => {
   const ranges = new Map([...featureRanges(SUPPORTED_FEATURES)].filter(([name]) => name !== 'group.version'))
   const changes = [1, 2, 3].map((id) => {
     const advertised = id === 2 ? ranges : featureRanges(SUPPORTED_FEATURES)
@@ -49,7 +49,7 @@ test('does not upgrade a feature that a broker has not advertised', () => {
   assert.ok('sets' in planUpdateFeatures(image, [other], SUPPORTED_FEATURES))
 })
 
-test('reads feature levels in the original and the current format, and rejects a later format', () => {
+test('decodes feature levels in the old and current document formats, and rejects a newer format', () => {
   const read = (value: string) =>
     applyRevision(clusterImage([{}]), 21, [{ key: FEATURES_KEY, value, revision: 21 }]).features.levels
   const known = new Map([[METADATA_FEATURE, 1]])

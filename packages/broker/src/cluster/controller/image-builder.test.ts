@@ -46,7 +46,7 @@ const topic = (revision: number, id: string, name: string, partitionCount = 1): 
   put(revision, partitionsKey(id, 0), encodePartitions(Array.from({ length: partitionCount }, (_, i) => partition(i)))),
 ]
 
-test('consecutive images share unchanged data', () => {
+test('a new metadata image reuses the unchanged objects of the previous image', () => {
   const before = applyRevision(emptyImage, 1, [...topic(1, A, 'a'), ...topic(1, B, 'b')])
   const after = applyRevision(before, 2, [
     put(2, topicKey(A), encodeTopic({ name: 'a', partitionCount: 1, configs: new Map([['x', 'y']]) })),
@@ -59,7 +59,7 @@ test('consecutive images share unchanged data', () => {
   assert.equal(after.revision, 2)
 })
 
-test('accepts partitions documents written before their topic, and hides partitions beyond the partition count', () => {
+test('accepts partition metadata written before its topic, and hides partitions beyond the partition count', () => {
   const [topicDocument, document] = topic(3, A, 'a', 2)
   const early = applyRevision(emptyImage, 1, [put(1, partitionsKey(A, 0), document!.value!)])
   assert.equal(early.topicsById.size, 0)
@@ -92,7 +92,7 @@ test('a new broker’s epoch is the revision at which its registration document 
   assert.equal(applyRevision(fenced, 9, [drop(9, brokerKey(id))]).brokers.size, 0)
 })
 
-test('a resource name can contain slashes', () => {
+test('the name of a config resource can contain slashes', () => {
   const image = applyRevision(emptyImage, 1, [
     put(1, configDocumentKey('group', 'a/b/c'), encodeConfig(new Map([['k', 'v']]))),
   ])
@@ -118,7 +118,7 @@ test('rejects corrupt documents and newer document formats, but ignores unknown 
   assert.equal(applyRevision(emptyImage, 1, [put(1, 'of-the-future/x', 'anything')]).revision, 1)
 })
 
-test('a partitions document stays within its size limit even if a reassignment doubles all replicas', () => {
+test('partition metadata stays within the document size limit even if a reassignment doubles the replica count', () => {
   for (const replicationFactor of [1, 3, 7, 30]) {
     const ids = Array.from({ length: replicationFactor * 2 }, (_, i) => 2_147_483_600 + i)
     const directories = ids.map(() => A)
@@ -131,7 +131,7 @@ test('a partitions document stays within its size limit even if a reassignment d
   }
 })
 
-test('a partitions document uses the reassignment format only while one of its partitions is being reassigned', () => {
+test('partition metadata is encoded in the reassignment format only while a reassignment is in progress', () => {
   const rest = partition(1)
   const moving = { ...partition(0), replicas: [4, 1, 2], addingReplicas: [4], removingReplicas: [2] }
   for (const [partitions, version] of [

@@ -83,14 +83,14 @@ test('a replica does not join the ISR if its broker epoch differs from the epoch
   assert.deepEqual(propose(image(), unknown), [[1, 2, 3], 4, 8, 1])
 })
 
-test('rejecting a retried ISR proposal also fences its earlier attempts', () => {
+test('rejecting a retried AlterPartition request bumps the partition epoch to fence its earlier attempts', () => {
   const [copy, retry] = [wanted([1, 2, 3]), wanted([1, 2, 3], { isRepeated: true })]
   assert.deepEqual(propose(image({}, [3]), retry), [[1, 2], 4, 8, 1])
   assert.equal(propose(image({ partitionEpoch: 8 }), copy), 'INVALID_UPDATE_VERSION')
   assert.deepEqual(propose(image(), retry), [[1, 2, 3], 4, 8, 1], 'a valid retry is committed')
 })
 
-test('batches ISR changes per partitions document, and changes each partition at most once', () => {
+test('batches ISR changes into one write per metadata document, and changes each partition at most once', () => {
   const requests = [
     { brokerId: 1, brokerEpoch: 11, partitions: [wanted([1, 2, 3]), wanted([1], { index: 1 })] },
     { brokerId: 1, brokerEpoch: 11, partitions: [wanted([1])] },

@@ -7,7 +7,7 @@ import type { AlteredPartition, AlterPartitions } from '../commands/partition-co
 
 export interface IsrRequestsOptions {
   readonly timers: Timers
-  /** Returns one outcome for each request, in order, or one error for all. */
+  /** Returns one outcome for each request, in order, or a single error if the whole batch fails. */
   readonly alter: (requests: readonly AlterPartitions[]) => Promise<Outcome<Outcome<AlteredPartition[]>[]>>
 }
 

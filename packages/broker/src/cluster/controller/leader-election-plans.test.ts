@@ -94,7 +94,7 @@ for (const [promise, election, before, fenced, expected] of ROWS) {
   })
 }
 
-test('returns outcomes in request order, including unknown and duplicate partitions', () => {
+test('ElectLeaders returns results in request order, including for unknown and duplicate partitions', () => {
   const image = clusterImage([{ leader: 2 }, {}])
   const requested = [['u', 0] as const, ['t', 1] as const, ['t', 0] as const, ['t', 0] as const, ['t', 9] as const]
   const partitions = requested.map(([topic, index]) => ({ topic, index }))
@@ -190,7 +190,7 @@ test('automatic unclean elections run only if the topic allows them and no clean
   assert.ok(!due({ leader: 2 }))
 })
 
-test('a new controller delays unclean elections for replicas whose failure it has not observed', () => {
+test('a new controller delays an unclean election during its grace period, unless it saw the candidate’s session expire', () => {
   const image = clusterImage([{ leader: -1, isr: [], elr: [1] }], { configs: UNCLEAN, fenced: [1] })
   const due = (isGraceOver: boolean, seen: readonly (readonly [number, string])[]) =>
     dueElections(image, { config: CONFIG, isGraceOver, seenSessions: new Map(seen) })

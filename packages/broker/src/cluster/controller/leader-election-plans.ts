@@ -34,14 +34,14 @@ type Election = ElectLeaders['election']
 type Places = NonNullable<ElectLeaders['partitions']>
 
 /**
- * Which replica an election that compares logs may choose:
+ * The recovery mode, which determines the replica that may be elected after the replica logs are compared:
  * - `complete`: the best candidate, when all candidates have reported;
  * - `timeout`: the best candidate that has reported, because `unclean.recovery.timeout.ms` has passed;
  * - `unclean`: as `complete`, and otherwise the best of all live replicas.
  */
 export type Recovery = 'complete' | 'timeout' | 'unclean'
 
-/** A partition that has no leader in this leader epoch, and for which a leader may be elected by comparing replica logs. */
+/** A pending election for a partition that is leaderless in this leader epoch. The leader is chosen by comparing replica logs. */
 export interface DueElection {
   readonly topicId: Uuid
   readonly topic: string

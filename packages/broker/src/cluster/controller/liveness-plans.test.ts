@@ -112,7 +112,7 @@ class Metadata {
     this.reconcile()
   }
 
-  /** Restarts after a clean shutdown, or after a crash. */
+  /** Restarts the broker after a clean shutdown or a crash. */
   comeBack(id: number, after: 'stop' | 'crash'): void {
     this.register(id, undefined, { stoppedEpoch: after === 'stop' ? this.image.brokers.get(id)!.epoch : null })
     this.alive(id)
@@ -217,7 +217,7 @@ test('the last in-sync replica moves to the ELR when fenced, and is re-elected i
   assert.deepEqual(metadata.partition(), [1, [1], [], 2])
 })
 
-test('a replica stays electable if its removal shrinks the ISR below min.insync.replicas', () => {
+test('a replica joins the ELR if its removal shrinks the ISR below min.insync.replicas', () => {
   const metadata = cluster({ 'min.insync.replicas': '2' })
   for (const id of [3, 2, 1]) {
     metadata.dies(id)
@@ -228,7 +228,7 @@ test('a replica stays electable if its removal shrinks the ISR below min.insync.
   assert.deepEqual(metadata.partition(), [2, [2], [1], 2])
 })
 
-test('a restarted standalone broker regains leadership with a single change per partition', () => {
+test('a restarted standalone broker regains leadership with a single metadata change per partition', () => {
   const metadata = new Metadata()
   metadata.come(1)
   metadata.topic({ replicas: [1], isr: [1] })
@@ -306,7 +306,7 @@ test('a replica with stale data is removed from the ISR and the ELR, and an up-t
       generations,
       stoppedEpoch: metadata.image.brokers.get(1)!.epoch,
     })
-    // A process that exits at this point has changed nothing, so the next process makes the same decision.
+    // Register again, as if the broker had crashed after the first registration. The result must be the same.
     metadata.register(1, ['directory-of-1', 'y', 'z'], {
       generations,
       stoppedEpoch: metadata.image.brokers.get(1)!.epoch,
@@ -329,7 +329,7 @@ test('a replica with stale data is removed from the ISR and the ELR, and an up-t
   }
 })
 
-test('a restarted broker’s former log directories are reported as missing while a partition depends on them', () => {
+test('a log directory that is absent after a restart is reported as missing while a partition depends on its data', () => {
   const metadata = cluster()
   const missing = (directories: readonly string[]) => missingDirectories(metadata.image, { id: 1, directories })
   assert.deepEqual(
@@ -379,7 +379,7 @@ test('the election waits for a log comparison if no replica is known to be compl
   assert.deepEqual(metadata.partition(), [-1, [], [1], 1])
 })
 
-test('a controller failover after any commit leads to the same final state', () => {
+test('reconciliation reaches the same final state if the controller fails over after any commit', () => {
   for (let stopAfter = 0; stopAfter < 6; stopAfter++) {
     const metadata = cluster()
     metadata.dies(1)
@@ -499,7 +499,7 @@ test('with ELR disabled, the last in-sync replica is not elected if it restarts 
   assert.deepEqual(metadata.partition(), [-1, [], [], 1])
 })
 
-/** All three brokers have died, broker 3 first and broker 1 last. */
+/** Returns a cluster in which all three brokers have failed, in the order 3, 2, 1. */
 function allDied(): Metadata {
   const metadata = cluster({ 'min.insync.replicas': '2' })
   for (const id of [3, 2, 1]) {
@@ -510,7 +510,7 @@ function allDied(): Metadata {
   return metadata
 }
 
-test('an ELR member is elected after a clean shutdown, but is marked in doubt and not elected after a crash', () => {
+test('an ELR member is elected after a clean shutdown, but moves to the last known ELR after a crash', () => {
   for (const [first, second] of [
     [1, 2],
     [2, 1],
@@ -523,7 +523,7 @@ test('an ELR member is elected after a clean shutdown, but is marked in doubt an
   }
 })
 
-test('unregistering the other candidate elects the in-doubt replica, whose broker can then no longer be unregistered', () => {
+test('a last known ELR member is elected once the other candidate is unregistered, and cannot then be unregistered itself', () => {
   const metadata = allDied()
   metadata.comeBack(1, 'crash')
   metadata.unregister(2)
@@ -537,7 +537,7 @@ test('unregistering the other candidate elects the in-doubt replica, whose broke
   assert.equal(other.unregisterError(1), 'INVALID_REQUEST')
 })
 
-test('a replica that crashed stays in doubt after a later clean shutdown', () => {
+test('a replica that crashed stays in the last known ELR after a later clean shutdown', () => {
   const metadata = allDied()
   metadata.register(2)
   metadata.comeBack(2, 'stop')
@@ -545,7 +545,7 @@ test('a replica that crashed stays in doubt after a later clean shutdown', () =>
 })
 
 for (const level of [0, 1]) {
-  test(`at ELR level ${level}, replicas are marked in doubt if their brokers crash and restart before being fenced`, () => {
+  test(`at ELR level ${level}, replicas move to the last known ELR if their brokers crash and restart before being fenced`, () => {
     const metadata = cluster()
     metadata.put(FEATURES_KEY, encodeFeatures(new Map([['eligible.leader.replicas.version', level]])))
     for (const id of [1, 2, 3]) {
@@ -585,7 +585,7 @@ test('a broker that restarts with a missing log directory loses only the logs in
   assert.equal(metadata.image.brokers.get(1)!.intactLogs, undefined)
 })
 
-test('metadata changes that skip reconciliation never require it', () => {
+test('needsReconciling returns true for every random metadata change that requires reconciliation', () => {
   const random = seededRandom('changes without work')
   const switched = (name: string): { [key: string]: string } => ({ [name]: `${random.below(2) === 0}` })
   const changes: readonly ((metadata: Metadata, id: number) => void)[] = [

@@ -31,7 +31,7 @@ import { editPartitions, electionRules, type PartitionEdit } from './partition-w
 import { placeableBroker, spreadOverRacks } from './placement.ts'
 import type { Plan } from './plan.ts'
 
-/** The maximum number of partitions in an error message. */
+/** The maximum number of partitions that an error message lists. */
 const NAMED_MAX = 3
 
 export interface LivenessOptions {
@@ -193,7 +193,7 @@ function planInternalReplicas(image: MetadataImage, { config }: LivenessOptions)
     (partition, topic) => {
       const { index } = partition
       const { adding, removing } = assignmentOf(partition)
-      // An operator is reassigning the partition.
+      // Skip a partition that an operator is reassigning.
       if (removing.length > 0) return partition
       const replicas = partition.replicas.filter((id) => image.brokers.has(id))
       const missing = wantedReplicas(topic.name, config, brokers.length)! - replicas.length
@@ -225,7 +225,7 @@ function edit(image: MetadataImage, options: LivenessOptions): PartitionEdit {
     if (isLedByIsrAlone(partition) && partition.isr.every((id) => eligible.has(id))) return partition
     const isr = partition.isr.filter((id) => eligible.has(id))
     if (partition.replicas.length === 1) {
-      // A sole replica leads even if it has lost records, so it remains the leader while its broker starts, which saves a metadata change.
+      // A sole replica is elected even if it has lost records. Keep it as the leader while its broker starts, to save a metadata write.
       const keepsLeader = mayComeBack(image, partition.leader, options)
       return keepsLeader ? partition : changePartition(partition, { isr }, rulesOf(topic))
     }

@@ -68,7 +68,7 @@ test('lowering min.insync.replicas clears the ELR before the leader can commit r
   assert.equal(changePartition(none, {}, rules([2, 3], lowered)).leader, -1)
 })
 
-test('a replica that leaves the ISR stays electable until enough remaining ISR members have a broker session', () => {
+test('a replica that leaves the ISR stays in the ELR while fewer than min ISR members have a broker session', () => {
   const waiting = rules([2, 3], { hasSession: (id) => id === 2 })
   assert.deepEqual(changePartition(partition({}), { isr: [2, 3] }, waiting).elr, [1])
   const doubted = changePartition(partition({}), { doubted: [1] }, waiting)
@@ -107,7 +107,7 @@ test('when ELR is disabled, the last leader stays in the ISR', () => {
   assert.deepEqual([up.isr, up.leader], [[1], 1])
 })
 
-test('an unclean election elects the given replica if it is live and no other replica can lead', () => {
+test('an unclean election chooses the given replica if it is live and no other replica can lead', () => {
   const last = partition({ isr: [1] })
   assert.equal(after(last, { isr: [] }, rules([2, 3])).leader, -1)
   const unclean = after(last, { isr: [], uncleanLeader: 3 }, rules([2, 3]))
@@ -137,7 +137,7 @@ test('a leader that is re-elected gets a new leader epoch, because it may have l
   assert.deepEqual(found, { isr: [1, 2, 3], leader: 1, elr: [], epochs: [1, 1] })
 })
 
-test('in-doubt replicas are elected only after a log comparison, unless there is no other log to compare', () => {
+test('a last known ELR member is elected only after a log comparison, unless there is no other log to compare', () => {
   const leaderless = partition({ isr: [1], elr: [2], leader: -1 })
   const next = changePartition(leaderless, { isr: [], doubted: [1] }, rules([1]))
   assert.deepEqual([next.leader, next.isr, next.elr, next.lastKnownElr], [-1, [], [2], [1]])
@@ -155,7 +155,7 @@ test('in-doubt replicas are elected only after a log comparison, unless there is
   assert.equal(changePartition(both, { lost: [2] }, rules([1, 3])).leader, -1, 'the log of replica 3 may be longer')
 })
 
-test('when ELR is disabled, an ELR member that is still a replica is retained', () => {
+test('after the ELR feature is disabled, an ELR member that is still a replica moves to the empty ISR', () => {
   const off = rules([], { usesElr: false })
   const leaderless = partition({ replicas: [4, 1, 2], isr: [], elr: [2, 4], leader: -1, addingReplicas: [4] })
   const next = changePartition(leaderless, { assignment: { replicas: [1, 2], adding: [], removing: [] } }, off)

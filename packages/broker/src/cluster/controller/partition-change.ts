@@ -185,7 +185,7 @@ function nextSets(before: PartitionImage, change: PartitionChange, rules: Electi
   const wanted = (change.isr ?? before.isr).filter((id) => hasLog(id) && !doubted.includes(id))
   if (isEnough(wanted, before, rules)) return { isr: wanted, elr: [], lastKnownElr: [] }
   const outside = [...lastKnownElrOf(before), ...elrOf(before)]
-  // Sort the replicas by when they leave the ISR, so the leader comes last.
+  // Sort the leader last, because it is the last replica to leave the ISR.
   const inSync = before.isr.toSorted((a, b) => Number(a === before.leader) - Number(b === before.leader))
   const candidates = [...outside, ...inSync].filter((id) => hasLog(id) && !wanted.includes(id))
   const isInDoubt = (id: number): boolean => doubted.includes(id) || lastKnownElrOf(before).includes(id)

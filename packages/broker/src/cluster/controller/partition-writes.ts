@@ -20,7 +20,7 @@ const ELR_FEATURE = 'eligible.leader.replicas.version'
 /** Returns the next state of the partition, or the same object if nothing changes. */
 export type PartitionEdit = (partition: PartitionImage, topic: TopicImage) => PartitionImage
 
-/** Returns one change set for each partitions document that the edit changes. Skips partitions that belong to no topic. */
+/** Returns one change set for each partitions document that the edit changes. Skips orphaned partitions, which have no topic. */
 export function editPartitions(image: MetadataImage, edit: PartitionEdit, only?: readonly Uuid[]): ChangeSet[] {
   const sets: ChangeSet[] = []
   for (const topicId of only ?? image.partitionsDocuments.keys()) {

@@ -38,7 +38,7 @@ function assertEvenRounds(
 test('placement balances leaders and replicas in each round, for common cluster sizes and any start index', () => {
   for (const sizes of [[3], [4], [5], [6], [12], [2, 2], [3, 3], [2, 2, 2], [3, 3, 3], [4, 4, 4], [2, 2, 2, 2]]) {
     const brokers = racksOf(...sizes)
-    // After this many start indexes, the placements of leaders and followers repeat.
+    // The placement is periodic in the start index, so testing one full period covers all cases.
     const starts = brokers.length * sizes[0]! * Math.max(1, sizes[0]! - 1) * Math.max(1, sizes.length - 1)
     for (let start = 0; start < starts; start++) {
       for (const replicationFactor of [2, 3]) assertEvenRounds(brokers, { replicationFactor, start })
@@ -46,7 +46,7 @@ test('placement balances leaders and replicas in each round, for common cluster 
   }
 })
 
-test('each placement round is balanced if all racks and machines have the same size', () => {
+test('replicas are balanced in each placement round if all racks and machines have equal numbers of brokers', () => {
   const upTo = (max: number) => fc.integer({ min: 1, max })
   const shapes = fc.record({ racks: upTo(4), machines: upTo(3), each: upTo(2), factor: upTo(5), start: fc.nat(30_000) })
   fc.assert(
@@ -79,7 +79,7 @@ test('with three racks of any size, replica counts within a rack differ by at mo
   )
 })
 
-test('every broker in another rack eventually becomes the first follower of each leader', () => {
+test('the first follower of each leader rotates through all brokers in other racks', () => {
   const brokers = racksOf(3, 3, 3)
   const rounds = placeReplicas(brokers, { count: 6 * 9, replicationFactor: 3, start: 4 })
   const topics = Array.from({ length: 6 * 9 }, (_, start) =>
@@ -147,14 +147,14 @@ test('no rack holds two replicas of a partition while another rack holds none', 
   }
 })
 
-test('racks share the replicas evenly, even if there are fewer racks than replicas', () => {
+test('replicas are spread evenly across racks, even if there are fewer racks than replicas', () => {
   const brokers = [1, 2, 3, 4, 5, 6].map((id) => broker(id, id < 4 ? 'a' : 'b'))
   for (const replicas of placeReplicas(brokers, { ...request, count: 30, replicationFactor: 4 })) {
     assert.equal(replicas.filter((id) => id < 4).length, 2, `${replicas}`)
   }
 })
 
-test('brokers of one rack hold equal numbers of replicas, and the first followers of a leader vary', () => {
+test('replicas are balanced within a rack, and partitions with the same leader get different first followers', () => {
   const brokers = ['a', 'a', 'b', 'b', 'c', 'c', 'c'].map((rack, i) => broker(i + 1, rack))
   const placed = placeReplicas(brokers, { ...request, count: 7 * 12, replicationFactor: 3 })
   const held = brokers.map(({ id }) => placed.filter((replicas) => replicas.includes(id)).length)
@@ -190,7 +190,7 @@ test('brokers without a machine id are treated as running on separate machines',
   for (const replicas of placeReplicas(mixed, { ...request, count: 12 })) assert.ok(replicas.includes(3))
 })
 
-test('replicas of a partition share a machine or a rack only if there are too few machines or racks', () => {
+test('two replicas of a partition are placed on the same machine or rack only if there are too few machines or racks', () => {
   const machines = fc.array(
     fc.record({ rack: fc.constantFrom('a', 'b', 'c'), brokers: fc.integer({ min: 1, max: 3 }) }),
     {

@@ -120,7 +120,7 @@ class Successors {
   }
 }
 
-/** How many replicas or leaderships of a topic each broker has. */
+/** Counts a topic's replicas or leaders per broker. */
 class Tally {
   readonly #counts = new Map<number, number>()
 
@@ -196,7 +196,7 @@ function lowest(brokers: readonly PlaceableBroker[], costOf: (broker: PlaceableB
 function withMachinesAsRacks(brokers: readonly PlaceableBroker[]): readonly PlaceableBroker[] {
   const machines = Map.groupBy(brokers, ({ id, machine }) => machine ?? id)
   if (machines.size === brokers.length || new Set(brokers.map(({ rack }) => rack)).size > 1) return brokers
-  // Name each machine by its lowest broker id, because a machine's own id may change when it reboots.
+  // Identify each machine by its lowest broker id, because the machine id may change when it reboots.
   const names = new Map([...machines].map(([machine, all]) => [machine, Math.min(...all.map(({ id }) => id))]))
   return brokers.map((broker) => ({
     ...broker,

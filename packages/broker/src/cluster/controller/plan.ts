@@ -19,7 +19,7 @@ export interface Plan<Success> {
   readonly success: Success
 }
 
-/** One commit, and the plans (by their index in the list) that it completes. */
+/** A batched commit, with the indexes of the plans whose last change it contains. */
 export interface PackedCommit {
   readonly set: ChangeSet
   readonly finishes: readonly number[]

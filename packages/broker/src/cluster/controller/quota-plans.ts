@@ -13,7 +13,7 @@ import type { AlterQuotas } from '../commands/controller-client.ts'
 import type { Plan } from './plan.ts'
 
 const FRACTIONS: ReadonlySet<string> = new Set(['request_percentage', 'controller_mutation_rate'])
-/** Kafka's tools and scripts write this number for a client without a limit. */
+/** The quota value that Kafka's tools and scripts use to mean unlimited. */
 const INT64_MAX = 2 ** 63
 /** The maximum connection rate. As in Kafka, it means unlimited. */
 const INT32_MAX = 2 ** 31 - 1

@@ -19,7 +19,7 @@ function imageOf(
   return clusterImage([fields], { brokers: BROKERS, fenced, configs })
 }
 
-/** The image after the reassignment of partition 0, which must be accepted. */
+/** Reassigns partition 0, asserts that the request is accepted, and returns the new image. */
 function reassign(image: MetadataImage, replicas: readonly number[] | null): MetadataImage {
   const partitions = [{ topic: 't', index: 0, replicas }]
   const plan = planAlterReassignments(image, { allowsFactorChange: true, partitions }, CONFIG)
@@ -34,7 +34,7 @@ function rejection(image: MetadataImage, replicas: number[] | null, allowsFactor
   return plan.success[0]!.error?.name ?? null
 }
 
-/** The image after the ISR that the leader proposed is committed. */
+/** Commits the ISR as a proposal from the leader, and returns the new image. */
 function inSync(image: MetadataImage, isr: readonly number[]): MetadataImage {
   const { leader, leaderEpoch, partitionEpoch } = partitionIn(image)
   const wanted = isr.map((id) => ({ id, brokerEpoch: 10 + id }))
@@ -84,7 +84,7 @@ test('the target replicas keep their order, and the adding and removing replicas
   })
 })
 
-test('a removed leader is replaced by the first target replica, in a new epoch', () => {
+test('if a reassignment removes the leader, the first target replica is elected with a new leader epoch', () => {
   const started = reassign(imageOf(), [4, 2, 3])
   assert.deepEqual(seen(inSync(started, [1, 2, 3, 4])), {
     replicas: [4, 2, 3],
@@ -95,7 +95,7 @@ test('a removed leader is replaced by the first target replica, in a new epoch',
   })
 })
 
-test('a reorder completes immediately, and a replica removal completes once the remaining replicas are in sync', () => {
+test('a reassignment completes immediately if it only reorders replicas, and waits for the remaining replicas if it removes one', () => {
   assert.deepEqual(seen(reassign(imageOf(), [3, 2, 1])), {
     replicas: [3, 2, 1],
     isr: [1, 2, 3],
@@ -115,7 +115,7 @@ test('a reorder completes immediately, and a replica removal completes once the 
   assert.deepEqual(seen(inSync(waiting, [1, 2, 3])).replicas, [2, 3])
 })
 
-test('no replica is removed while a remaining original replica is out of sync', () => {
+test('a reassignment removes no replica while a replica that it retains is out of sync', () => {
   for (const min of ['1', '2', '3']) {
     const image = imageOf({ isr: [1, 2] }, { min })
     const incomplete = inSync(reassign(image, [2, 3, 4]), [1, 2, 4])
@@ -136,7 +136,7 @@ test('a reassignment can add replicas without removing any', () => {
   })
 })
 
-test('a cancellation restores the original replicas, and removes the added ones from the ISR', () => {
+test('cancelling a reassignment restores the original replicas, and removes the added ones from the ISR', () => {
   const half = inSync(reassign(imageOf(), [4, 5, 1]), [1, 2, 3, 4])
   assert.deepEqual(seen(reassign(half, null)), {
     replicas: [1, 2, 3],
@@ -147,7 +147,7 @@ test('a cancellation restores the original replicas, and removes the added ones 
   })
 })
 
-test('replacing a reassignment starts from the original replicas, and drops adding replicas outside the new target', () => {
+test('a second reassignment replaces the first, and drops the added replicas that are not in the new target', () => {
   const half = inSync(reassign(imageOf(), [4, 5, 1]), [1, 2, 3, 4])
   const again = reassign(half, [5, 2, 1])
   assert.deepEqual(seen(again), {
@@ -161,7 +161,7 @@ test('replacing a reassignment starts from the original replicas, and drops addi
   assert.deepEqual(seen(reassign(again, null)).replicas.toSorted(), [1, 2, 3])
 })
 
-test('a cancellation is rejected if only added replicas have all records, even if unclean elections are allowed', () => {
+test('a reassignment cannot be cancelled if only added replicas have all records, even if unclean elections are allowed', () => {
   const only4 = { replicas: [4, 2, 3, 1], isr: [4], leader: 4, addingReplicas: [4], removingReplicas: [1] }
   for (const unclean of [false, true]) {
     assert.equal(rejection(imageOf(only4, { unclean }), null), 'INVALID_REPLICA_ASSIGNMENT')
@@ -177,7 +177,7 @@ test('rejects a reassignment that would immediately remove a replica of a leader
   assert.deepEqual(seen(reassign(imageOf(moving), [2, 3])).replicas, [2, 3, 1])
 })
 
-test('an electable adding replica is not removed until the target replicas are in sync', () => {
+test('an added replica that is eligible to lead is not removed until the target replicas are in sync', () => {
   const moving = { replicas: [2, 3, 1], isr: [3], elr: [2], leader: 3, addingReplicas: [2] }
   for (const target of [[3, 1], null]) {
     const again = reassign(imageOf(moving), target)
@@ -235,12 +235,12 @@ test('the last replica that has all records is not removed until other replicas 
   })
 })
 
-test('a fenced broker may be a target, and the reassignment waits until it is in sync', () => {
+test('a reassignment to a fenced broker is accepted, and completes once that broker is in sync', () => {
   const started = reassign(imageOf({}, { fenced: [4] }), [4, 2, 3])
   assert.deepEqual(seen(started).adding, [4])
 })
 
-test('rejects a reassignment with more replicas than fit in a partitions document', () => {
+test('rejects a reassignment with too many replicas to fit in the metadata document', () => {
   const ids = Array.from({ length: 200 }, (_, i) => 1000 + i)
   assert.equal(rejection(clusterImage([{}], { brokers: [1, 2, 3, ...ids] }), ids), 'INVALID_REPLICA_ASSIGNMENT')
 })

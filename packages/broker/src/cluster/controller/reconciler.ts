@@ -22,7 +22,7 @@ export interface ReconcilerOptions extends ElectionSchedulerOptions {
   readonly inTurn: <Result>(operation: () => Promise<Result>) => Promise<Result>
 }
 
-/** The maximum number of commits with an unknown outcome in one reconciliation round. After that, other operations get a chance to run. */
+/** The maximum number of commits with an unknown outcome in one reconciliation round. The round then yields to other operations. */
 const UNKNOWN_MAX = 2
 
 export class Reconciler {
@@ -42,7 +42,7 @@ export class Reconciler {
     return this.#options.epoch
   }
 
-  /** Whether `reconcile` may find something to change. */
+  /** Whether a reconciliation may be needed. */
   get isDue(): boolean {
     const { image } = this.#options.watcher
     if (this.#reconciled === null || needsReconciling(this.#reconciled, image)) return true

@@ -26,7 +26,7 @@ type ScriptedResponse =
   | 'hang-up'
   | null
 
-/** Broker 1 queries itself and broker 2, which returns these responses in order, and then repeats the last one. */
+/** Sets up broker 1 to query itself and broker 2. Broker 2 returns the given responses in order, and then repeats the last one. */
 async function fixture(...responses: ScriptedResponse[]) {
   const time = new FakeTime()
   const network = new MemoryNetwork({ timers: time })
@@ -114,7 +114,7 @@ test('the query waits until its deadline if a broker is unresponsive or keeps re
   assert.equal(await (await fixture('KAFKA_STORAGE_ERROR')).ask(9000), 'failed')
 })
 
-test('a fenced broker is no longer queried', async () => {
+test('stops querying a broker once it is fenced', async () => {
   const w = await fixture('NOT_LEADER_OR_FOLLOWER')
   w.time.after(500, () => {
     w.state.image = clusterImage([{ leader: -1, isr: [] }], { fenced: [2] })
@@ -140,7 +140,7 @@ test('a broker with a failed log is queried with increasing backoff, on one conn
   assert.ok(count('ListOffsets') < 30, `${count('ListOffsets')} requests`)
 })
 
-test('reconnects and retries the query if the peer did not recognize the caller as a broker', async () => {
+test('reconnects and retries the query if the connection was not authorized as an inter-broker connection', async () => {
   const w = await fixture('TOPIC_AUTHORIZATION_FAILED', { start: 0, end: 9, epoch: 2 })
   assert.deepEqual(await w.ask(2500), { startOffset: 0, endOffset: 9, lastEpoch: 2 })
   assert.equal(w.other.requests.filter(({ name }) => name === 'ApiVersions').length, 2)

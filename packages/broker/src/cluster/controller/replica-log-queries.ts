@@ -22,7 +22,7 @@ export interface ReplicaQuery {
   readonly topicId: Uuid
   readonly topic: string
   readonly index: number
-  /** The partition has no leader in this epoch, so the logs of its replicas do not change. */
+  /** The leader epoch in which the partition is leaderless. The replica logs cannot change during this epoch. */
   readonly leaderEpoch: number
   readonly brokerIds: readonly number[]
   /** The broker epochs of these brokers, in the same order. */
@@ -72,7 +72,7 @@ export class ReplicaLogQueries {
     const { clock, timers } = this.#options
     const collector = new StateCollector(queries)
     const enough = new AbortController()
-    // Each broker gets at least one request timeout, even if the query starts late.
+    // Wait for at least one full request timeout, even if the deadline is close or has passed.
     const leftMs = Math.max(deadlineMs - clock.monotonicMs(), ATTEMPT_MS)
     const timer = timers.after(leftMs, () => enough.abort())
     const ended = AbortSignal.any([signal, enough.signal])
@@ -107,7 +107,7 @@ export class ReplicaLogQueries {
         if (brokerId !== this.#options.brokerId) connection ??= await this.#connect(brokerId, signal)
         left = await this.#queryOnce(brokerId, left, { connection, collector, signal })
       } catch {
-        // If there is no response, the replica states remain unchanged.
+        // The attempt failed. Keep the known replica states, and reconnect on the next attempt.
         await connection?.[Symbol.asyncDispose]()
         connection = null
       }
@@ -177,7 +177,7 @@ class StateCollector {
     }
   }
 
-  /** A failed log may be reopened shortly, so the partition waits for it as it does for an unresponsive replica. */
+  /** Records a replica's state. A replica with a failed log remains pending, because the log may be reopened shortly. */
   note(brokerId: number, query: ReplicaQuery, state: ReplicaState): void {
     if (state === 'silent') return
     this.#open.get(placeKey(query.topicId, query.index))?.states.set(brokerId, state)

@@ -45,12 +45,12 @@ for (const [promise, states, expected] of ROWS) {
   })
 }
 
-test('prefers a replica that came back online after the query to a replica known to be empty', () => {
+test('a replica that came online after the log query ranks above a replica known to be empty', () => {
   assert.equal(elected([EMPTY], { replicas: [1, 2] }), 2)
   assert.equal(elected([log(1)], { replicas: [1, 2] }), 1)
 })
 
-test('elects an adding replica only if it has more records than the original replicas', () => {
+test('elects a replica added by a reassignment only if it has more records than the original replicas', () => {
   assert.equal(elected([log(9), log(9)], { addingReplicas: [1] }), 2)
   assert.equal(elected([log(9), log(8)], { addingReplicas: [1] }), 1)
 })

@@ -87,7 +87,7 @@ export function mostComplete(
   const stateOf = (id: number): ReplicaState => known.states.get(id) ?? 'silent'
   const candidates = replicas.filter((id) => stateOf(id) !== 'failed')
   const rankOf = ranking(candidates.map(stateOf))
-  // Among equal replicas, prefer one that the reassignment is not adding, then the preferred replica.
+  // Break ties in favour of replicas that are not being added by a reassignment, and then in favour of the preferred replica.
   const inTurn = [
     ...candidates.filter((id) => !addingReplicas.includes(id)),
     ...candidates.filter((id) => addingReplicas.includes(id)),

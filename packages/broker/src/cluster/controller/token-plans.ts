@@ -89,7 +89,7 @@ function write(token: TokenImage): ChangeSet {
   return { ifRevision: [], puts: [{ key: tokenKey(token.id), value: encodeToken(token) }], deletes: [] }
 }
 
-/** Adds `byMs` to `nowMs` without overflowing, because a setting may be large enough to mean "never". */
+/** Adds `byMs` to `nowMs` without overflowing, because a lifetime may be set to a very large value to disable expiry. */
 function later(nowMs: number, byMs: number): number {
   return Math.min(Number.MAX_SAFE_INTEGER, nowMs + byMs)
 }

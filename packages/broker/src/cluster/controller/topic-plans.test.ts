@@ -20,7 +20,7 @@ const CONTEXT: PlanningContext = {
   random: () => 0,
 }
 
-/** Broker 1 of three is in controlled shutdown, and waits for its leaderships to move. */
+/** Returns an image of three brokers, in which broker 1 is in controlled shutdown and still leads partitions. */
 function whileOneStops(): MetadataImage {
   const alive = [1, 2, 3].map((id) => [id, { incarnation: `i${id}`, stopping: id === 1, revision: 15 }] as const)
   return { ...clusterImage([{ leader: 2, isr: [2, 3] }]), sessions: new Map(alive) }
@@ -80,7 +80,7 @@ test('rejects a new partition whose replicas are all on stopping brokers', () =>
   assert.throws(() => created(whileOneStops(), { assignments }), { error: 'INVALID_REPLICA_ASSIGNMENT' })
 })
 
-test('offline replicas of a new partition stay electable, unless records can be committed without them', () => {
+test('offline replicas of a new partition join the ELR, unless the ISR is large enough to commit records', () => {
   const assignments = [{ index: 0, replicas: [1, 2, 3] }]
   const withMinimum = (value: string) => {
     const [partition] = created(whileOneStops(), { assignments, configs: [{ name: 'min.insync.replicas', value }] })
@@ -90,7 +90,7 @@ test('offline replicas of a new partition stay electable, unless records can be 
   assert.deepEqual(withMinimum('3'), [[2, 3], [1]])
 })
 
-test('partitions that are added during a reassignment of partition 0 get the replication factor of its target', () => {
+test('partitions added while partition 0 is being reassigned use the target replication factor', () => {
   const moving = { replicas: [3, 4, 1, 2], isr: [1, 2], addingReplicas: [3, 4], removingReplicas: [1, 2] }
   const image = clusterImage([moving], { brokers: [1, 2, 3, 4] })
   const factors = added(image, { count: 4, assignments: null }).map(({ replicas }) => replicas.length)

@@ -62,15 +62,15 @@ const TURNS = 1000
 /** The maximum total length of a topic's configuration values, so that its document always fits into a commit. */
 const CONFIGS_LENGTH_MAX = 16 * VALUE_LENGTH_MAX
 
-/** The inputs of planning other than the image. */
+/** The inputs that a planner needs in addition to the metadata image. */
 export interface PlanningContext {
   readonly config: BrokerConfig
   readonly newTopicId: () => Uuid
   /** Whether the file system treats the directories of `Orders` and `orders` as the same. */
   readonly ignoresCase?: boolean
-  /** Returns a random integer below `below`. */
+  /** Returns a random integer in the range [0, `below`). */
   readonly random: (below: number) => number
-  /** The quota that is charged for the partitions. As in Kafka, a command is charged even if it is only validated. */
+  /** The quota that is charged for the partitions. As in Kafka, validate-only requests are charged too. */
   readonly bill?: Bill
 }
 

@@ -13,7 +13,7 @@ import { type KnownReplicas, placeKey } from './replica-logs.ts'
 type ReplicaLogs = ControllerOptions['replicaLogs']
 const PARTITIONS = [{ topic: 't', index: 0 }]
 
-/** Only broker 3 had all records of the topic, and its data is lost. Brokers 1 and 2 are live, and 2 has the longer log. */
+/** Sets up a leaderless topic whose only complete replica, on broker 3, is lost. Broker 2 has a longer log than broker 1. */
 async function withoutLeader(
   replicaLogs: ReplicaLogs,
   configs: { [name: string]: string } = {},
@@ -102,7 +102,7 @@ test('no leader is elected if the controller’s term ends while it queries the 
   assert.equal(leaderOf(broker), NO_LEADER)
 })
 
-test('a partition that a request lists twice is queried once', async () => {
+test('queries the replicas only once for a partition that is duplicated in the request', async () => {
   const queried: number[] = []
   await using broker = await withoutLeader({
     ask: async function* (queries) {

@@ -31,7 +31,7 @@ export interface UncleanElectionOptions {
   readonly operate: <Success>(plan: (image: MetadataImage) => Plan<Success>) => Promise<Outcome<Success>>
 }
 
-/** The maximum number of partitions in one log line. */
+/** The maximum number of partitions that one log message lists. */
 const NAMED_MAX = 10
 
 /**
@@ -46,7 +46,7 @@ export async function electUncleanly(
   const deadlineMs = clock.monotonicMs() + (recovery === 'complete' ? 0 : config().int('broker.session.timeout.ms'))
   const elected = new Map<string, ElectedPartition>()
   const left = () => uncleanQueries(image(), partitions, config()).filter((one) => !elected.has(nameOf(one)))
-  // The recovery timeout applies to one leader epoch only, so `election-scheduler.ts` decides whether to run another round.
+  // The recovery timeout applies to one leader epoch only, so do not retry here. `election-scheduler.ts` schedules any retry.
   const again = recovery === 'timeout' ? () => [] : left
   for (let queries = left(); queries.length > 0 && !ended.aborted; queries = again()) {
     for await (const known of replicaLogs.ask(queries, { deadlineMs, signal: ended })) {

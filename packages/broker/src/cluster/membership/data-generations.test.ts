@@ -8,7 +8,7 @@ import { DataGenerations } from './data-generations.ts'
 
 const MINUTE_MS = 60_000
 
-/** Broker 1 with two log directories, of which the second may reject writes. */
+/** Sets up broker 1 with two log directories. Writes to the second directory can be made to fail. */
 async function fixture(others = [plaintext(2)]) {
   const one = await controllerFixture({ others })
   const noted = { x: 0, y: 0 }
@@ -42,7 +42,7 @@ function publishedBy(one: ControllerFixture): number | undefined {
   return one.image().brokerData.get(1)?.generation
 }
 
-test('bumps the data generation at startup and every minute, in the log directories before the metadata store', async () => {
+test('bumps the data generation at startup and every minute, and writes it to disk before publishing it', async () => {
   const { one, noted, state, generations, told } = await fixture()
   await using _ = one
   await generations.begin()

@@ -26,7 +26,7 @@ import {
 import { settled } from './registration.ts'
 
 const INTERVAL_MS = 60_000
-/** The backoff after a failed write of the generation. Until a write succeeds, restored data that has caught up still looks stale. */
+/** The backoff after a failed write of the generation. Until a write succeeds, restored data is treated as stale even if caught up. */
 const RETRY_MS = 500
 
 /** The subset of the log directory interface that this module uses. */
@@ -66,7 +66,7 @@ export class DataGenerations implements AsyncDisposable {
    */
   async begin(): Promise<void> {
     const started = this.#rise()
-    // If the first increase fails, the caller receives the error.
+    // Ignore a failure of the first generation bump here, because the caller receives that error.
     this.#running = started.then(
       () => this.#keepRising(),
       () => undefined,

@@ -78,7 +78,7 @@ for (const gone of [[], [7]]) {
   })
 }
 
-test('failed authentication is logged once, and retried a second later', async () => {
+test('an authentication failure is logged once, and authentication is retried after a one-second backoff', async () => {
   const w = fixture('SASL_PLAINTEXT')
   const peer = await FakeBroker.start(w.host, w.address.port)
   peer.on(SaslHandshake, () => ({ errorCode: 0, mechanisms: ['PLAIN'] }))

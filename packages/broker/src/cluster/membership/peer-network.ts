@@ -143,7 +143,7 @@ export class PeerNetwork implements Network {
 
   #proofFor({ broker: { id }, listener }: Peer): Buffer | null {
     const image = this.#options.image()
-    // Every version that supports SASL listeners also supports the proof of cluster membership.
+    // A peer with a SASL listener is always recent enough to support the cluster membership handshake.
     if (!controlsAccess(image, id) && !listener.securityProtocol.startsWith('SASL')) return null
     return introduction(image, { from: this.#options.brokerId(), to: id })
   }
@@ -237,7 +237,7 @@ class OpeningRequests implements Disposable {
     return decodeResponse(api, version, await this.#reply.promise)
   }
 
-  /** Disposing leaves the connection open. Its new owner installs its own handlers. */
+  /** Does not close the connection, because the caller takes it over and installs its own handlers. */
   [Symbol.dispose](): void {
     this.#timer.cancel()
     this.#options.signal?.removeEventListener('abort', this.#abort)

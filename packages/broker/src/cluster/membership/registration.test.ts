@@ -117,7 +117,7 @@ test('retries writing the session key if the commit has an unknown outcome', asy
   assert.equal(broker.image().brokers.get(1)?.fenced, false)
 })
 
-test('rejects a broker that advertises the address of another broker, unless that broker has just died', async () => {
+test('rejects a broker that advertises the address of another broker, unless that broker’s session ends in the meantime', async () => {
   await using broker = await controllerFixture()
   const { store, watcher, timers, brokerId } = broker
   const taken = plaintext(brokerId).listeners
@@ -146,7 +146,7 @@ test('rejects a broker that advertises the address of another broker, unless tha
   assert.ok((await waiting).session.epoch > 0)
 })
 
-test('rejects a possible clone of a live broker without revoking the live broker’s session', async () => {
+test('rejects a duplicate of a live broker without revoking the live broker’s session', async () => {
   const at = (host: string) => ({ ...plaintext(2), listeners: [{ ...plaintext(2).listeners[0]!, host }] })
   const rows = [
     [at('host-2'), { ...at('host-2'), directories: ['another disk'] }],

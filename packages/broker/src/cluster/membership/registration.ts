@@ -245,7 +245,7 @@ export class Registration implements AsyncDisposable {
   }
 }
 
-/** Commits, and waits until the image reflects the result, even after an unknown outcome. */
+/** Commits the changes and waits until the metadata image has caught up, even if the outcome of the commit is unknown. */
 export async function settled(
   options: Pick<RegistrationOptions, 'store' | 'watcher'> & StoreRetryOptions,
   request: CommitRequest,

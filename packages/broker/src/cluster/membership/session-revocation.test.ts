@@ -5,7 +5,7 @@ import { type CommitRequest, encodeSession } from '@ottla/metadata'
 import { controllerFixture, plaintext } from '../../testing/controller-fixture.ts'
 import { SessionRevocation } from './session-revocation.ts'
 
-/** A broker that is the controller, a second broker, and the commits that their revocations send to the store. */
+/** Sets up a controller and a second broker, and records the session revocations that they commit to the store. */
 async function suspect(
   brokerId: number,
   change?: (fixture: Awaited<ReturnType<typeof controllerFixture>>) => Promise<void>,
@@ -26,7 +26,7 @@ async function suspect(
   return { fixture, commits, logger, suspicions }
 }
 
-test('revokes the session of a broker that refuses connections, and lets a live broker start a new session', async () => {
+test('revokes the session of a broker that refuses connections, and the broker starts a new session if it is alive', async () => {
   const { fixture, commits } = await suspect(2)
   await using one = fixture
   assert.deepEqual(commits[0]!.deletes, ['alive/2'])
@@ -49,7 +49,7 @@ test('logs a warning for a broker that refuses connections, unless either broker
   assert.deepEqual([await warnings(false, false), await warnings(true, false), await warnings(false, true)], [1, 0, 0])
 })
 
-test('revokes the session of a live broker that refuses connections only once per incarnation', async () => {
+test('revokes a session at most once per incarnation if a live broker keeps refusing connections', async () => {
   const { fixture, commits, suspicions } = await suspect(2)
   await using one = fixture
   await one.timers.run(1000)

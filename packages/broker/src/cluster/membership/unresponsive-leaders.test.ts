@@ -19,10 +19,10 @@ import {
 import { clusterImage } from '../../testing/plan-image.ts'
 import { planUnresponsiveLeader, UnresponsiveLeaders } from './unresponsive-leaders.ts'
 
-/** These tests only need to run pending promise callbacks. */
+/** The fake clock, which these tests use only to flush pending promise callbacks. */
 const time = new FakeTime()
 
-/** A cluster whose brokers are all live, and their reports about each other. */
+/** A cluster of live brokers that can report each other as unresponsive. */
 class Fixture {
   image: MetadataImage
 
@@ -94,7 +94,7 @@ test('if two brokers cannot reach each other, neither revokes the other’s sess
   assert.equal(fixture.deleted, null)
 })
 
-test('a report about an earlier session is ignored', () => {
+test('ignores a report of an unresponsive leader that refers to the leader’s previous session', () => {
   const fixture = new Fixture()
   fixture.addReport(2, 1)
   fixture.addReport(3, 1)
@@ -148,7 +148,7 @@ function reports(fixture: Fixture, options: { isLive?: boolean; outcome?: Commit
   return { unresponsiveLeaders, committed, own }
 }
 
-test('a follower reports an unresponsive leader once per session, under its own lease, and withdraws the report on a response', async () => {
+test('a follower reports an unresponsive leader once per session, and withdraws the report when the leader responds', async () => {
   const fixture = new Fixture()
   const { unresponsiveLeaders, committed, own } = reports(fixture)
   unresponsiveLeaders.withdraw(1)
@@ -167,7 +167,7 @@ test('a follower reports an unresponsive leader once per session, under its own 
   assert.deepEqual(committed.at(-1)!.deletes, [key])
 })
 
-test('a report committed after the leader has responded is deleted and never counted', async () => {
+test('a stale report that is committed after the leader has recovered is deleted and ignored', async () => {
   for (const isImageFirst of [true, false]) {
     const fixture = new Fixture()
     const { unresponsiveLeaders, committed } = reports(fixture)
@@ -196,7 +196,7 @@ test('each report and each revocation is sent only once, even if the metadata st
   assert.equal(next.committed.length, 1)
 })
 
-test('writes no report if the follower or the leader has no session', () => {
+test('does not report an unresponsive leader if the follower or the leader has no session', () => {
   const fixture = new Fixture()
   const dead = reports(fixture, { isLive: false })
   dead.unresponsiveLeaders.report(1)

@@ -36,7 +36,7 @@ class Simulation {
   /** For each group, the latest offset whose commit was acknowledged to a client. */
   readonly ackedOffsets = new Map<string, number>()
   responseCount = 0
-  /** Members follow the protocol, and neither leave nor restart. */
+  /** If true, members follow the protocol and never leave or restart. */
   isSteady = false
   /** The members that were notified of their removal from the group. */
   readonly thrownOut: string[] = []
@@ -301,7 +301,7 @@ class ClassicClient implements Client {
   }
 
   #request = 0
-  /** Whether the member has sent no other request since this one. */
+  /** Registers a new request. The returned function reports whether it is still the member's latest request. */
   #trackRequest(): () => boolean {
     const request = ++this.#request
     return () => request === this.#request
@@ -327,7 +327,7 @@ function offsetIn({ topics }: FetchGroupReply): number {
   return topics[0]!.partitions[0]!.committedOffset
 }
 
-/** A commit from an admin client instead of a member. Whether the group accepts it depends on its members. */
+/** Commits an offset as an admin client, not as a member. The group may reject the commit, depending on its membership. */
 function commit(simulation: Simulation, groupId: string, committedOffset: number): void {
   const partitions = [{ partitionIndex: 0, committedOffset, committedLeaderEpoch: -1, committedMetadata: '' }]
   const request = {
@@ -425,7 +425,7 @@ test('a failover never reverts client-visible state or assigns a partition to tw
   if (isWhole) assert.ok(responseCount > SEEDS * 20, `Only ${responseCount} responses were checked`)
 })
 
-test('a member that sends heartbeats stays in its group, however long the high watermark stalls', () => {
+test('a member that sends heartbeats stays in its group, even if the high watermark stalls for a long time', () => {
   const simulation = new Simulation(1)
   simulation.isSteady = true
   const clients = clientsOf(simulation)

@@ -4,12 +4,12 @@ import { errorName } from '@ottla/protocol'
 import { CHECK_INTERVAL_MS, GroupMachineFixture, WEEK_MS } from './testing/group-machine-fixture.ts'
 import { imageWith } from './testing/transcript.ts'
 
-/** The next expiry check runs right after this time. */
+/** One check interval before the one-week offset retention period ends. */
 const BEFORE_A_WEEK_MS = WEEK_MS - CHECK_INTERVAL_MS
-/** This limit is well below the maximum batch size. */
+/** The upper bound for the size of a tombstone batch, well below the maximum batch size. */
 const PIECE_BYTES_MAX = 300_000
 
-test('offsets of a group without members expire based on commit time, and the group is removed with its last offset', () => {
+test('offsets of a group without members expire based on commit time, and the group is removed when its last offset expires', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit()
   fixture.transcript.advance(BEFORE_A_WEEK_MS)
@@ -55,7 +55,7 @@ test('no offset expires while the subscription of a member cannot be parsed', ()
   fixture.sync(memberId, generationId!)
   const commit = { memberId, generation: generationId! }
   fixture.commit(commit)
-  // Commits keep the member alive past the next expiry check.
+  // Keep committing, so that the member's session stays alive past the next expiry check.
   for (let passedMs = 0; passedMs <= CHECK_INTERVAL_MS; passedMs += 5000) {
     assert.equal(fixture.commit({ ...commit, partition: 1 }), 'NONE')
     fixture.transcript.advance(5000)
@@ -99,7 +99,7 @@ test('offsets of subscribed topics are retained, and offsets of other topics exp
   assert.deepEqual(fixture.list(), ['g consumer Stable "consumer"'])
 })
 
-test('retries expiration tombstones in the next cleanup pass if the log rejects them', () => {
+test('retries offset expiration in the next cleanup pass if appending the tombstones fails', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit()
   fixture.transcript.advance(WEEK_MS - 1)
@@ -129,7 +129,7 @@ test('thousands of expired groups are removed in batches within the size limit',
   )
 })
 
-test('an offset committed to a group that has long been empty is retained for the full retention period', () => {
+test('an offset committed to a group that has been empty for a long time is retained for the full retention period', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit({ partition: 1 })
   fixture.joined()
@@ -143,7 +143,7 @@ test('an offset committed to a group that has long been empty is retained for th
   assert.deepEqual(fixture.fetch(), [])
 })
 
-test('the old offset of an idle partition does not expire while the group’s only consumer restarts', () => {
+test('an old committed offset does not expire while the only consumer of the group is restarting', () => {
   const fixture = new GroupMachineFixture()
   fixture.consumerHeartbeat()
   fixture.commit({ memberId: 'member', generation: 2 })

@@ -48,7 +48,7 @@ export class Cleanup {
     return step({ timers: [this.#expiryTimer(this.#options.checkIntervalMs(), (nowMs) => this.#beginPass(nowMs))] })
   }
 
-  /** A topic that was deleted and recreated under the same name is a different topic. */
+  /** Schedules the removal of the offsets of deleted topics, including topics that were recreated under the same name. */
   imageChanged({ topics }: ImageChange): Step {
     for (const { name, before, after } of topics) {
       const isGone = before !== undefined && after?.id !== before.id

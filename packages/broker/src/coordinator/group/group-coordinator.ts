@@ -53,7 +53,7 @@ export class GroupCoordinator extends Coordinator<GroupMachine> {
     }
   }
 
-  /** For metrics: the groups that are loaded on this broker. */
+  /** Yields the committed offsets of each group that is loaded on this broker, for metrics. */
   *progress(): Generator<GroupProgress> {
     for (const machine of this.machines()) yield* machine.progress()
   }

@@ -90,7 +90,7 @@ test('a member of a consumer group may fetch and commit offsets before receiving
   assert.equal(await fetched(client, 'g', { memberId: 'm', memberEpoch: 0 }), 'STALE_MEMBER_EPOCH')
 })
 
-test('responds to a no-op heartbeat while offset commits are waiting for replication', async () => {
+test('a no-op heartbeat is not blocked by offset commits that are waiting for replication', async () => {
   const { fixture, client } = await open()
   await using _ = fixture
   const join = { ...MEMBER, groupId: 'g', memberEpoch: 0, subscribedTopicNames: ['t'] }

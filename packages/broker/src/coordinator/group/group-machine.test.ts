@@ -98,7 +98,7 @@ test('a deleted group written by an older Apache Kafka version does not reappear
   assert.deepEqual(fixture.list(), [])
 })
 
-test('the first join creates a group, unless the log rejects the group’s record', () => {
+test('the first JoinGroup creates the group, unless appending the group record fails', () => {
   const fixture = new GroupMachineFixture()
   fixture.transcript.rejectNext('COORDINATOR_NOT_AVAILABLE')
   fixture.join()
@@ -107,7 +107,7 @@ test('the first join creates a group, unless the log rejects the group’s recor
   assert.deepEqual(fixture.list(), ['g classic Empty ""'])
 })
 
-test('issuing a member id creates no group', () => {
+test('a JoinGroup with an unknown member id does not create a group', () => {
   const fixture = new GroupMachineFixture()
   assert.equal(errorName(fixture.join('stranger').reply.errorCode), 'UNKNOWN_MEMBER_ID')
   assert.equal(fixture.machine.groups.size, 0)
@@ -125,7 +125,7 @@ test('an empty consumer group is replaced when the first classic member joins, a
   assert.deepEqual([fixture.list(), fixture.fetch()], [['g classic Empty ""'], ['t-0=5']])
 })
 
-test('an empty consumer group remains if the log rejects its tombstones', () => {
+test('an empty consumer group is retained if appending its tombstones fails', () => {
   const fixture = new GroupMachineFixture()
   fixture.consumerHeartbeat()
   fixture.consumerHeartbeat({ memberEpoch: -1 })
@@ -191,7 +191,7 @@ test('pending requests fail with NOT_COORDINATOR when the state machine is unloa
   assert.equal(errorName(waiting.reply.errorCode), 'NOT_COORDINATOR')
 })
 
-test('after a failover, the sessions of all members restart', () => {
+test('after a failover, the session timers of all members restart', () => {
   const fixture = new GroupMachineFixture()
   fixture.consumerHeartbeat()
   fixture.restart()

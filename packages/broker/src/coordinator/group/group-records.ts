@@ -218,7 +218,7 @@ const WITH_BYTES: ReadonlySet<GroupRecordType> = new Set(['groupMetadata', 'cons
 
 type AnyMessage = DataMessage<Record<string, never>>
 
-/** In a generic function, the compiler cannot correlate a schema with its type. The callers' signatures guarantee the match. */
+/** Returns the untyped schemas of a record type, because TypeScript cannot infer them generically. Callers ensure type safety. */
 function schemaOf(type: GroupRecordType): { key: AnyMessage; value: AnyMessage; version: number } {
   return TYPES[type] as unknown as { key: AnyMessage; value: AnyMessage; version: number }
 }

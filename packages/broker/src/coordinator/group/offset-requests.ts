@@ -143,7 +143,7 @@ function commitRequest(request: OffsetCommitRequest, { apiVersion }: Caller): Co
   return { memberId, groupInstanceId, generationOrEpoch, apiVersion, isTransactional: false }
 }
 
-/** A client that sends no generation may commit offsets for a missing group. The commit creates the group. */
+/** Validates an offset commit. A commit without a generation is allowed even if the group does not exist, and creates the group. */
 function checkCommit(group: Group | undefined, request: CommitRequest, nowMs: number): CommitCheck {
   if (group !== undefined) return group.checkCommit(request, nowMs)
   if (request.generationOrEpoch < 0) return { error: null, timers: [] }
@@ -212,7 +212,7 @@ export function deleteOffsets(
   return step({ records, responses, requiredHighWatermark })
 }
 
-/** If the members are not consumers, their topics are unknown, so no offset may be deleted. */
+/** Returns the group-level error for OffsetDelete. Members that are not consumers block it, because their topics are unknown. */
 function deletionError(group: Group | undefined): ErrorName | null {
   if (group === undefined || group.kind === 'share') return 'GROUP_ID_NOT_FOUND'
   const areTopicsKnown = group.protocolType === 'consumer' || group.kind === 'streams'

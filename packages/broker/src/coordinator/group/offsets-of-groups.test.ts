@@ -50,7 +50,7 @@ test('the latest committed offset is restored after a failover', () => {
   assert.equal(fixture.machine.offsetCount, 2)
 })
 
-test('the metadata limit is measured in UTF-16 code units, and null metadata becomes an empty string', () => {
+test('the offset metadata size limit is measured in UTF-16 code units, and null metadata becomes an empty string', () => {
   const fixture = new GroupMachineFixture()
   fixture.environment.changedSettings = { offsetMetadataBytesMax: 4 }
   assert.equal(fixture.commit({ metadata: 'äöü€' }), 'NONE')
@@ -66,7 +66,7 @@ test('a commit whose metadata is too long writes nothing, creates no group and c
   assert.deepEqual([written, fixture.list()], [[], []])
 })
 
-test('a commit with a generation for a missing group is rejected, with an error that depends on the version', () => {
+test('an offset commit with a generation fails for a nonexistent group, with an error that depends on the API version', () => {
   const fixture = new GroupMachineFixture()
   assert.equal(fixture.commit({ generation: 0, memberId: 'm', apiVersion: 8 }), 'ILLEGAL_GENERATION')
   assert.equal(fixture.commit({ generation: 0, memberId: 'm', apiVersion: 9 }), 'GROUP_ID_NOT_FOUND')
@@ -82,7 +82,7 @@ test('members can commit with their current generation, and non-members cannot c
   assert.equal(fixture.commit({ memberId, generation: generationId! }), 'REBALANCE_IN_PROGRESS')
 })
 
-test('a commit that the log rejects fails and changes nothing', () => {
+test('an offset commit fails and leaves the offsets unchanged if its append fails', () => {
   const fixture = new GroupMachineFixture()
   fixture.transcript.rejectNext('COORDINATOR_NOT_AVAILABLE')
   const ticket = fixture.commitTicket()
@@ -108,7 +108,7 @@ test('a recreated topic does not inherit transactional offsets committed for the
   assert.deepEqual(fixture.fetch({ partitions: [0], topicId: topicIdOf('old') }), ['t-0=5'])
 })
 
-test('fetching all offsets omits those of deleted topics whose names were reused', () => {
+test('fetching all offsets omits the offsets of a topic that was deleted and recreated', () => {
   const fixture = new GroupMachineFixture()
   for (const partition of [0, 1]) fixture.commit({ topicId: topicIdOf('old'), partition })
   assert.deepEqual(fixture.fetch(), [])
@@ -147,7 +147,7 @@ test('a fetch with requireStable returns UNSTABLE_OFFSET_COMMIT while a transact
   assert.deepEqual(fixture.fetch(stable), ['t-0=5', 't-1=5'])
 })
 
-test('the later record wins between a transactional and a non-transactional offset commit', () => {
+test('if a partition has a transactional and a non-transactional offset commit, the later one in the log takes precedence', () => {
   const fixture = new GroupMachineFixture()
   fixture.commitInTransaction(70, { offset: 2 })
   fixture.commit({ offset: 1 })
@@ -209,7 +209,7 @@ test('deleting a topic removes its offsets from all groups, including offsets in
   assert.deepEqual([fixture.fetch(), fixture.fetch({ group: 'other' })], [['u-0=5'], []])
 })
 
-test('the tombstones for the offsets of a deleted topic are retried if the log rejects them', () => {
+test('retries deleting the offsets of a deleted topic if appending the tombstones fails', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit()
   fixture.transcript.rejectNext('COORDINATOR_NOT_AVAILABLE')
@@ -231,7 +231,7 @@ test('removing the offsets of a deleted topic preserves the offsets of a new top
   assert.deepEqual(fixture.fetch(), ['t-1=7'])
 })
 
-test('a stale duplicate commit does not rewind offsets, but a deliberate client retry can', () => {
+test('an offset commit on an older connection that would rewind the offset is rejected once, and accepted on retry', () => {
   for (const member of [false, true]) {
     const fixture = new GroupMachineFixture()
     if (member) fixture.consumerHeartbeat()

@@ -58,12 +58,12 @@ const LATEST_MS = Number.MAX_SAFE_INTEGER
 
 export class GroupOffsets {
   readonly #committed = new OffsetTable()
-  /** Keyed by producer id. */
+  /** The open transactions and their pending offsets, keyed by producer id. */
   readonly #pending = new Map<number, OpenTransaction>()
   /** For each group id, the producer ids of the open transactions that contain offsets of the group. */
   readonly #openTransactions = new Map<string, Set<number>>()
   #sequence = 0
-  /** Keyed by group id. */
+  /** The previous values of offsets whose records are not committed yet, keyed by group id. */
   readonly #uncommitted = new Uncommitted<OffsetsBefore>()
   readonly uncommitted: Pick<Uncommitted<OffsetsBefore>, 'committed' | 'takeOver'> = this.#uncommitted
 

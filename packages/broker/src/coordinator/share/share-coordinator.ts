@@ -40,7 +40,7 @@ export class ShareCoordinator extends Coordinator<ShareMachine> {
       settings: () => ({
         commitTimeoutMs: config().int('share.coordinator.write.timeout.ms'),
         codec: codecOf(config().int('share.coordinator.state.topic.compression.codec')) ?? 'none',
-        // If a leader's write is rejected, the leader keeps the records locked, and its consumers retry their acknowledgements.
+        // Reject writes below min.insync.replicas. The leader keeps the records locked, and consumers retry their acknowledgements.
         appendsUnderMinIsr: false,
       }),
     })

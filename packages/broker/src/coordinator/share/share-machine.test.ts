@@ -105,7 +105,7 @@ function idOf(partition: number) {
   return { groupId: 'g', topicId: TOPIC, partition }
 }
 
-test('a written state survives a failover', () => {
+test('share-partition state survives a failover', () => {
   const fixture = new Fixture()
   fixture.initialize(1)
   fixture.read(7)
@@ -120,7 +120,7 @@ test('a written state survives a failover', () => {
   })
 })
 
-test('a leader that reads the state fences the writes of earlier leaders, even after a failover', () => {
+test('reading the state with a new leader epoch fences writes from earlier leaders, even after a failover', () => {
   const fixture = new Fixture()
   fixture.initialize(1)
   fixture.read(7)
@@ -184,18 +184,18 @@ test('requests with a negative epoch are rejected', () => {
   )
 })
 
-test('a state batch that ends before its first offset is rejected', () => {
+test('rejects a state batch whose last offset is below its first offset', () => {
   const fixture = new Fixture()
   fixture.initialize(1)
   assert.equal(fixture.write({ batches: [{ ...RELEASED, firstOffset: 9 }] }), 'INVALID_REQUEST')
   assert.equal(fixture.write({ batches: [{ ...RELEASED, firstOffset: -1 }] }), 'INVALID_REQUEST')
 })
 
-test('records before the oldest required snapshot are deleted', () => {
+test('prunes the records that precede the oldest snapshot still in use', () => {
   const fixture = new Fixture()
   fixture.initialize(1, 0)
   for (let startOffset = 1; startOffset <= 4; startOffset++) fixture.write({ startOffset })
-  // The fourth write created a snapshot.
+  // The fourth write created a snapshot, so all earlier records can be pruned.
   fixture.fire('old records')
   assert.equal(fixture.log.length, 1)
   fixture.load()
@@ -265,12 +265,12 @@ test('after any sequence of operations, replaying the pruned log restores the sa
   })
 })
 
-test('a state that is too large for one record is stored in slices, and survives pruning and failovers', () => {
+test('a state that is too large for one record is split across several records, and survives pruning and failovers', () => {
   const fixture = new Fixture()
   fixture.initialize(1, 0)
   const [writes, runs] = [40, 5_000]
   for (let write = 0; write < writes; write++) {
-    // Each write marks non-contiguous records across the partition as finished.
+    // Each write acknowledges non-contiguous offsets across the whole partition.
     const offsets = Array.from({ length: runs }, (_, i) => 1 + 2 * (i * writes + write))
     fixture.write({ startOffset: 0, batches: offsets.map((at) => ({ ...ACCEPTED, firstOffset: at, lastOffset: at })) })
     assert.ok(fixture.log.every(({ record }) => record.value!.length < 600_000))

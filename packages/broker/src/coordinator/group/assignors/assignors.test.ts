@@ -79,7 +79,7 @@ for (const [name, assign] of [
     fc.assert(fc.property(anyCase, (each) => checkComplete(each, assign(inputOf(each)))))
   })
 
-  test(`${name} leaves its own previous assignment unchanged`, () => {
+  test(`${name} returns the same assignment when it is run on its own result`, () => {
     fc.assert(
       fc.property(anyCase, (each) => {
         const first = assign(inputOf(each))
@@ -112,7 +112,7 @@ function movesBetween(
   return lost
 }
 
-test('the uniform assignor balances members to within one partition if all subscribe to the same topics', () => {
+test('the uniform assignor keeps partition counts within one of each other if all members subscribe to the same topics', () => {
   fc.assert(
     fc.property(homogeneous, ({ counts, memberCount }) => {
       const none = new Map(Array.from({ length: memberCount }, (_, at) => [`m${at}`, NO_PARTITIONS]))
@@ -146,7 +146,7 @@ test('the uniform assignor moves only as many partitions as a joining member nee
   )
 })
 
-test('the uniform assignor produces an assignment that no single partition move can balance further', () => {
+test('the uniform assignor produces an assignment whose balance cannot be improved by moving one partition', () => {
   fc.assert(
     fc.property(anyCase, ({ counts, members }) => {
       const result = uniform(inputOf({ counts, members }))

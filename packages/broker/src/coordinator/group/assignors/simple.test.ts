@@ -17,7 +17,7 @@ function group(size: number, topicIds: readonly string[], assigned = NO_PARTITIO
 
 const sizes = (result: ReadonlyMap<string, TopicPartitions>): number[] => [...result.values()].map(countOf).sort()
 
-test('gives every member a partition, and every partition the same number of members', () => {
+test('assigns at least one partition to every member, and the same number of members to every partition', () => {
   assert.deepEqual(sizes(assign(new Map([['a', 3]]), group(2, ['a']))), [1, 2])
   assert.deepEqual(sizes(assign(new Map([['a', 2]]), group(3, ['a']))), [1, 1, 2])
   assert.deepEqual(sizes(assign(new Map([['a', 1]]), group(4, ['a']))), [1, 1, 1, 1])

@@ -42,7 +42,7 @@ test('an unassigned task goes to the member whose local state is most caught up'
   assert.deepEqual(text(assigned.get('B')!.active), ['0_0'])
 })
 
-test('never places a standby task in the process of its active task, even if that leaves too few standbys', () => {
+test('never places a standby task in the same process as its active task, even if that leaves fewer standbys than configured', () => {
   const members = new Map([
     ['A1', member('p')],
     ['A2', member('p')],
@@ -55,7 +55,7 @@ test('never places a standby task in the process of its active task, even if tha
   assert.deepEqual([inProcess('A1', 'A2'), inProcess('B')], [all, all])
 })
 
-test('each task has one active owner, members are balanced, and a second assignment changes nothing', () => {
+test('each task has exactly one active owner, and the assignment is balanced and stable', () => {
   const processes = fc.array(fc.nat(5), { minLength: 1, maxLength: 12 })
   const counts = fc.array(fc.record({ taskCount: fc.nat(9), isStateful: fc.boolean() }), { maxLength: 4 })
   fc.assert(

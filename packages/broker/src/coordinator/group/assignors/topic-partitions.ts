@@ -42,7 +42,7 @@ export function areSame(left: TopicPartitions, right: TopicPartitions): boolean 
   return left === right || (left.size === right.size && countOf(left) === countOf(right) && includesAll(left, right))
 }
 
-/** Whether `all` contains every partition of `some`. */
+/** Whether `some` is a subset of `all`. */
 function includesAll(all: TopicPartitions, some: TopicPartitions): boolean {
   for (const [topicId, partitions] of some) {
     const others = all.get(topicId)

@@ -15,7 +15,7 @@ import type { Uuid } from '@ottla/metadata'
 import type { AssignorInput } from './assignors.ts'
 import { addTo, type TopicPartitions } from './topic-partitions.ts'
 
-/** Several rounds are needed only for classes that share members. Each round roughly halves the remaining imbalance. */
+/** The maximum number of balancing rounds. Each roughly halves the imbalance. Only overlapping subscriptions need more than one. */
 const ROUNDS_MAX = 16
 const UNASSIGNED = -1
 
@@ -237,7 +237,7 @@ function sizeOf({ subscribers }: TopicClass): number {
   return subscribers.length
 }
 
-/** The members that have the same load. They are taken from both the head and the tail, so that they are selected in rotation. */
+/** A bucket of members with the same load. Members are removed from both ends, so that they are selected round robin. */
 interface Level {
   readonly members: number[]
   head: number

@@ -110,7 +110,7 @@ export class ClassicGroupState {
     this.#whenAppended = whenAppended
   }
 
-  /** Returns the callback passed to `beginWrite`. Returns null if this coordinator did not write the record and is replaying the log. */
+  /** Returns the callback passed to `beginWrite`. Returns null during log replay, when no write is in progress. */
   endWrite(): (() => void) | null {
     const whenAppended = this.#whenAppended
     this.#whenAppended = null

@@ -52,7 +52,7 @@ test('a failover during a rebalance restores the last generation, and waiting me
   assert.equal(fixture.heartbeat(follower!, 1), 'NONE')
 })
 
-test('unloading a group cancels its timers, and a timer that still fires has no effect', () => {
+test('unloading a group cancels its timers, and a timer that fires afterwards has no effect', () => {
   const fixture = new ClassicFixture()
   fixture.stable({})
   fixture.join({ apiVersion: 3 })
@@ -68,7 +68,7 @@ test('unloading a group cancels its timers, and a timer that still fires has no 
   }
 })
 
-test('a loaded group that exceeds the maximum size rebalances', () => {
+test('a group rebalances after loading if it exceeds the maximum group size', () => {
   const fixture = new ClassicFixture()
   fixture.stable({}, {})
   fixture.environment.changedSettings = { maxSize: 1 }

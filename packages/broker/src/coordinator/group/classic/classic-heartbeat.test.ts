@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { CommitRequest } from '../group.ts'
 import { ClassicFixture } from '../testing/classic-fixture.ts'
 
-test('a heartbeat renews the session of a stable member', () => {
+test('a heartbeat renews the member’s session in a stable group', () => {
   const fixture = new ClassicFixture()
   const [memberId] = fixture.stable({})
   fixture.advance(9999)
@@ -23,7 +23,7 @@ test('a heartbeat with an unknown member id, a fenced instance id or a wrong gen
   assert.deepEqual(fixture.timers(), { [memberId!]: 9000 })
 })
 
-test('during a join phase, a heartbeat renews the session and asks the member to rejoin', () => {
+test('during a join phase, a heartbeat renews the session and returns REBALANCE_IN_PROGRESS', () => {
   const fixture = new ClassicFixture()
   const [leader, follower] = fixture.stable({}, {})
   fixture.join({ memberId: leader! })
@@ -67,7 +67,7 @@ test('accepts an offset commit without a generation if the group is empty', () =
   assert.equal(commit(fixture, { memberId: 'x', generationOrEpoch: 0 }).error, 'UNKNOWN_MEMBER_ID')
 })
 
-test('a commit renews the session of a stable member', () => {
+test('an offset commit renews the member’s session in a stable group', () => {
   const fixture = new ClassicFixture()
   const [memberId] = fixture.stable({})
   const request = { memberId: memberId!, generationOrEpoch: 1 }
@@ -89,7 +89,7 @@ test('rejects commits from unknown members, fenced instances, wrong generations 
   assert.equal(commit(fixture, { isTransactional: true }).error, null)
 })
 
-test('a commit is accepted in PreparingRebalance, but not in CompletingRebalance', () => {
+test('an offset commit is accepted in PreparingRebalance, but not in CompletingRebalance', () => {
   const fixture = new ClassicFixture()
   const [leader, follower] = fixture.stable({}, {})
   fixture.join({ memberId: leader! })

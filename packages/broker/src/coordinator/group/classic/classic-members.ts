@@ -33,7 +33,7 @@ export interface MemberIdentity {
   readonly clientHost: string
 }
 
-/** The fields that a member may change with each JoinGroup. */
+/** The member settings that each JoinGroup request can update. */
 export interface MemberTerms {
   readonly rebalanceTimeoutMs: number
   readonly sessionTimeoutMs: number
@@ -123,7 +123,7 @@ export class Members {
     this.#awaitedIds.add(memberId)
   }
 
-  /** Stops join phases from waiting for the pending id. The client may still use the id later. */
+  /** Marks a pending member id as no longer blocking the join phase. The client may still use the id later. */
   expectNoMore(memberId: string): void {
     this.#awaitedIds.delete(memberId)
   }

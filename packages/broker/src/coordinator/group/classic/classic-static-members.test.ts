@@ -18,7 +18,7 @@ test('a static member joins in one request, with a member id that contains its i
   )
 })
 
-test('a static leader that rejoins a stable group stays leader under its new member id, and may skip the assignment', () => {
+test('a static leader that rejoins a stable group stays leader under its new member id, and is allowed to skip computing the assignment', () => {
   const fixture = new ClassicFixture()
   const [old, follower] = fixture.stable(STATIC, {})
   const before = fixture.recordCount
@@ -86,7 +86,7 @@ test('the group is unchanged if the log rejects the record for a rejoining stati
   assert.equal(errorOf(fixture.join(STATIC)), 'NONE')
 })
 
-test('a static rejoin that changes the protocol of the group starts a rebalance', () => {
+test('a rejoining static member triggers a rebalance if it changes the group’s selected protocol', () => {
   const fixture = new ClassicFixture()
   const both = ['range', 'sticky']
   const [, follower] = fixture.stable({ ...STATIC, protocols: both }, { protocols: ['sticky', 'range'] })

@@ -31,7 +31,7 @@ test('exports the members of a classic group, whether or not it has a generation
   )
 })
 
-test('a conversion makes waiting members rejoin, unless the log rejects the conversion record', () => {
+test('converting a group makes members with pending requests rejoin, unless appending the conversion record fails', () => {
   const fixture = new ClassicFixture()
   const [leader, follower] = fixture.stable({}, {})
   const joining = fixture.join({ memberId: leader! })
@@ -61,7 +61,7 @@ function converted(fixture: ClassicFixture) {
     { groupId: GROUP_ID, environment: fixture.environment, generation: 7, members },
     fixture.nowMs,
   )
-  // The state machine expects the group that was created by a step.
+  // Register the group manually, because the state machine knows only groups that were created by a step.
   const groups = fixture.transcript.subject.groups as Map<string, AnyGroup>
   groups.set(GROUP_ID, made.group)
   return made
@@ -106,7 +106,7 @@ test('a converted group starts no rebalance if it is already rebalancing or is e
   assert.equal(fixture.group.state(), 'Empty')
 })
 
-test('a removed group writes nothing, even if a rebalance was pending', () => {
+test('a deleted group writes no records, even if a rebalance was pending', () => {
   const fixture = new ClassicFixture()
   const made = converted(fixture)
   fixture.transcript.run(step({ records: [made.record] }))

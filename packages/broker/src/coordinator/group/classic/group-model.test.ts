@@ -125,7 +125,7 @@ class Simulation {
     }
   }
 
-  /** All clients join and sync from their current state until they converge, subject to the maximum group size. */
+  /** Makes all clients send JoinGroup and SyncGroup until the group is stable, up to the maximum group size. */
   converge(): void {
     for (const index of this.clients.keys()) this.#join(index)
     for (const [index, { joining }] of this.clients.entries()) if (joining === null) this.#join(index)
@@ -139,7 +139,7 @@ class Simulation {
     this.live({ kind: 'join', client: index, protocols: ['range', 'sticky'], metadata: 'a', apiVersion: 9 })
   }
 
-  /** A generation that was not written is unknown to the next coordinator, and is not checked here. */
+  /** Simulates a coordinator failover. Generations that were not written to the log are lost, and are not checked. */
   #failOver(): void {
     this.fixture.failOver()
     const generation = this.fixture.hasGroup ? this.fixture.group.generation : -1
@@ -171,7 +171,7 @@ class Simulation {
     }
   }
 
-  /** A coordinator's generation never decreases, except to the log's generation on failover. The log's generation never decreases. */
+  /** Asserts that the in-memory and persisted generations never decrease, except that a failover reverts to the persisted one. */
   #checkGenerations(tookOver: boolean): void {
     const { fixture } = this
     for (const { generation } of fixture.records(this.#recordCount)) {
@@ -227,7 +227,7 @@ test('a stable group is unchanged by a failover after a random sequence of event
         simulation.live(one)
         if (!simulation.fixture.hasGroup || simulation.fixture.group.state() !== 'Stable') continue
         stableCount++
-        // A group that is larger than its limit would rebalance as soon as it is loaded.
+        // Raise the maximum group size, because an oversized group would rebalance as soon as it is loaded.
         simulation.live({ kind: 'raiseLimit' })
         const before = simulation.fixture.group.describe()
         const { leaderId } = simulation.fixture.group
@@ -265,7 +265,7 @@ test('after random events, members that follow the protocol converge on one stab
       const { fixture, clients } = simulation
       for (const each of clients) each.forget()
       simulation.converge()
-      // A record may have been rejected in the first round.
+      // Run a second round, because an append may have failed in the first.
       simulation.converge()
       assert.equal(fixture.group.state(), 'Stable')
       assert.equal(fixture.group.memberCount(), CLIENTS)

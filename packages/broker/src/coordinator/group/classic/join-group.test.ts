@@ -100,7 +100,7 @@ test('rejects a join with an unknown member id, an unknown instance id or a fenc
   assert.equal(errorOf(fixture.join({ memberId: 'x', instanceId: 'i' })), 'FENCED_INSTANCE_ID')
 })
 
-test('rejects a join from a former member of an empty group as an unknown member', () => {
+test('returns UNKNOWN_MEMBER_ID if a former member joins an empty group with its old member id', () => {
   const fixture = new ClassicFixture()
   const [memberId] = fixture.stable({})
   fixture.leave({ memberId: memberId! })
@@ -153,7 +153,7 @@ test('the number of pending member ids is bounded', () => {
   assert.equal(fixture.heartbeat(leader!, 1), 'NONE')
 })
 
-test('in CompletingRebalance, a retried JoinGroup receives the same response, with the member list only for the leader', () => {
+test('in CompletingRebalance, a retried JoinGroup receives the same response, and only the leader receives the member list', () => {
   const fixture = new ClassicFixture()
   const leader = fixture.enter().memberId
   const follower = fixture.enter().memberId

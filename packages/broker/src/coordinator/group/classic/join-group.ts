@@ -147,7 +147,7 @@ function joinAgain(
   const { members } = context.group
   members.changeTerms(member, terms)
   const before = members.beginWait(member, waitingOf(call))
-  // The member no longer waits for its earlier request, whose connection may be closed. The newer request receives the response.
+  // A retried JoinGroup supersedes the member's pending request, whose connection may already be closed.
   if (before !== null) {
     context.step.respond(before.ticket, joinRejection(before.apiVersion, 'REBALANCE_IN_PROGRESS', member.memberId))
   }

@@ -13,7 +13,7 @@ test('the first join phase of an empty group waits for the initial delay, even i
   assert.equal(ticket.reply.generationId, 1)
 })
 
-test('each new member extends the initial delay, up to the longest rebalance timeout', () => {
+test('each new member extends the initial rebalance delay, up to the longest rebalance timeout', () => {
   const fixture = new ClassicFixture()
   const tickets = [fixture.join({ apiVersion: 3, rebalanceTimeoutMs: 8000 })]
   for (const expectedMs of [3000, 2000]) {
@@ -29,7 +29,7 @@ test('each new member extends the initial delay, up to the longest rebalance tim
   )
 })
 
-test('with an initial delay of zero, the first generation starts immediately', () => {
+test('with group.initial.rebalance.delay.ms=0, the first generation starts immediately', () => {
   const fixture = new ClassicFixture()
   fixture.environment.changedSettings = { initialRebalanceDelayMs: 0 }
   const ticket = fixture.join({ apiVersion: 3 })
@@ -70,7 +70,7 @@ test('a completed join phase cancels its timer', () => {
   assert.deepEqual(fixture.timers(), { [leader!]: 10_000, [follower!]: 10_000, sync: 60_000 })
 })
 
-test('a join phase waits five seconds for a pending member, whose later join triggers another rebalance', () => {
+test('the join phase waits at most five seconds for a pending member, and a later join triggers a new rebalance', () => {
   const fixture = new ClassicFixture()
   const longSession = { sessionTimeoutMs: 60_000 }
   const [leader] = fixture.stable(longSession)
@@ -157,7 +157,7 @@ test('a member whose session expires is removed, and the others rebalance', () =
   assert.equal(fixture.heartbeat(follower!, 1), 'UNKNOWN_MEMBER_ID')
 })
 
-test('writes a generation without members when the last member leaves', () => {
+test('writes an empty group metadata record when the last member leaves', () => {
   const fixture = new ClassicFixture()
   fixture.stable({})
   const before = fixture.recordCount
@@ -168,7 +168,7 @@ test('writes a generation without members when the last member leaves', () => {
   assert.deepEqual(fixture.timers(), {})
 })
 
-test('a group becomes empty when its last member leaves, even if the log rejects the record', () => {
+test('a group becomes empty when its last member leaves, even if appending the group record fails', () => {
   const fixture = new ClassicFixture()
   const [memberId] = fixture.stable({})
   const before = fixture.recordCount
@@ -183,7 +183,7 @@ test('a group becomes empty when its last member leaves, even if the log rejects
   assert.equal(fixture.group.generation, 3)
 })
 
-test('a new member that is still waiting to join after five minutes is removed and receives an error', () => {
+test('a new member is removed and receives an error if its JoinGroup is still pending after five minutes', () => {
   const fixture = new ClassicFixture()
   const forever = { sessionTimeoutMs: 1_800_000, rebalanceTimeoutMs: 1_800_000 }
   const [leader, slow] = fixture.stable(forever, forever)

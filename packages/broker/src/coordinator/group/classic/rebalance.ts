@@ -192,7 +192,7 @@ function expire(context: ClassicContext, memberId: string): void {
   if (member !== undefined) removeMember(context, member)
   else if (!members.forget(memberId)) return
   if (context.group.phase === 'PreparingRebalance') {
-    // This also ends the initial rebalance delay, because the group waits for no other client.
+    // If all remaining members have joined, end the join phase, even during the initial rebalance delay.
     if (members.allJoined()) endJoinPhase(context)
   } else if (member !== undefined) beginJoinPhase(context)
 }

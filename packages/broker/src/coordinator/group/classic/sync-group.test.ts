@@ -20,7 +20,7 @@ test('SyncGroup for a group that does not exist returns UNKNOWN_MEMBER_ID', () =
   assert.equal(errorOf(fixture.sync({ memberId: 'm', generation: 1 })), 'UNKNOWN_MEMBER_ID')
 })
 
-test('a SyncGroup with the wrong protocol, generation, member or instance is rejected', () => {
+test('a SyncGroup with the wrong protocol, generation, member id or instance id is rejected', () => {
   const { fixture, leader } = joined()
   const sync = { memberId: leader, generation: 1 }
   assert.equal(errorOf(fixture.sync({ ...sync, protocol: 'other' })), 'INCONSISTENT_GROUP_PROTOCOL')
@@ -66,7 +66,7 @@ test('a follower’s SyncGroup completes only after the leader has sent the assi
   ])
 })
 
-test('writes the generation record with the same version as Kafka', () => {
+test('writes the group metadata record with the same schema version as Kafka', () => {
   const { fixture, leader } = joined()
   fixture.sync({ memberId: leader, generation: 1 })
   assert.equal(fixture.transcript.log.at(-1)!.record.value!.readInt16BE(0), 3)
@@ -99,7 +99,7 @@ test('a SyncGroup during a join phase returns REBALANCE_IN_PROGRESS', () => {
   assert.equal(errorOf(fixture.sync({ memberId: follower!, generation: 1 })), 'REBALANCE_IN_PROGRESS')
 })
 
-test('a rebalance that starts while members wait for their assignment makes them rejoin', () => {
+test('members with a pending SyncGroup must rejoin if a new rebalance starts', () => {
   const { fixture, follower } = joined()
   const waiting = fixture.sync({ memberId: follower, generation: 1 })
   fixture.advance(4000)
@@ -135,7 +135,7 @@ test('if the log rejects the assignment, all waiting members receive the error a
   )
 })
 
-test('abandoning a generation clears the assignments of earlier generations', () => {
+test('the previous assignments are cleared if a new rebalance starts in CompletingRebalance', () => {
   const fixture = new ClassicFixture()
   const [leader] = fixture.stable({})
   fixture.join({ memberId: leader! })

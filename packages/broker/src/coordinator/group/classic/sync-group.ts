@@ -33,7 +33,7 @@ function sync(context: ClassicContext, { request, ticket }: SyncCall): void {
     group.phase === 'CompletingRebalance',
     'A SyncGroup request may wait for its assignment only in CompletingRebalance',
   )
-  // The member no longer waits for its earlier request. The newer request receives the assignment.
+  // A retried SyncGroup supersedes the member's pending request, so fail the pending one.
   rejectWaitingSync(context, member, 'REBALANCE_IN_PROGRESS')
   member.waitingSync = ticket
   if (group.leaderId === member.memberId) assign(context, request.assignments)
@@ -73,7 +73,7 @@ function assign(context: ClassicContext, assignments: Request['assignments']): v
   const record = groupMetadataRecord(group, { members, leaderId: group.leaderId, assignmentOf })
   step.write({ record, appended: stabilize, rejected: abandonGeneration })
 
-  /** Runs only after the record is appended. If the log rejects the record, `abandonGeneration` responds to the waiting members. */
+  /** Moves the group to Stable once the record is appended. If the append fails, `abandonGeneration` runs instead. */
   function stabilize(): void {
     for (const member of members) {
       member.assignment = assignmentOf(member)

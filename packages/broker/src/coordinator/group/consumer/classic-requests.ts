@@ -188,7 +188,7 @@ function syncOutcome(context: GroupContext, request: SyncCall['request']): SyncO
   if (typeof member === 'string') return { error: member, timers: [] }
   const error = generationError(member, request.generationId) ?? protocolError(member, request)
   if (error !== null) return { error, timers: [] }
-  // A member that has to revoke partitions has already joined for the new epoch. It sends SyncGroup to find out which partitions it keeps.
+  // A member that has to revoke partitions has already joined for the new epoch. SyncGroup returns the partitions that it retains.
   const hasStaleEpoch = context.state.groupEpoch > member.epoch && member.state !== 'unrevoked'
   return hasStaleEpoch ? { error: 'REBALANCE_IN_PROGRESS', timers: awaitJoin(context, member) } : { member }
 }

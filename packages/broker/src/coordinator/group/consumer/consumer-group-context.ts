@@ -48,7 +48,7 @@ export interface GroupContext {
   readonly watch: TopicWatch
   readonly soft: SoftState
   readonly settings: () => GroupSettings
-  /** Called when a member's timer expires. */
+  /** Called when one of a member's timers expires. */
   readonly expired: (expiry: Expiry, nowMs: number) => Step
   /** Registers the classic group that replaces this group when the records of the current step are applied. */
   readonly keepOnceWritten: (successor: ClassicGroup) => void

@@ -30,7 +30,7 @@ export class GroupDraft extends MembersDraft<Member, TopicPartitions> {
     this.state = state
   }
 
-  /** Pass null if no member subscribes to this regular expression any more. */
+  /** Stores the resolved regular expression, or removes it if `resolved` is null because it has no subscribers left. */
   putRegex(regularExpression: string, resolved: ResolvedRegex | null): void {
     this.#regexes.set(regularExpression, resolved)
     const key = { groupId: this.state.groupId, regularExpression }
@@ -85,7 +85,7 @@ export class GroupDraft extends MembersDraft<Member, TopicPartitions> {
     return votes
   }
 
-  /** Whether no other member owns the partition. A member that this event removes is ignored. */
+  /** Whether the partition is not owned by any other member. Members that are removed in this draft are ignored. */
   isFree(memberId: string, topicId: Uuid, partition: number): boolean {
     const owner = this.state.owners.ownerOf(topicId, partition)
     return owner === undefined || owner === memberId || this.isRemoved(owner)

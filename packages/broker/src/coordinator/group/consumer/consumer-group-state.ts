@@ -50,7 +50,7 @@ export class GroupState {
   readonly targets = new Map<string, TopicPartitions>()
   readonly resolved = new Map<string, ResolvedRegex>()
   readonly owners = new PartitionOwners()
-  /** Members with equal subscriptions share one object. */
+  /** The number of members per subscription. Equal subscriptions are interned. */
   readonly subscriptions = new Counter<Subscription>()
   readonly regexes = new Counter<string>()
   readonly assignorVotes = new Counter<string>()
@@ -260,7 +260,7 @@ export class PartitionOwners {
     return this.#owners.get(topicId)?.get(partition)
   }
 
-  /** Makes the member the owner, regardless of the previous owner: the last record in the log takes precedence. */
+  /** Assigns the partitions to the member, overwriting any previous owner, because the latest record takes precedence. */
   take(memberId: string, all: TopicPartitions): void {
     for (const [topicId, partitions] of all) {
       const owners = this.#owners.get(topicId) ?? new Map<number, string>()

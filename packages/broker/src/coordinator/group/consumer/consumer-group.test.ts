@@ -164,7 +164,7 @@ test('a topic change notifies only the groups that subscribe to the topic', () =
   assert.equal(watch.newTopicsVersion, 3)
 })
 
-test('a member whose state was written by a newer broker version must rejoin without partitions', () => {
+test('a member with an unknown state from a newer broker version must rejoin with no owned partitions', () => {
   const scene = stable()
   const at = scene.transcript.log.findLast(({ record }) => record.key.readInt16BE(0) === 8)!
   const value = Buffer.from(at.record.value!)

@@ -170,7 +170,7 @@ export class ConsumerGroup implements Group, TopicWatcher {
     this.#state.apply(record)
     if (record.type !== 'consumerGroupMetadata') return
     this.#epochSinceMs = timestampMs
-    // A new epoch reflects the current topic metadata.
+    // Clear the stale flag, because the new epoch is based on the current topic metadata.
     this.#context.soft.areTopicsStale = false
   }
 
@@ -208,7 +208,7 @@ export class ConsumerGroup implements Group, TopicWatcher {
     })
   }
 
-  /** Removes the member, unless it has met the timer's deadline. */
+  /** Removes the member whose timer has expired. A rebalance timeout is ignored if the member has completed its revocation. */
   #expired({ memberId, purpose, epoch }: Expiry, nowMs: number): Step {
     const member = this.#state.members.get(memberId)
     if (member === undefined) return step()

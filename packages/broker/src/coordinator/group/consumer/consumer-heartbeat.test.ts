@@ -19,7 +19,7 @@ test('the first member creates the group and receives all partitions in one hear
   assert.equal(scene.group.state(), 'Stable')
 })
 
-test('a heartbeat without changes renews the session, writes no record and returns no assignment', () => {
+test('a no-op heartbeat renews the session, writes no record and returns no assignment', () => {
   const scene = new Scene({ t: 3 })
   scene.join('m1', ['t'])
   scene.transcript.advance(30_000)
@@ -30,7 +30,7 @@ test('a heartbeat without changes renews the session, writes no record and retur
   assert.deepEqual([...scene.timers.values()], [45_000])
 })
 
-test('a full heartbeat request receives the full assignment again', () => {
+test('the assignment is resent in response to a heartbeat that includes all fields', () => {
   const scene = new Scene({ t: 2 })
   scene.join('m1', ['t'])
   const full = { ...joining(['t']), epoch: 2, owned: { t: [0, 1] } }
@@ -106,7 +106,7 @@ test('assigns partitions to a new member incrementally, as each previous owner r
   assert.deepEqual(scene.exchange('m3', { epoch: 4, owned: { t: [2] } }).assignment, { t: [2, 5] })
 })
 
-test('fences an invalid member epoch, but accepts the previous epoch in case a response was lost', () => {
+test('fences a member with an invalid epoch, but accepts the previous epoch in case a response was lost', () => {
   const scene = new Scene({ t: 2 })
   scene.join('m1', ['t'])
   assert.equal(scene.send('m1', { epoch: 3 }).error, 'FENCED_MEMBER_EPOCH')
@@ -293,7 +293,7 @@ test('a new coordinator detects topic changes that happened before it loaded the
   assert.equal(scene.exchange('m1', { epoch: 2 }).epoch, 3)
 })
 
-test('the group is unchanged if the log rejects the records of a heartbeat', () => {
+test('the group is unchanged if appending the records of a heartbeat fails', () => {
   const scene = new Scene({ t: 2 })
   scene.join('m1', ['t'])
   scene.setTopics({ t: 3 })
@@ -302,7 +302,7 @@ test('the group is unchanged if the log rejects the records of a heartbeat', () 
   assert.equal(scene.exchange('m1', { epoch: 2 }).epoch, 3)
 })
 
-test('a member that keeps sending heartbeats stays in the group, even if the log rejects the resulting records', () => {
+test('a member that keeps sending heartbeats stays in the group, even if appending their records fails', () => {
   const scene = new Scene({ t: 2 })
   scene.join('m1', ['t'])
   scene.setTopics({ t: 3 })

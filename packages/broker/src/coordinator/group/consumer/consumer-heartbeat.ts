@@ -51,7 +51,7 @@ export function heartbeat(
   const before = memberOf(context, draft, request)
   const isStale = context.soft.connections.isStaleRequest(before.memberId, caller, context.state.members)
   const updated = isStale ? before : withMetadata(before, request, caller)
-  // The member may have switched from the classic protocol, so it no longer needs to send the expected JoinGroup.
+  // The member may have switched from the classic protocol, so stop waiting for its JoinGroup.
   context.soft.joinsAwaited.delete(before.memberId)
   const isUpToDate = !isStale && (request.memberEpoch === 0 || request.memberEpoch === before.epoch)
   const update = { before, updated, owned, isUpToDate, caller }

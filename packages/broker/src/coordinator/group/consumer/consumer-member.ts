@@ -54,7 +54,7 @@ export interface Member extends MemberMetadata, CurrentAssignment {
   readonly memberId: string
 }
 
-/** The epochs that a member sends to leave the group permanently or, as a static member, temporarily. */
+/** The special member epochs for leaving a group: -1 to leave permanently, and -2 for a static member to leave temporarily. */
 export const LEAVE_EPOCH = -1
 export const STATIC_LEAVE_EPOCH = -2
 

@@ -52,7 +52,7 @@ test('a static member that left temporarily retains its partitions until its ses
   })
 })
 
-test('after a failover, a static member that left temporarily has no revocation deadline', () => {
+test('after a failover, a static member that left temporarily is not subject to the revocation timeout', () => {
   const scene = new Scene({ t: 2 })
   scene.join('m1', ['t'], { instanceId, rebalanceTimeoutMs: 10_000 })
   scene.join('m2', ['t'])
@@ -91,7 +91,7 @@ test('a static member that leaves permanently is removed immediately', () => {
   assert.equal(scene.join('m2', ['t'], { instanceId }).epoch, 4)
 })
 
-test('rejects the old member id of a replaced static member as unknown', () => {
+test('returns UNKNOWN_MEMBER_ID for the old member id of a replaced static member', () => {
   const scene = new Scene({ t: 2 })
   scene.join('m1', ['t'], { instanceId })
   scene.exchange('m1', { epoch: -2, instanceId })
@@ -100,7 +100,7 @@ test('rejects the old member id of a replaced static member as unknown', () => {
   assert.equal(scene.send('m1', { epoch: 2, instanceId }).error, 'FENCED_INSTANCE_ID')
 })
 
-test('a static member that rejoins with a different subscription bumps the epoch once', () => {
+test('a static member that rejoins with a different subscription bumps the group epoch once', () => {
   const scene = new Scene({ t: 2, u: 1 })
   scene.join('m1', ['t'], { instanceId })
   scene.exchange('m1', { epoch: -2, instanceId })

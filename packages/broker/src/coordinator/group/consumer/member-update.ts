@@ -115,7 +115,7 @@ function reconcileMember(
   return member
 }
 
-/** The revocation timeout restarts with each new revocation. Classic members use other timers. */
+/** Returns the rebalance timer to start or cancel. It restarts with each new revocation. Classic members use other timers. */
 function rebalanceDeadline(
   context: GroupContext,
   updated: Member,

@@ -53,7 +53,7 @@ class ConsumerMember implements Member {
 
   speakUnheard(): void {
     this.reads = new Set(this.#assigned)
-    // A member that does not know what the coordinator has received sends a full request.
+    // Send all fields, as a member does when it does not know which of its requests the coordinator has received.
     const everything = { ...joining(['t']), epoch: this.#epoch, owned: { t: [...this.reads] } }
     this.#heartbeatTicket = this.#scene.send(this.#id, this.#epoch === 0 ? joining(['t']) : everything)
     assert.equal(

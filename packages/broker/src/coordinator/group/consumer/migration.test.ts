@@ -50,7 +50,7 @@ test('a consumer protocol member that joins a classic group upgrades it, and rec
   assert.equal(scene.group.describe().groupState, 'Stable')
 })
 
-test('a static member that rejoins with the consumer protocol upgrades the group and ends the classic rebalance in progress', () => {
+test('a static member that rejoins with the consumer protocol during a classic rebalance upgrades the group', () => {
   const { scene } = classicScene(2, { instanceId: 'i' })
   const waiting = scene.join11('', ['t'], { apiVersion: 3 })
   assert.deepEqual(scene.join('n', ['t'], { instanceId: 'i' }), { memberId: 'n', epoch: 2, assignment: { t: [0] } })
@@ -60,7 +60,7 @@ test('a static member that rejoins with the consumer protocol upgrades the group
   assert.deepEqual(scene.assigned(c, 2), { t: [1] })
 })
 
-/** The members `c` and `d` use a cooperative assignor. `c` consumes all partitions of `t`, and has just rejoined because `d` joined. */
+/** Sets up two members with a cooperative assignor. Member `c` owns all partitions of `t`, and has just rejoined because `d` joined. */
 function sharing() {
   const { scene, memberId: c } = classicScene(6)
   const second = scene.join11('', ['t'], { apiVersion: 3 })
@@ -68,7 +68,7 @@ function sharing() {
   return { scene, c, d: second.reply.memberId }
 }
 
-/** A consumer protocol member receives two of the partitions once `c` reports that it has revoked them. */
+/** Asserts that a consumer protocol member receives two partitions once member `c` reports that it has revoked them. */
 function takesTwoFrom(scene: Classic, c: string): void {
   assert.deepEqual(scene.join('n', ['t']), { memberId: 'n', epoch: 3, assignment: {} })
   assert.equal(scene.heartbeat12(c, 2), 'REBALANCE_IN_PROGRESS')
@@ -88,20 +88,20 @@ test('during a group upgrade, a member keeps its partitions if it may not have r
   takesTwoFrom(scene, c)
 })
 
-test('a member keeps its partitions if the group is upgraded between back-to-back rebalances without an assignment', () => {
+test('a member keeps its partitions if the group is upgraded after consecutive rebalances that sent it no assignment', () => {
   const { scene, c, d } = sharing()
   scene.join11(d, ['t', 'u'])
   assert.equal(scene.classic.state(), 'PreparingRebalance')
   takesTwoFrom(scene, c)
 })
 
-test('a group upgrade assigns partitions that were unknown to the last classic leader', () => {
+test('a group upgrade assigns partitions that the classic group leader did not know about', () => {
   const { scene } = classicScene(2, { instanceId: 'i' })
   scene.setTopics({ t: 3 })
   assert.deepEqual(scene.join('n', ['t'], { instanceId: 'i' }).assignment, { t: [0, 1, 2] })
 })
 
-test('replaying the records of a conversion after a failover restores the same group', () => {
+test('a converted group is restored unchanged from the log after a failover', () => {
   const { scene } = classicScene()
   scene.join('n', ['t'])
   const before = scene.group.describe()
@@ -110,7 +110,7 @@ test('replaying the records of a conversion after a failover restores the same g
   assert.deepEqual([...scene.timers.values()].sort(), [20_000, 45_000])
 })
 
-test('a group is not converted if the conversion is disabled or impossible', () => {
+test('a classic group is not upgraded if migration is disabled or the group cannot be converted', () => {
   const { scene } = classicScene()
   for (const policy of ['disabled', 'downgrade'] as const) {
     scene.environment.changedSettings = { consumerMigrationPolicy: policy }
@@ -133,7 +133,7 @@ test('classic members cannot join a consumer group if migration is disabled', ()
   }
 })
 
-test('a conversion that the log rejects leaves the classic group unchanged', () => {
+test('a classic group is unchanged if appending the records of its upgrade fails', () => {
   const { scene, memberId } = classicScene()
   scene.transcript.rejectNext('NOT_ENOUGH_REPLICAS')
   assert.equal(scene.send('n', joining(['t'])).error, 'NOT_ENOUGH_REPLICAS')
@@ -221,7 +221,7 @@ test('a downgraded group that is upgraded again before its rebalance starts stay
   assert.equal(scene.group.memberCount(), 1, 'only the member whose session expired was removed')
 })
 
-test('a duplicate protocol in a member’s join does not prevent a downgrade', () => {
+test('a duplicate protocol in a JoinGroup request does not prevent a downgrade', () => {
   const { scene, memberId: c } = classicScene()
   scene.join('n', ['t'])
   scene.join11(c, ['t'], { owned: { t: [0] }, protocols: ['range', 'range'] })
@@ -263,7 +263,7 @@ test('classic members that do not join or sync in time are removed', () => {
   assert.equal(scene.heartbeat12('d', generation), 'UNKNOWN_MEMBER_ID')
 })
 
-test('rejects classic requests that do not match the member’s state', () => {
+test('rejects classic protocol requests that are inconsistent with the member’s state', () => {
   const { scene, memberId: c } = classicScene()
   scene.join('n', ['t'])
   assert.equal(scene.heartbeat12('n', 2), 'UNKNOWN_MEMBER_ID')
@@ -286,7 +286,7 @@ test('rejects classic requests that do not match the member’s state', () => {
   ])
 })
 
-test('a joining member needs a protocol in common with the current classic members only', () => {
+test('a joining member’s protocols are checked only against the current classic members', () => {
   const { scene, memberId: c } = classicScene()
   scene.join('n', ['t'])
   const join = (protocols: string[]) => errorName(scene.join11('', ['t'], { apiVersion: 3, protocols }).reply.errorCode)
@@ -300,7 +300,7 @@ test('a joining member needs a protocol in common with the current classic membe
   assert.equal(join([]), 'INCONSISTENT_GROUP_PROTOCOL')
 })
 
-test('rejects a join with a malformed subscription, after the member has obtained its member id', () => {
+test('rejects a JoinGroup with a malformed subscription once the member has a member id', () => {
   const { scene } = classicScene()
   scene.join('n', ['t'])
   const metadata = Buffer.from('x')
@@ -338,7 +338,7 @@ test('a static member can rejoin a full group with the classic protocol', () => 
   assert.equal(errorName(scene.join11('', ['t'], { instanceId: 'i' }).reply.errorCode), 'NONE')
 })
 
-test('a classic member is asked to rejoin once its pending partitions are released by their previous owners', () => {
+test('a classic member is asked to rejoin once the previous owners have released its target partitions', () => {
   const { scene, memberId: c } = classicScene(4)
   scene.join('n', ['t'])
   scene.join11(c, ['t'], { owned: { t: [0, 1] } })

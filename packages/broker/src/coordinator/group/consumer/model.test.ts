@@ -23,7 +23,7 @@ class Client {
   #names: readonly string[] = ['t']
   /** Whether a response may have been lost, in which case the consumer sends a full request. */
   #needsFullRequest = false
-  /** Whether the consumer has done something that justifies its removal. */
+  /** Whether the consumer may legitimately have been removed from the group. */
   #mayBeGone = false
   #spokeMs = 0
   /** Requests that the client has abandoned, but that are still in flight. */
@@ -93,7 +93,7 @@ class Client {
     this.#forget()
   }
 
-  /** A member that does not revoke in time is removed, even if it keeps sending heartbeats. */
+  /** Called before the clock advances. A member that misses its revocation deadline is removed, even if it sends heartbeats. */
   beforeTime(ms: number): void {
     const leftMs = this.#scene.timers.get(timerKey(GROUP, this.id, 'rebalance'))
     if (leftMs !== undefined && leftMs <= ms) this.#mayBeGone = true
@@ -242,7 +242,7 @@ function checkReaders(scene: Scene, clients: readonly Client[]): void {
   }
 }
 
-/** A consumer whose offset fetch fails would start consuming at the wrong offset. */
+/** Asserts that members can fetch their offsets. Otherwise a consumer would start at the wrong offset. */
 function checkFetches(scene: Scene, clients: readonly Client[]): void {
   for (const { id, epoch } of clients.filter(({ isSure }) => isSure)) {
     assert.equal(scene.group.checkFetch({ memberId: id, memberEpoch: epoch }), null, `${id} may fetch its offsets`)

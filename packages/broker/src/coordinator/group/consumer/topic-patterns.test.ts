@@ -18,7 +18,7 @@ test('resolves a regular expression asynchronously, and assigns the matching top
   assert.deepEqual(scene.group.subscribedTopics(), new Set(['a-1', 'a-2']))
 })
 
-test('a regular expression must match the whole name, and never matches internal or unauthorized topics', () => {
+test('a regular expression must match the whole topic name, and never matches internal or unauthorized topics', () => {
   const scene = new Scene({ ab: 1, abc: 1, secret: 1 })
   const image = imageWith({ ab: 1, abc: 1, secret: 1, __offsets: 1 }, 2)
   const internal = { ...image.topicsByName.get('__offsets')!, internal: true }
@@ -93,7 +93,7 @@ test('when a member changes its regular expression, the old topics are revoked b
   assert.deepEqual(scene.exchange('m1', { epoch: 2, owned: {} }), { memberId: 'm1', epoch: 3, assignment: { b: [0] } })
 })
 
-test('a regular expression without matches bumps the epoch only if it replaces one that had assigned partitions', () => {
+test('a regular expression that matches no topic bumps the group epoch only if the member had partitions before', () => {
   const scene = new Scene({ a: 2 })
   scene.join('m1', [], byRegex('none'))
   assert.deepEqual(
@@ -118,7 +118,7 @@ test('reassigns the partitions of a member that switches to a regular expression
   assert.deepEqual(scene.exchange('m2', { epoch: 3, owned: { a: [1] } }).assignment, { a: [0, 1] })
 })
 
-test('a heartbeat re-resolves regular expressions for new topics at most every ten seconds', () => {
+test('new topics trigger a refresh of regular expressions at most once every ten seconds', () => {
   const scene = new Scene({ 'a-1': 1 })
   scene.join('m1', [], byRegex('a-.*'))
   scene.transcript.finishWork()
@@ -132,7 +132,7 @@ test('a heartbeat re-resolves regular expressions for new topics at most every t
   assert.deepEqual(scene.exchange('m1', { epoch: 2, owned: { 'a-1': [0] } }).assignment, { 'a-1': [0], 'a-2': [0] })
 })
 
-test('new topics are matched even after the clock was set back', () => {
+test('a regular expression matches new topics even after the clock moves backwards', () => {
   const scene = new Scene({ a1: 1 })
   scene.join('m1', [], byRegex('a.'))
   scene.transcript.finishWork()
@@ -160,7 +160,7 @@ test('regular expressions are re-resolved periodically, and no partition moves i
   )
 })
 
-test('matching a long list of topics is split into time slices', () => {
+test('yields to the event loop while matching a regular expression against many topics', () => {
   const names = Object.fromEntries(Array.from({ length: 1000 }, (_, at) => [`t${at}`, 1]))
   const scene = new Scene(names)
   scene.join('m1', [], byRegex('t.*'))
@@ -168,7 +168,7 @@ test('matching a long list of topics is split into time slices', () => {
   assert.equal(scene.group.subscribedTopics()!.size, 1000)
 })
 
-test('a very complex regular expression is matched against only one topic per time slice', () => {
+test('yields to the event loop after each topic while matching a very complex regular expression', () => {
   const names = Object.fromEntries(Array.from({ length: 50 }, (_, at) => [`t${at}`, 1]))
   const scene = new Scene(names)
   scene.join('m1', [], byRegex(`t.*|${'a?'.repeat(100)}${'b'.repeat(1000)}`))

@@ -78,7 +78,7 @@ function regexesResolved(
   const draft = new GroupDraft(state)
   let hasChanged = false
   for (const [regex, topics] of matches) {
-    // The expression's last subscriber has left in the meantime.
+    // Skip a regular expression whose last subscriber left while it was being resolved.
     if (state.regexes.count(regex) === 0) continue
     hasChanged ||= needsNewTarget(state, regex, topics)
     draft.putRegex(regex, { topics, version: image.revision, timestampMs: nowMs })

@@ -4,7 +4,7 @@
  */
 import type { ImageChange, MetadataImage, TopicChange } from '@ottla/metadata'
 
-/** Implemented by groups. */
+/** A listener for changes of subscribed topics. Groups implement this interface. */
 export interface TopicWatcher {
   /** Called when a subscribed topic is created or deleted, or its partition count changes. */
   topicsChanged(change: TopicChange): void

@@ -49,7 +49,7 @@ class Scene {
     return ticket
   }
 
-  /** The epoch, and the assigned partitions if the response contains them: `t01 u0`. */
+  /** Sends a heartbeat. Returns the member epoch, and the assignment as text (such as `t01 u0`) if the response has one. */
   exchange(
     memberId: string,
     memberEpoch: number,
@@ -175,7 +175,7 @@ test('a member that sends its previous epoch receives the assignment of the late
   assert.equal(scene.send('A', 2).error, 'FENCED_MEMBER_EPOCH')
 })
 
-test('new partitions and new topics are initialized and assigned', () => {
+test('initializes the share state of new partitions and topics, and then assigns them', () => {
   const scene = settled({ t: 2 })
   scene.setTopics({ t: 3, u: 1 })
   assert.deepEqual(scene.exchange('A', 4, ['t', 'u']), [5, 't0'])
@@ -190,7 +190,7 @@ test('new partitions and new topics are initialized and assigned', () => {
   )
 })
 
-test('partitions and topics created after the group are consumed from the beginning', () => {
+test('partitions and topics that are newer than the group are consumed from the beginning', () => {
   const scene = new Scene({ t: 2 })
   const younger = () => scene.text(toList(scene.asked.at(-1)!.younger))
   scene.send('A', 0, ['t', 'u'])
@@ -238,7 +238,7 @@ test('altering the offset of one partition does not change the start offsets of 
   )
 })
 
-test('a failed initialization is retried in a later epoch', () => {
+test('a failed share state initialization is retried in a later epoch', () => {
   const scene = new Scene({ t: 2 })
   scene.send('A', 0, ['t'])
   scene.end(new Map([[topicIdOf('t'), new Set([0])]]))
@@ -265,7 +265,7 @@ test('a new coordinator retries pending initializations, and ignores completions
   assert.deepEqual(scene.exchange('A', 4), [4, null], 'a failover alone changes nothing')
 })
 
-test('if the log rejects the records of a join, the next join restarts the initialization', () => {
+test('if appending the records of a join fails, the next join restarts the share state initialization', () => {
   const scene = new Scene({ t: 1 })
   scene.transcript.rejectNext('COORDINATOR_NOT_AVAILABLE')
   assert.equal(scene.send('A', 0, ['t']).error, 'COORDINATOR_NOT_AVAILABLE')
@@ -289,7 +289,7 @@ test('an operator can alter a share group’s offsets only if the group is empty
   assert.equal(alter().error, 'NON_EMPTY_GROUP')
 })
 
-test('an offset change that the log rejects does not block the assignment of partitions', () => {
+test('a failure to append an offset change does not block partition assignment', () => {
   const scene = settled({ t: 1, u: 1, v: 1 })
   scene.send('A', -1)
   scene.send('B', -1)
@@ -307,7 +307,7 @@ test('an offset change that the log rejects does not block the assignment of par
   )
 })
 
-test('retries the record of an offset change that the log rejects at first', () => {
+test('completing an offset change can be retried after a retriable append failure', () => {
   const scene = new Scene({ t: 1 })
   const partitions = new Map([[topicIdOf('t'), new Set([0])]])
   const { reply } = scene.transcript.submit<Omit<Initialization, 'groupId'>>((machine, ticket) =>
@@ -322,7 +322,7 @@ test('retries the record of an offset change that the log rejects at first', () 
   assert.equal(end(), 'FENCED_STATE_EPOCH', 'The change is no longer in progress')
 })
 
-test('abandons an offset change if the log never accepts its completion record', () => {
+test('restarts the share state initialization if its completion record fails with a non-retriable error', () => {
   const scene = new Scene({ t: 1 })
   scene.send('A', 0, ['t'])
   scene.transcript.rejectNext('UNKNOWN_SERVER_ERROR')
@@ -342,7 +342,7 @@ test('members return to the regular heartbeat interval after a failover during a
   assert.equal(scene.send('A', 0, ['t']).reply.heartbeatIntervalMs, 5000)
 })
 
-test('after the offsets of a topic are deleted, the group consumes the topic as a new group would', () => {
+test('after the offsets of a topic are deleted, the share state of the topic is initialized again', () => {
   const scene = settled({ t: 1, u: 1 })
   const remove = () =>
     scene.act<StateDeletion>((group, ticket) => group.beginDeletion(new Set([topicIdOf('t')]), ticket))

@@ -58,7 +58,7 @@ export function heartbeat(context: ShareContext, { request, caller, ticket }: Sh
     ...next.records,
     ...(member === reported ? [] : [assignmentRecord(groupId, member)]),
   ]
-  // A member that missed a response resends its subscribed topics, so such a request also receives the assignment.
+  // Also send the assignment if the request lists the subscribed topics, because a member resends them after a lost response.
   const sendsAssignment = request.memberEpoch === 0 || request.subscribedTopicNames !== null
   const settings = environment.settings(groupId)
   const reply: ShareHeartbeatReply = {

@@ -20,7 +20,7 @@ test('altering offsets returns an error if the group coordinator fails to record
   await assert.rejects(time.until(altered), { error: 'NOT_COORDINATOR' })
 })
 
-test('retries completing an offset change if the coordinator rejects the completion but is still the leader', async () => {
+test('retries completing an offset change after a coordinator error if the broker is still the partition leader', async () => {
   const time = new FakeTime()
   let attempts = 0
   const ask = async () => (++attempts < 3 ? Promise.reject(new ProtocolError('NOT_COORDINATOR')) : null)
@@ -38,7 +38,7 @@ test('retries completing an offset change if the coordinator rejects the complet
   assert.equal(attempts, 3)
 })
 
-test('partitions created after the group start at the log start offset, and older ones follow the group’s settings', async () => {
+test('partitions newer than the group start at the log start offset, and older partitions use share.auto.offset.reset', async () => {
   const time = new FakeTime()
   const starts: [number, number][] = []
   const groups = { ask: async () => null }

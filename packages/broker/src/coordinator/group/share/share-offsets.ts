@@ -42,7 +42,7 @@ export interface DescribedShare {
 export type ShareOutcomes = (topicId: Uuid, index: number) => ErrorName
 
 const UNKNOWN_SHARE: DescribedShare = { startOffset: -1, leaderEpoch: 0, lag: -1, error: 'NONE' }
-/** The maximum number of concurrent state requests, so that other clients are served in between. */
+/** The maximum number of concurrent requests to the share coordinator, so that other clients are not starved. */
 const AT_ONCE_MAX = 100
 /** The backoff before retrying the write of the record that marks a change as complete. */
 const END_AGAIN_MS = 500

@@ -33,7 +33,7 @@ export function beginAlteration(
   checkEmpty(context)
   const stateEpoch = state.groupEpoch + 1
   const { initializing, younger, deleting, initialized } = state.stored
-  // If the group has not consumed a topic yet, the partitions that the operator does not set must not be treated as newer than the group.
+  // For a topic that the group has not consumed yet, record all partitions, so that the unaltered ones are not later mistaken for new ones.
   const unread = [...partitions.keys()].filter((topicId) => !initializing.has(topicId) && !initialized.has(topicId))
   const { topicsById } = context.environment.image()
   const others = new Map(unread.map((topicId) => [topicId, new Set(topicsById.get(topicId)?.partitions.keys())]))

@@ -43,7 +43,7 @@ export function removeMember({ state, groupId }: StreamsContext, member: Streams
   const draft = new StreamsGroupDraft(state)
   draft.remove(member)
   draft.bumpGroupEpoch(state)
-  // No member is left to assign tasks to.
+  // An empty group has no tasks to assign, so its target assignment is already complete.
   if (draft.memberCount() === 0) draft.finishTarget()
   return step({ records: draft.records, cancelled: allTimerKeys(groupId, member.memberId) })
 }

@@ -21,7 +21,7 @@ import {
 const SESSION_MS = 45_000
 const DELAY_MS = 3000
 const TOPICS = { in: 3, hop: 3, log: 3 }
-/** There are two processes with two members each. */
+/** The process id of each member. Processes `p` and `q` have two members each, and `r` has one. */
 const PROCESSES = ['p', 'p', 'q', 'q', 'r']
 
 /** A stream thread that follows the protocol. It applies each assignment before its next heartbeat. */
@@ -36,7 +36,7 @@ class Thread {
   owned: AssignedTasks = NOTHING
   /** Whether a response may have been lost, in which case the thread sends a full request. */
   #needsFullRequest = false
-  /** Whether the thread has done something that justifies its removal. */
+  /** Whether the thread may legitimately have been removed from the group. */
   #mayBeGone = false
   #spokeMs = 0
   /** Requests that the client has abandoned, but that are still in flight. */
@@ -49,7 +49,7 @@ class Thread {
     this.#scene = scene
   }
 
-  /** A thread has a new id after each restart of its process. */
+  /** The member id, which changes each time the thread's process restarts. */
   get memberId(): string {
     return `${this.id}-${this.#generation}`
   }
@@ -99,7 +99,7 @@ class Thread {
     this.#restart()
   }
 
-  /** The process exits without leaving the group. */
+  /** Simulates a crash, in which the process exits without leaving the group. */
   crash(): void {
     this.#restart()
   }

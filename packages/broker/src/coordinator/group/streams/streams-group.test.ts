@@ -119,7 +119,7 @@ test('the group keeps the topology of its first member until the group is empty'
   assert.deepEqual(scene.exchange('B', joining({ topology: changed })).tasks?.active, ['0_0', '0_1'])
 })
 
-test('a member can commit offsets for the tasks that it owned in the commit’s epoch', () => {
+test('accepts an offset commit with an older member epoch only for tasks that the member has retained', () => {
   const scene = new StreamsScene(TOPICS)
   scene.exchange('A', joining())
   scene.exchange('B', joining({ processId: 'q' }))
@@ -192,7 +192,7 @@ test('deleting a streams group writes a tombstone for each of its records', () =
   assert.equal(scene.present, undefined)
 })
 
-test('a fixed partition count applies only to its own co-partition group', () => {
+test('an explicit partition count of a repartition topic does not affect other co-partition groups', () => {
   const topology = {
     epoch: 0,
     subtopologies: [

@@ -125,7 +125,7 @@ export class StreamsGroup implements Group, TopicWatcher {
     return this.#state.tombstones()
   }
 
-  /** After a failover, a new group skips the rest of its initial delay: the next heartbeat assigns the tasks. */
+  /** Called after log replay. Any remaining initial rebalance delay is skipped, so the next heartbeat assigns the tasks. */
   loaded(nowMs: number): Step {
     const { soft } = this.#context
     // Derive the endpoint epoch from the clock, so that an epoch that a member received from a previous coordinator is not mistaken for the

@@ -174,7 +174,7 @@ function withMetadata(before: StreamsMember, request: StreamsRequest, { clientId
   }
 }
 
-/** For a static member, only the metadata that the assignor uses is compared, so it can rejoin from another address without a rebalance. */
+/** Bumps the group epoch if needed. Only assignor inputs are compared for a static member, so a new address causes no rebalance. */
 function bumpIfChanged(
   context: StreamsContext,
   draft: StreamsGroupDraft,

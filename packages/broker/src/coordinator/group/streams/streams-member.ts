@@ -24,7 +24,7 @@ export interface StreamsMemberMetadata {
   readonly rebalanceTimeoutMs: number
   /** The epoch of the topology that the member runs. */
   readonly topologyEpoch: number
-  /** The members of one process share its state directory, so no two of them may own the same task. */
+  /** The id of the member's process. Members of one process share a state directory, so they must not own the same task. */
   readonly processId: string
   readonly userEndpoint: UserEndpoint | null
   /** The client tags, sorted by key. */
@@ -44,7 +44,7 @@ export interface CurrentTasks {
   readonly previousEpoch: number
   readonly state: StreamsMemberState
   readonly assigned: Tasks
-  /** The member owns these tasks until it reports that it has revoked them. */
+  /** The tasks pending revocation. The member owns them until it reports that it has revoked them. */
   readonly revoking: Tasks
   /** The assignment epochs of the active tasks. */
   readonly since: AssignmentEpochs

@@ -101,7 +101,7 @@ function statusesOf(context: StreamsContext, { received, member, apiVersion }: R
   return statuses
 }
 
-/** A member receives the endpoints only if they have changed since the endpoint epoch in its request. */
+/** Returns the interactive query endpoints, but only if they have changed since the endpoint epoch in the request. */
 function endpoints(
   { soft, environment }: StreamsContext,
   draft: StreamsGroupDraft,

@@ -56,7 +56,7 @@ export function taskCount(tasks: Tasks): number {
   return TASK_ROLES.reduce((sum, role) => sum + countOf(tasks[role]), 0)
 }
 
-/** The tasks of `all` that are also in `some`. */
+/** Returns the intersection of two sets of tasks. */
 export function common(all: TaskIds, some: TaskIds): TaskIds {
   const left = Array.from(all, ([id, partitions]) => [id, partitions.intersection(some.get(id) ?? new Set())] as const)
   return new Map(left.filter(([, partitions]) => partitions.size > 0))

@@ -29,7 +29,7 @@ export interface JoinParts {
   readonly memberId?: string
   readonly instanceId?: string
   readonly protocols?: readonly string[]
-  /** The metadata for every protocol. */
+  /** The member metadata, which is used for all of its protocols. */
   readonly metadata?: string | Buffer
   readonly protocolType?: string
   readonly sessionTimeoutMs?: number
@@ -123,7 +123,7 @@ export class ClassicFixture {
     this.check()
   }
 
-  /** Joins a member to the first or a later generation. The member has its id once the join phase has ended. */
+  /** Sends JoinGroup for a new member. Returns its member id, and the ticket that completes when the join phase ends. */
   enter(parts: JoinParts = {}): { memberId: string; joined: TestTicket<JoinReply> } {
     if (parts.instanceId !== undefined) {
       const joined = this.join(parts)

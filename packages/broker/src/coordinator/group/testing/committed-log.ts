@@ -39,7 +39,7 @@ export class CommittedLog {
   readonly truth: GroupMachine
   /** Called for each committed batch, after `truth` has applied it. */
   onCommitted: () => void = () => {}
-  /** While true, nothing new is committed. */
+  /** While true, the high watermark does not advance. */
   isHeld = false
   readonly #random: Random
   readonly #timers = new Map<string, { readonly atMs: number; readonly start: TimerStart }>()

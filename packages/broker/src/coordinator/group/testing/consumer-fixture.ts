@@ -70,7 +70,7 @@ export class Scene {
     return ticket
   }
 
-  /** Sends a heartbeat, and returns what the member receives. */
+  /** Sends a heartbeat, and returns a summary of the response. */
   exchange(memberId: string, fields: HeartbeatFields): HeartbeatResult {
     return this.read(this.send(memberId, fields).reply)
   }
@@ -86,7 +86,7 @@ export class Scene {
     return this.exchange(memberId, joining(topics, more))
   }
 
-  /** The records that the action writes, as text: the type and the relevant parts of the value. */
+  /** Runs the action, and returns the records that it wrote as text: the type and the relevant parts of the value. */
   records(act: () => void): string[] {
     const from = this.transcript.log.length
     act()

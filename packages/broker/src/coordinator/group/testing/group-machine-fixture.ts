@@ -61,7 +61,7 @@ export class GroupMachineFixture {
     this.transcript.run(this.machine.imageChanged(imageChange(before, image)))
   }
 
-  /** The records that an event has written. */
+  /** Runs the event, and returns the records that it wrote. */
   written(event: () => unknown): GroupRecord[] {
     const from = this.transcript.log.length
     event()
@@ -99,7 +99,7 @@ export class GroupMachineFixture {
     )
   }
 
-  /** Returns the error of the single partition. */
+  /** Commits an offset for one partition, and returns that partition's error. */
   commit(text: CommitText = {}): ErrorName {
     return errorName(this.commitTicket(text).reply.topics[0]!.partitions[0]!.errorCode)
   }
@@ -130,7 +130,7 @@ export class GroupMachineFixture {
     )
   }
 
-  /** Returns `topic-partition=offset` or the partition's error, for all topics unless some are specified. */
+  /** Fetches the offsets of the given partitions, or of all. Returns `topic-partition=offset` strings, with errors in place of offsets. */
   fetch(options: { group?: string; partitions?: readonly number[]; topicId?: string; requireStable?: boolean } = {}) {
     const { group = 'g', partitions, topicId = ZERO_UUID, requireStable = false } = options
     const topics = partitions === undefined ? null : [{ name: 't', topicId, partitionIndexes: [...partitions] }]

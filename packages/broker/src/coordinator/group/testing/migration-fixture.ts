@@ -58,7 +58,7 @@ export class Classic extends Scene {
     )
   }
 
-  /** The contents of a SyncGroup response. */
+  /** Sends SyncGroup, and returns the assigned partitions by topic. */
   assigned(memberId: string, generationId: number): Owned {
     const { assignment } = this.sync14(memberId, generationId).reply
     const { assignedPartitions } = decodeVersioned(ConsumerProtocolAssignment, assignment)

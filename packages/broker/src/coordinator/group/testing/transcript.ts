@@ -75,7 +75,7 @@ export class Transcript<S extends Subject> {
   readonly #untold = new Map<string, TimerStart>()
   readonly #work = new Map<string, BackgroundWork>()
   #rejectNext: ErrorName | null = null
-  /** The steps since commits stalled, each with its position in the log. Null if everything is committed immediately. */
+  /** The steps appended since `holdCommits`, each with its log position. Null while records are committed immediately. */
   #uncommitted: { readonly from: number; readonly responses: readonly PendingResponse[] }[] | null = null
 
   constructor(make: () => S) {
@@ -111,7 +111,7 @@ export class Transcript<S extends Subject> {
     return decoded(step.records)
   }
 
-  /** From now on the log appends records but commits none, and no response is sent. */
+  /** Stalls the high watermark, so that records are appended but not committed, and no responses are sent. */
   holdCommits(): void {
     this.#uncommitted ??= []
   }
