@@ -11,7 +11,7 @@ test('the data directory comes from log.dirs or log.dir in a file, and defaults 
   assert.deepEqual(directoriesOf('log.dir=/a', '/given'), ['/given'])
 })
 
-test('advertises the bind address instead of the configured address, unless the bind address is a wildcard', () => {
+test('the address option overrides the configured advertised listener, unless it is a wildcard address', () => {
   const text = 'listeners=PLAINTEXT://:9092\nadvertised.listeners=PLAINTEXT://of.the.file:9092'
   const advertisedWith = (options: StartOptions) => {
     const [listener] = configFor({ files: [{ name: 'server.properties', text }], ...options }).config.listeners
@@ -61,7 +61,7 @@ test('warns when the data directory option overrides the log directories of a co
   assert.deepEqual(ignoredKeysOf('log.dirs=/data', '/data/broker-1'), [], 'one of several brokers')
 })
 
-test('accepts numeric setting values from untyped callers, and rejects an unknown storage type', () => {
+test('accepts numbers as setting values, and rejects an unknown storage type', () => {
   const settings = { 'num.partitions': 6, 'auto.create.topics.enable': false } as unknown as Record<string, string>
   const { config } = configFor({ settings })
   assert.deepEqual([config.int('num.partitions'), config.boolean('auto.create.topics.enable')], [6, false])

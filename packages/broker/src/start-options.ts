@@ -25,15 +25,15 @@ import type { JournalLimits } from '@ottla/storage/journal'
 import type { SchemaIds } from './partition/leader/schema-ids.ts'
 
 export interface StartOptions {
-  /** `memory` uses no disk, so all records are lost when the process exits. Intended for tests. */
+  /** The storage type. `memory` is intended for tests: it uses no disk, so all records are lost when the process exits. */
   readonly storage?: 'disk' | 'memory'
   /** The address to listen on. Default: 127.0.0.1, which is reachable only from this machine. */
   readonly host?: string
-  /** Default: 9092. Port 0 selects a free port, which `bootstrap` reports. */
+  /** The port to listen on. Default: 9092. Port 0 selects a free port, which `bootstrap` reports. */
   readonly port?: number
   /** The address that the broker advertises to clients, as HOST:PORT, if it differs from `host` and `port`. */
   readonly advertise?: string
-  /** Default: `./data`. */
+  /** The data directory. Default: `./data`. */
   readonly dataDirectory?: string
   /** Broker settings, by their Kafka names. They override the settings in `files`. */
   readonly settings?: { readonly [name: string]: string }
@@ -60,7 +60,7 @@ export interface StartOptions {
    * user is left unchanged, and a removed user is not recreated.
    */
   readonly addScram?: readonly string[]
-  /** Replaces the machine's clock, disk, network and so on. @internal */
+  /** Overrides the broker's external dependencies, such as the clock, disk and network. @internal */
   readonly ports?: Partial<BrokerPorts>
 }
 
@@ -73,7 +73,7 @@ export interface HttpServices {
   answer(request: HttpRequest, listener?: string): Promise<HttpAnswer>
   /** Returns text to append to /metrics. Never rejects. */
   metrics(): Promise<string>
-  /** Undefined if the schema registry is not among the services. */
+  /** The schema id validator. Undefined if the schema registry is not among the services. */
   readonly schemaIds?: SchemaIds | undefined
 }
 
@@ -88,11 +88,11 @@ export interface BrokerPorts {
   readonly logger: Logger
   readonly disk: BlockingDisk
   readonly network: Network
-  /** Certificates are read from the real disk, even if the storage is in memory. */
+  /** The file system for certificates. It is the real disk, even if the storage is in memory. */
   readonly certificateFiles: Pick<Disk, 'readFile' | 'stat'>
-  /** Called once, after the data directory is locked. The broker disposes the store. */
+  /** Opens the metadata store. Called once, after the data directory is locked. The broker disposes the store. */
   readonly openStore: (directory: string, config: BrokerConfig) => Promise<MetadataStore>
-  /** Called once, if `remote.log.storage.system.enable` is set. The broker disposes the store. */
+  /** Opens the object store. Called once, if `remote.log.storage.system.enable` is set. The broker disposes the store. */
   readonly openObjects: (place: string) => Promise<ObjectStore>
   /** The feature levels that the broker supports. Tests of mixed versions change them. */
   readonly features: readonly SupportedFeature[]
@@ -102,7 +102,7 @@ export interface BrokerPorts {
   readonly memoryBytesMax: () => number
   /** Called once. Allocates the in-memory tail cache for all logs, `bytesMax` in total. */
   readonly openTail: (bytesMax: number) => TailBudget
-  /** Called for compaction, and for the inspection of compressed batches. The broker disposes the threads. */
+  /** Creates worker threads for compaction and for inspecting compressed batches. The broker disposes the threads. */
   readonly openThreads: (ports: ThreadPorts) => Threads
   /** An identifier that changes with each boot of the machine, or null if there is none. */
   readonly bootId: () => string | null

@@ -1,5 +1,5 @@
 /**
- * One listening socket and its connections. This class enforces the connection limits and idle timeouts, and performs the graceful
+ * Manages a listening socket and its connections. It enforces the connection limits and idle timeouts, and performs the graceful
  * shutdown. `ConnectionLimits` counts connections across all listeners of the broker.
  */
 import { ByteBudget, type Deferred, deferred } from '@ottla/base'
@@ -27,7 +27,7 @@ import type { TurnBudget } from './turn-budget.ts'
 const STOP_GRACE_MS = 3_000
 /** Interval between sweeps for idle connections. A tenth of the idle timeout is used if that is shorter. */
 const IDLE_SWEEP_MS_MAX = 10_000
-/** The interval between progress checks. Even a client on a slow link sends and receives some data within this time. */
+/** The interval between checks for stalled connections. Even a client on a slow link sends and receives some data within this time. */
 const PROGRESS_MS = 10_000
 
 const NOT_ACCEPTED_MS = 1_000
@@ -36,7 +36,7 @@ const NOT_ACCEPTED_MS = 1_000
  * an unauthenticated client cannot delay authenticated clients.
  */
 const PREAUTH_FRAME_BYTES_MAX = 8 * 1_048_576
-/** How long a partial request from an unauthenticated client may hold memory while other clients need that memory to authenticate. */
+/** The timeout for a partial request from an unauthenticated client, if other clients are waiting for memory to authenticate. */
 export const STALLED_AUTH_MS_MAX = 1_000
 
 /** Burst size of the warning rate limit. */
@@ -52,10 +52,10 @@ export interface ListenerOptions {
   /** The enabled SASL mechanisms, keyed by name. Set only on a SASL listener. */
   readonly mechanisms?: ReadonlyMap<string, SaslMechanism>
   readonly network: Network
-  /** Handles HTTP requests. If absent, or on an inter-broker listener, HTTP requests get a response that explains what the port is for. */
+  /** Handles HTTP requests. If absent, or on an inter-broker listener, they get a fixed response that describes the port's purpose. */
   readonly http?: HttpHandler
   readonly config: () => BrokerConfig
-  /** Whether other brokers serve the cluster while this one is still starting. */
+  /** Whether other brokers are available to clients while this one is still starting. */
   readonly othersServe: () => boolean
   readonly limits: ConnectionLimits
   /** Called after the dedicated inter-broker listener has accepted a connection, because the total may now exceed the broker-wide limit. */
@@ -121,7 +121,7 @@ export class BrokerListener implements AsyncDisposable {
     return listener
   }
 
-  /** The port that is actually bound, even if port 0 was requested. */
+  /** The bound port. If port 0 was requested, this is the port that the operating system assigned. */
   get port(): number {
     return this.#listening!.port
   }
@@ -135,8 +135,8 @@ export class BrokerListener implements AsyncDisposable {
   }
 
   #accept(socket: Socket): void {
-    // Refuse the connection, so that the client tries another broker. Many clients try one at a time and wait 30 seconds for each, and log
-    // recovery may take longer than that.
+    // Refuse the connection, so that the client tries another broker. Many clients try brokers sequentially with a 30-second timeout, and
+    // log recovery may take longer than that.
     if (!this.#isServing && this.#options.othersServe()) return refuseSocket(socket)
     this.#acceptQueue.arrive(socket)
   }
@@ -267,7 +267,9 @@ export class BrokerListener implements AsyncDisposable {
     })
   }
 
-  /** Logs failures to accept a connection. Refused clients reconnect immediately, so one log line summarizes all failures of a second. */
+  /**
+   * Logs failures to accept a connection. Refused clients reconnect immediately, so one log line summarizes all failures within one second.
+   */
   #notAccepted(error: NetworkError): void {
     this.#notAcceptedCount++
     this.#notAcceptedTimer ??= this.#options.timers.after(NOT_ACCEPTED_MS, () => {
@@ -280,7 +282,7 @@ export class BrokerListener implements AsyncDisposable {
     })
   }
 
-  /** Starts serving. Until then, connections wait, or are closed if other brokers are available. */
+  /** Starts serving requests. Before this call, new connections are held, or are closed if other brokers are available. */
   serve(): void {
     this.#isServing = true
     for (const connection of this.#connections) connection.begin()
@@ -314,8 +316,8 @@ export class BrokerListener implements AsyncDisposable {
   #watchProgress(): void {
     const { timers, frames } = this.#options
     this.#progress = timers.after(PROGRESS_MS, () => {
-      // Defer the check to the end of the event loop turn, so that a broker that was suspended first reads the data that arrived in the
-      // meantime.
+      // Defer the check to the end of the event loop iteration, so that a broker that was suspended first reads the data that arrived in
+      // the meantime.
       if (frames.areRequestsWaiting) timers.endOfTurn(() => this.#closeStuck())
       timers.endOfTurn(() => this.#closeUnread())
       this.#watchProgress()
@@ -323,8 +325,8 @@ export class BrokerListener implements AsyncDisposable {
   }
 
   /**
-   * Closes connections that have reserved memory for a large frame but do not send it, while other clients are waiting for memory. Waiting
-   * for the idle timeout would take too long.
+   * Closes connections that have reserved memory for a large frame but have stopped sending it, while other clients are waiting for memory.
+   * Waiting for the idle timeout would take too long.
    */
   #closeStuck(): void {
     for (const connection of this.#connections) {
@@ -390,7 +392,7 @@ interface ClientLogOptions {
 }
 
 /**
- * A listener's rate-limited log for events of individual connections. Anyone who can reach the port can cause warnings, and rejected
+ * A rate-limited logger for a listener's connection events. Anyone who can reach the port can cause warnings, and rejected
  * clients reconnect immediately. After a burst, only a few warnings per second are logged and the rest are counted.
  */
 export class ClientLog implements Pick<Logger, 'debug' | 'warn' | 'error'>, Disposable {
@@ -398,7 +400,7 @@ export class ClientLog implements Pick<Logger, 'debug' | 'warn' | 'error'>, Disp
   /** Number of warnings that may still be logged. */
   #left = WARNINGS_MAX
   #leftOut = 0
-  /** The timer that refills `#left`. It runs until `#left` is full again. */
+  /** The timer that replenishes the warning allowance every second, until it is back at the burst size. */
   #second: Timer | null = null
 
   constructor(options: ClientLogOptions) {

@@ -48,7 +48,7 @@ test('a request that is larger than the whole pool still leaves some memory for 
   assert.deepEqual(got, ['large', 'small'])
 })
 
-test('every waiter eventually acquires memory and none leaks, under random requests', () => {
+test('under random load, every memory request is eventually granted and no memory leaks', () => {
   const step = fc.record({ client: fc.constantFrom('a', 'b', 'c'), bytes: fc.integer({ min: 1, max: 1200 }) })
   fc.assert(
     fc.property(fc.array(step, { maxLength: 40 }), fc.nat(5), (steps, nextMax) => {

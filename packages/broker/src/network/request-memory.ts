@@ -43,7 +43,7 @@ export class RequestMemory {
   take(client: string, bytes: number, admitted: () => void): (() => void) | null {
     const own = this.#ownOf(client)
     let withdraw: (() => void) | null = null
-    /** Returns whether the request has to wait for the global budget. */
+    /** Acquires the memory from the global budget. Returns true if the request has to wait for it. */
     const waitsForOthers = (): boolean => {
       const leave = this.#all.take(this.#counted(bytes), admitted)
       if (leave === null) return false
@@ -69,13 +69,16 @@ export class RequestMemory {
     this.#all.takeNow(this.#counted(bytes))
   }
 
-  /** Released bytes go to other clients first, and then to this client's next request. */
+  /** Releases memory. Other waiting clients take precedence over this client's next request. */
   give(client: string, bytes: number): void {
     this.#all.give(this.#counted(bytes))
     this.#giveOwn(client, bytes)
   }
 
-  /** A single request may exceed its client's budget. Even then, the rest of the memory stays available to other clients. */
+  /**
+   * Returns the bytes to charge to the global budget, capped at the per-client limit so that one oversized request cannot block other
+   * clients.
+   */
   #counted(bytes: number): number {
     return Math.min(bytes, this.#clientBytesMax)
   }

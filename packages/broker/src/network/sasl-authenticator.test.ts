@@ -167,7 +167,7 @@ test('after SaslHandshake v0, SASL tokens are exchanged without Kafka request he
   assert.equal(await other.frame(), null)
 })
 
-test('a small frame limit and a short timeout apply before authentication', async () => {
+test('enforces a smaller request size limit and a shorter timeout on unauthenticated connections', async () => {
   await using fixture = await startFixture()
   const large = await fixture.connect()
   large.write(Buffer.from([0, 8, 0, 1]))
@@ -180,7 +180,7 @@ test('a small frame limit and a short timeout apply before authentication', asyn
   assert.deepEqual([idle.ended, served.ended], [true, false])
 })
 
-test('the authentication timeout starts when the broker starts serving', async () => {
+test('the authentication timeout does not start until the broker is ready to serve requests', async () => {
   const time = new FakeTime()
   const network = new MemoryNetwork({ timers: time })
   const listener = await BrokerListener.open({
@@ -211,7 +211,7 @@ test('the authentication timeout starts when the broker starts serving', async (
   assert.equal(client.ended, true)
 })
 
-test('partial requests of unauthenticated clients delay other authentications only briefly', async () => {
+test('incomplete requests from unauthenticated clients only briefly delay the authentication of other clients', async () => {
   await using fixture = await startFixture()
   for (let i = 0; i < 20; i++) (await fixture.connect()).write(Buffer.from([0, 7, 0, 0, 0]))
   const client = await fixture.connect()
@@ -225,7 +225,7 @@ test('partial requests of unauthenticated clients delay other authentications on
   assert.equal((await client.request(SaslAuthenticate, 2, { authBytes: token(PASSWORD) })).errorCode, 0)
 })
 
-test('partial requests from one address do not block authentication from another', async () => {
+test('incomplete requests from one IP address do not block authentication from other addresses', async () => {
   await using fixture = await startFixture()
   for (let i = 0; i < 40; i++) (await fixture.connect({ host: 'stranger' })).write(Buffer.from([0, 7, 0, 0, 0]))
   const client = await fixture.connect()
@@ -238,7 +238,7 @@ test('partial requests from one address do not block authentication from another
   assert.notEqual(client.takeFrame(), null)
 })
 
-test('partial requests of unauthenticated clients do not delay authenticated clients', async () => {
+test('incomplete requests from unauthenticated clients do not delay authenticated clients', async () => {
   await using fixture = await startFixture({
     'socket.request.max.bytes': '1000000',
     'queued.max.request.bytes': '1000000',

@@ -47,7 +47,7 @@ export interface SaslAuthenticatorOptions {
   readonly logger: Pick<Logger, 'warn'>
   /** Called after the first successful authentication. The client may then send requests of the normal size. */
   readonly loggedIn: () => void
-  /** Closes the connection after the responses to the requests received so far. */
+  /** Closes the connection once all pending responses have been sent. */
   readonly onRejected: () => void
 }
 
@@ -119,8 +119,8 @@ export class SaslAuthenticator {
   }
 
   /**
-   * Admits a service that runs inside a broker. It has no SASL credentials, and is authenticated by the broker's signature in its
-   * ApiVersions request.
+   * Authenticates a service that runs inside a broker. The service has no SASL credentials, and instead presents the broker's signature in
+   * its ApiVersions request.
    */
   #admitService(client: ClientIdentity): void {
     this.#session = { mechanism: '', principal: client.principal, endMs: Number.POSITIVE_INFINITY }
@@ -211,7 +211,7 @@ export class SaslAuthenticator {
     return { answer: challenge, sessionLifetimeMs: lifetimeMs ?? 0 }
   }
 
-  /** Returns null if the session does not expire. */
+  /** Returns the session lifetime, or null if the session does not expire. */
   #lifetimeMs(mechanism: string, credentialEndMs: number | undefined): number | null {
     const { clock, sessionMsMax } = this.#options
     const mostMs = sessionMsMax(mechanism)
@@ -230,7 +230,7 @@ export class SaslAuthenticator {
         this.#beganAgainMs = receivedMs
         return this.#handshake(client, reader)
       }
-      // A broker's SASL session does not expire, because the broker has also proved its cluster membership
+      // Inter-broker SASL sessions do not expire, because the peer's cluster membership is verified separately
       // (cluster/commands/introduction.ts).
       const isOver = receivedMs > session.endMs && !client.isBroker
       if (isOver) throw new Error('the SASL session expired and the client did not re-authenticate')

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { TURN_MS_MAX, TurnBudget } from './turn-budget.ts'
 
-/** Serving a connection takes `costMs`, and the fixture records each call. */
+/** Creates a fixture that records each served connection. Serving one takes `costMs`. */
 function scene(costMs: number) {
   const time = new FakeTime()
   const budget = new TurnBudget({ clock: time, timers: time })
@@ -18,7 +18,7 @@ function scene(costMs: number) {
 
 const ids = (count: number) => Array.from({ length: count }, (_, index) => index)
 
-test('connections over the time budget are deferred to later event loop turns, in order and without duplicates', () => {
+test('once the time budget is exhausted, defers connections to later event loop iterations and serves each once in FIFO order', () => {
   const { time, served, read } = scene(TURN_MS_MAX / 4)
   for (const id of ids(10)) read(id)
   assert.deepEqual(served, ids(4))
@@ -39,7 +39,7 @@ test('a new connection is queued after the connections that are already waiting'
   assert.deepEqual(served, ids(4))
 })
 
-test('at least one connection is served in each event loop turn', () => {
+test('at least one connection is served in each event loop iteration', () => {
   const { time, served, read } = scene(1)
   read(0)
   time.stall(TURN_MS_MAX)
@@ -51,7 +51,7 @@ test('at least one connection is served in each event loop turn', () => {
   }
 })
 
-test('the time between event loop turns is not charged to the budget', () => {
+test('the time between event loop iterations is not charged to the time budget', () => {
   const { time, budget } = scene(1)
   assert.equal(budget.isSpent(), false)
   time.turn()

@@ -1,13 +1,13 @@
 /**
- * Limits the total time that connections spend on requests in one event loop turn. Otherwise a thousand clients with pending requests would
- * delay timers and fsyncs until the last client has been served.
+ * Limits the total time that connections spend on requests in one event loop iteration. Otherwise a thousand clients with pending requests
+ * would delay timers and fsyncs until the last client has been served.
  *
- * Once the time is used up, connections with further requests wait. They are resumed in FIFO order in the following turns.
+ * Once the time budget is exhausted, connections with further requests wait. They are resumed in FIFO order in the following iterations.
  */
 import type { Clock, Timers } from '@ottla/base/time'
 
 /**
- * No further request starts once an event loop turn has taken this long. The writes and responses at the end of the turn take additional
+ * The time budget for starting requests in one event loop iteration. The writes and responses at the end of the iteration take additional
  * time.
  */
 export const TURN_MS_MAX = 20
@@ -15,7 +15,7 @@ export const TURN_MS_MAX = 20
 export class TurnBudget {
   readonly #clock: Clock
   readonly #timers: Timers
-  /** The deadline of this turn. Null until the turn has handled a request. */
+  /** The deadline of the current event loop iteration. Null until the iteration's first request. */
   #untilMs: number | null = null
   /** The resume callbacks of the waiting connections. Each connection appears at most once. */
   #resting: (() => void)[] = []
@@ -26,7 +26,8 @@ export class TurnBudget {
   }
 
   /**
-   * Whether this turn's time budget is exhausted, in which case further requests must wait. The first call in a turn starts the clock.
+   * Whether the time budget is exhausted, in which case further requests must wait. The first call in each event loop iteration sets the
+   * deadline.
    */
   isSpent(): boolean {
     if (this.#resting.length > 0) return true
@@ -45,10 +46,10 @@ export class TurnBudget {
     this.#timers.endOfTurn(this.#endTurn)
   }
 
-  /** Resumes waiting connections until this turn's time budget is exhausted. The others are resumed in the following turns. */
+  /** Resumes waiting connections until the time budget is exhausted. The rest are resumed in later event loop iterations. */
   readonly #endTurn = (): void => {
     let served = 0
-    // At least one connection is resumed, even if the time is already used up.
+    // At least one connection is resumed, even if the time budget is already exhausted.
     while (served < this.#resting.length && (served === 0 || this.#clock.monotonicMs() < this.#untilMs!)) {
       this.#resting[served++]!()
     }

@@ -8,7 +8,7 @@ import { PartitionsFixture } from '../testing/partitions-fixture.ts'
 import type { Partition } from './partition.ts'
 import { RETRY_MS_MIN } from './storage/offline-logs.ts'
 
-/** The replica is out of sync, so a log failure does not have to be reported to the controller. */
+/** The replica is out of sync, so its log failures are not reported to the controller. */
 const FOLLOWED = { id: 'T', replicas: [2, 1], isr: [2] }
 
 function fetched(from: number, count: number, leaderEpoch: number): Buffer {
@@ -68,7 +68,7 @@ test('offsets truncated by recovery are not treated as durable or compacted when
   for (const checkpoint of ['recovery-point', 'cleaner', 'replication']) assert.equal(offsetIn(one, checkpoint), '4')
 })
 
-test('a log reset below its old start offset loses no subsequently fsynced records in a crash', async () => {
+test('fsynced records survive a crash after the log was reset to a lower start offset', async () => {
   const one = new PartitionsFixture()
   await one.open([FOLLOWED])
   const partition = one.find('T')
@@ -161,7 +161,7 @@ test('deleting a topic succeeds while its log is being truncated', async () => {
   assert.ok(error === undefined || error instanceof LogOfflineError, `${error}`)
 })
 
-test('a compacted replica’s possibly-missing-tombstones flag survives a restart', async () => {
+test('restores the tombstone bounds of a compacted replica from the checkpoint after a restart', async () => {
   const one = new PartitionsFixture()
   const topic = { ...FOLLOWED, configs: { 'cleanup.policy': 'compact' } }
   const append = (from: number) => {
@@ -202,7 +202,7 @@ test('truncation lowers the tombstone bounds to the log end', async () => {
   assert.equal(one.find('T').removedTombstones.endOffset, 4)
 })
 
-test('assumes that a log compacted by an earlier version may lack any tombstone below the cleaner offset', async () => {
+test('after an upgrade, assumes that tombstones below the cleaner offset may have been removed', async () => {
   const { one } = await follower({ highWatermark: 10 })
   one.partitions.checkpointsOf(one.find('T')).cleanerOffsets.set('t', 0, 7)
   await one.until(one.partitions.health.checkpoint())
@@ -211,7 +211,7 @@ test('assumes that a log compacted by an earlier version may lack any tombstone 
   assert.equal(one.find('T').removedTombstones.endOffset, 7)
 })
 
-test('truncations in the same event loop iteration share their checkpoint writes', async () => {
+test('truncations in the same event loop iteration batch their checkpoint writes', async () => {
   const partitions = 50
   const one = new PartitionsFixture()
   await one.open([{ ...FOLLOWED, partitions }])
@@ -233,7 +233,7 @@ function append(partition: Partition): Promise<void> {
   })
 }
 
-test('a slow log directory delays neither checkpoints nor log start offset changes in another directory', async () => {
+test('a slow log directory does not delay checkpoints or log start offset changes in other directories', async () => {
   const one = new PartitionsFixture({ paths: ['/fast', '/slow'] })
   await one.open([{ id: 'T', partitions: 2 }])
   const [quick, slow] = [0, 1].map((index) => one.find('T', index)) as [Partition, Partition]

@@ -43,7 +43,7 @@ export function noteOffsets({ partition, directory }: Held): void {
 }
 
 /**
- * Prepares a log that was opened from its files for its first append. Writes its topic id if that is missing. Lowers the checkpoints if
+ * Prepares a log for appends after it was loaded from disk. Writes the topic id if it is missing. Lowers the checkpoints if
  * recovery truncated the log below them. Rejects with DiskError.
  */
 export async function prepareOpened(disk: Disk, held: Held): Promise<void> {

@@ -47,7 +47,7 @@ export interface LogOpenerOptions extends PortsOfLogs {
   readonly brokerId: number
   readonly random: Random
   readonly directories: readonly LogDirectory[]
-  /** Null without an object store. */
+  /** Returns the remote storage, or null if no object store is configured. */
   readonly remoteStorage?: () => RemoteStorage | null
 }
 
@@ -90,7 +90,7 @@ export class LogOpener implements AsyncDisposable {
   readonly #opening = new Map<string, Opening>()
   /** The logs that could not be opened or have since failed. */
   readonly #offline: OfflineLogs
-  /** For each log that could not be opened at startup, by key: the partition's leader epoch when the broker last stopped. */
+  /** Maps the key of each log that failed to open at startup to its leader epoch at the last shutdown. */
   readonly #stoppedIn = new Map<string, number>()
   /** The keys of the logs that are offline because they have lost durable records. */
   readonly #withLostRecords = new Set<string>()
@@ -132,7 +132,7 @@ export class LogOpener implements AsyncDisposable {
     return this.#isStarted && !this.#isMissingSome && this.#offline.count === 0
   }
 
-  /** Queues the log, to be opened after the next `openNext`. */
+  /** Queues the log for opening. The caller must then call `openNext`. */
   add(replica: Replica): void {
     const opening = this.#opening.get(nameOf(replica))
     // If the log is already being opened, it is not queued again: that attempt, or `#addAgain` after it, applies the latest image.
@@ -141,7 +141,7 @@ export class LogOpener implements AsyncDisposable {
     }
   }
 
-  /** Logs the recovery progress, from the first image until `started`. */
+  /** Starts logging the recovery progress, which continues until `started` is called. */
   showProgress(): void {
     this.#progress = OpeningProgress.begin({ ...this.#options, total: this.#waiting.size })
   }
@@ -326,8 +326,8 @@ export class LogOpener implements AsyncDisposable {
       onOffline: this.#host.onOffline,
       failedEpoch: failed?.epochs.failed ?? this.#stoppedEpochOf(replica),
       highWatermark: failed?.highWatermark ?? highWatermark,
-      // A log that was created after the last checkpoint may have been replicated from a compacted log, and so may lack any tombstone.
-      // Earlier versions did not record this offset, and may have removed tombstones from everything that they compacted.
+      // A log that was created after the last checkpoint may have been replicated from a compacted log, so any of its tombstones may be
+      // missing. Earlier versions did not record this offset, and may have removed tombstones anywhere in the compacted range.
       removedTombstonesEnd:
         failed?.removedTombstones.endOffset ??
         (highWatermark > 0 ? (removedTombstones.get(topic.name, image.index) ?? compactedOffset) : undefined),
@@ -420,7 +420,7 @@ export class LogOpener implements AsyncDisposable {
     return possibleLeaders(image).some((id) => id !== this.#options.brokerId)
   }
 
-  /** Returns the partition's leader epoch when the broker last stopped, for a log that is opened for the first time since then. */
+  /** Returns the partition's leader epoch at the last shutdown. Applies only to the first time that a log is opened after startup. */
   #stoppedEpochOf(replica: Replica): number {
     if (!this.#isStarted) return failedEpochOf(replica.image)
     return this.#stoppedIn.get(keyOfReplica(replica)) ?? NEVER_FAILED
@@ -443,7 +443,7 @@ export class LogOpener implements AsyncDisposable {
 }
 
 /**
- * Returns the offset up to which a failed log must be complete when it is reopened. A truncation removes whole batches, so a truncated log
+ * Returns the offset that a failed log must reach when it is reopened. A truncation removes whole batches, so a truncated log
  * may end below the target offset; in that case only committed records are required.
  */
 function requiredOffsetOf({ log, highWatermark }: Partition): number {

@@ -1,6 +1,6 @@
 /**
- * Owns a partition's start offset, which retention, DeleteRecords and the partition's leader can change. With tiered storage, the partition
- * may start before its local log, so this class also opens and closes the `Tiers` when tiering is enabled or disabled.
+ * Manages a partition's start offset, which retention, DeleteRecords and the partition's leader can change. With tiered storage, the
+ * partition may start before its local log, so this class also opens and closes the `Tiers` when tiering is enabled or disabled.
  */
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import type { RetainedSegment } from '@ottla/storage'
@@ -14,7 +14,7 @@ interface StartingPartition extends TieredPartition {
 }
 
 interface LogStartOptions {
-  /** Null without `remote.log.storage.system.enable`. */
+  /** The remote storage, or null if `remote.log.storage.system.enable` is false. */
   readonly remoteStorage: RemoteStorage | null
   /** Called when the start offset may have changed. */
   readonly onMoved: () => void
@@ -33,7 +33,7 @@ export class LogStart {
     this.#onMoved = onMoved
   }
 
-  /** Null without tiered storage. */
+  /** The partition's storage tiers, or null if it is not tiered. */
   get tiers(): Tiers | null {
     return this.#tiers
   }
@@ -43,12 +43,15 @@ export class LogStart {
     return this.#partition.isTiered && this.#tiers!.isStartUnknown
   }
 
-  /** Whether the start offset is saved in `LogDirectoryCheckpoints.remoteStarts`. This is also true if tiering could be enabled later. */
+  /**
+   * Whether the start offset is saved in `LogDirectoryCheckpoints.remoteStarts`. True if the partition is tiered or the broker has remote
+   * storage.
+   */
   get hasRemoteStart(): boolean {
     return this.#partition.isTiered || this.#remoteStorage !== null
   }
 
-  /** `startOffset` is null if the partition's start offset is unknown. */
+  /** Initializes tiered storage. `startOffset` is null if the partition's start offset is unknown. */
   openTiers(startOffset: number | null): void {
     const { remote, deletesRemote } = this.#partition.rules
     const isNeeded = remote !== null || deletesRemote
@@ -57,8 +60,8 @@ export class LogStart {
   }
 
   /**
-   * Called when the partition's rules change. Before the first upload, and after tiering is disabled, the partition's start offset equals
-   * the local log start offset.
+   * Called when the partition's configuration changes. Before the first upload, and after tiering is disabled, the partition's start offset
+   * equals the local log start offset.
    */
   rulesChanged(before: TieredPartition['rules']): void {
     const { rules, log } = this.#partition
@@ -82,7 +85,7 @@ export class LogStart {
     return target
   }
 
-  /** Hides the records below `offset`. The caller must already have persisted the new start. */
+  /** Advances the start offset to `offset`. The caller must already have persisted the new value. */
   advance(offset: number): void {
     this.#partition.log.changes.advanceLogStartOffset(offset)
     if (this.#partition.isTiered) this.#tiers!.advanceStart(offset)

@@ -8,7 +8,10 @@ interface OwnPartitions {
   isOffline(topicId: string, index: number): boolean
 }
 
-/** Returns undefined while the log is being opened or truncated, or if the partition is in another leader epoch. */
+/**
+ * Returns the state of the local replica, or undefined while the log is being opened or truncated, or if the partition is in another leader
+ * epoch.
+ */
 export function ownReplicaLog(
   partitions: OwnPartitions,
   { topicId, index, leaderEpoch }: ReplicaQuery,

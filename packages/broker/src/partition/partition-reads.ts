@@ -8,7 +8,10 @@ import type { AbortedTransaction, Log, ReadLease, TimestampOffset } from '@ottla
 import type { ReadRequest } from './leader/partition-requests.ts'
 import type { Tiers } from './remote/tiers.ts'
 
-/** `committed consumer` is a read_committed consumer, which reads only up to the last stable offset. */
+/**
+ * The kind of reader. `committed consumer` is a consumer with `isolation.level=read_committed`, which reads only up to the last stable
+ * offset.
+ */
 export type Reader = 'consumer' | 'committed consumer' | 'follower'
 
 interface ReadablePartition {

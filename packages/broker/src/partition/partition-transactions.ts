@@ -1,6 +1,6 @@
 /**
  * The transaction operations of one partition: it handles queries from coordinators, and appends markers. The transaction state is the
- * log's producer state. The guards against delayed batches belong to the leader (leader/transaction-guards.ts).
+ * log's producer state. The leader holds the verification guards, which reject delayed batches (leader/transaction-guards.ts).
  */
 
 import type { Logger } from '@ottla/base/logging'
@@ -54,8 +54,8 @@ export class PartitionTransactions {
   }
 
   /**
-   * Acquires a guard before the verification request: see transaction-guards.ts. Throws the partition's `appendError`, or
-   * INVALID_PRODUCER_EPOCH if the producer is fenced in this partition.
+   * Acquires a verification guard before the transaction is verified with the coordinator: see transaction-guards.ts. Throws the
+   * partition's `appendError`, or INVALID_PRODUCER_EPOCH if the producer is fenced in this partition.
    */
   guard(requested: TransactionGuard): TransactionGuard {
     const { appendError, leaderRole } = this.#partition
@@ -102,8 +102,8 @@ export class PartitionTransactions {
   }
 
   /**
-   * Logs the lost marker, but only once the abort is committed. Otherwise a deposed leader would log false reports: it lacks markers that
-   * its successor has, and its own appends are later truncated.
+   * Logs that a transaction marker was lost, once the abort that replaces it is committed. Otherwise a deposed leader would log false
+   * reports: it lacks markers that its successor has, and its own appends are later truncated.
    */
   reportLostMarker(producerId: number): void {
     const fields = { topic: this.#partition.topicName, partition: this.#partition.index, producerId }

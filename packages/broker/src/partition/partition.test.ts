@@ -10,7 +10,7 @@ import { LEADER, PartitionFixture, type Produced } from '../testing/partition-fi
 import { NEVER_FAILED } from './storage/leading-epochs.ts'
 import { partitionRules } from './topic-rules.ts'
 
-test('acks=1 batches are acknowledged and visible once written, and acks=all batches once fsynced', async () => {
+test('a batch is acknowledged and visible after the write with acks=1, and after the fsync with acks=all', async () => {
   const one = await PartitionFixture.open()
   one.parts.disk.holdSyncs()
   const quick = one.produce(1, { count: 2 })
@@ -97,7 +97,7 @@ test('with write.caching, an acks=all batch is acknowledged and visible once wri
   assert.equal(one.parts.syncs.syncs.value, syncsBefore)
 })
 
-test('one fsync covers all earlier batches, and the next fsync covers all batches that arrived in the meantime', async () => {
+test('batches that are appended during an fsync are flushed together by the next fsync', async () => {
   const one = await PartitionFixture.open()
   // The first fsync of a log also makes its leader epoch durable.
   one.produce(-1)
@@ -133,7 +133,7 @@ test('an fsync commits only the records written before it started', async () => 
   assert.deepEqual([first.outcome, second.outcome, one.partition.highWatermark], ['done', 'waiting', 1])
 })
 
-test('a producer whose fsync takes too long gets REQUEST_TIMED_OUT, and its batch is still committed', async () => {
+test('a produce request fails with REQUEST_TIMED_OUT if the fsync is slow, but its batch is still committed', async () => {
   const one = await PartitionFixture.open()
   one.parts.disk.holdSyncs()
   const [impatient, longWait] = [one.produce(-1, {}, 100), one.produce(-1, {}, 200)]
@@ -230,7 +230,7 @@ test('a duplicate batch waits until the original is committed, and is acknowledg
   assert.deepEqual([one.produce(-1, batch).outcome, one.produce(1, batch).outcome], ['done', 'done'])
 })
 
-test('an acks=all retry of an acks=1 batch waits for an fsync although the batch is visible', async () => {
+test('an acks=1 batch that is retried with acks=all waits for an fsync, even if it is already visible to consumers', async () => {
   const one = await PartitionFixture.open()
   const batch = { producerId: 7, producerEpoch: 0, baseSequence: 0, count: 2 }
   one.parts.disk.holdSyncs()
@@ -287,7 +287,7 @@ test('the high watermark stays on a batch boundary, even while retries are pendi
   assert.deepEqual([retry.outcome, one.partition.highWatermark], ['done', 5])
 })
 
-test('removing a partition fails pending produce requests with NOT_LEADER_OR_FOLLOWER, and leaves no timer', async () => {
+test('removing a partition fails pending produce requests with NOT_LEADER_OR_FOLLOWER, and cancels their timers', async () => {
   const one = await PartitionFixture.open()
   one.parts.disk.holdSyncs()
   const waiting = one.produce(-1)
@@ -302,7 +302,7 @@ test('removing a partition fails pending produce requests with NOT_LEADER_OR_FOL
   assert.equal(one.parts.time.pendingTimers, 0)
 })
 
-test('below min.insync.replicas, rejects acks=all and accepts acks=1', async () => {
+test('rejects acks=all but accepts acks=1 when the ISR is smaller than min.insync.replicas', async () => {
   const one = await PartitionFixture.open({ image: { ...LEADER, replicas: [1, 2, 3] } })
   const rules = partitionRules(brokerConfig(), { configs: new Map([['min.insync.replicas', '2']]) })
   one.partition.configure(rules, one.parts.settings)
@@ -312,7 +312,7 @@ test('below min.insync.replicas, rejects acks=all and accepts acks=1', async () 
   )
 })
 
-test('a coordinator’s records are accepted below min.insync.replicas, and need an fsync to be committed', async () => {
+test('accepts coordinator appends when the ISR is smaller than min.insync.replicas, and commits them only after an fsync', async () => {
   const one = await PartitionFixture.open({ image: { ...LEADER, replicas: [1, 2] } })
   const rulesWith = (min: string) =>
     partitionRules(brokerConfig(), { configs: new Map([['min.insync.replicas', min]]) })
@@ -343,7 +343,7 @@ test('a new leader epoch wakes pending fetches, is stamped on new batches, and i
   assert.equal(one.rejection(1), 'NOT_LEADER_OR_FOLLOWER')
 })
 
-test('an election does not commit fetched records before they are fsynced', async () => {
+test('a newly elected leader does not commit replicated records until they are fsynced', async () => {
   const replicas = { ...LEADER, replicas: [1, 2] }
   const one = await PartitionFixture.open({ image: { ...replicas, leader: 2, isr: [1, 2] } })
   one.parts.disk.holdSyncs()
@@ -388,7 +388,7 @@ test('DeleteRecords accepts offsets up to the high watermark, and rejects higher
   }
 })
 
-test('all recovered records of a sole replica are committed', async () => {
+test('with replication factor 1, all records are committed after log recovery', async () => {
   const one = await PartitionFixture.open()
   one.produce(-1, { count: 2 })
   await one.settle()
@@ -417,7 +417,7 @@ test('a replica whose log failed can lead again only in a later epoch, unless it
   assert.equal(alone.partition.isLeader, true)
 })
 
-test('an imported log with higher epochs triggers a leader epoch bump, and a sole replica keeps leading meanwhile', async () => {
+test('requests a leader epoch bump if an imported log has a higher epoch, and a sole replica remains leader while it waits', async () => {
   const copied = async (image: PartitionImage) => {
     const before = await PartitionFixture.open({ image: { ...LEADER, leaderEpoch: 9 } })
     before.produce(1)
@@ -438,7 +438,7 @@ test('an imported log with higher epochs triggers a leader epoch bump, and a sol
   assert.equal(alone.partition.isLeader, true)
 })
 
-test('retains the leader epoch of a log failure across role changes', async () => {
+test('retains the leader epoch in which the log failed across leader and follower transitions', async () => {
   const fixture = await PartitionFixture.open({ image: { ...LEADER, replicas: [1, 2], leaderEpoch: 4 } })
   assert.equal(fixture.partition.epochs.failed, NEVER_FAILED)
   fixture.parts.disk.failNext({ operation: 'write', code: 'EIO' })
@@ -486,7 +486,7 @@ test('a last known ELR member is not asked to reset its log, because it may be e
   assert.ok(!partition.leaderRole!.hasRemovedTombstonesOf({ replicaId: 2, brokerEpoch: 1 }, position))
 })
 
-test('a partition is offline if its new log failed before the partition was constructed', async () => {
+test('a partition starts offline if its log has already failed', async () => {
   const parts = new LogFixture({ syncMs: () => 1 })
   parts.disk.failNext({ operation: 'syncDirectory', path: DIRECTORY, code: 'EIO' })
   const { partition } = await PartitionFixture.open({ parts })

@@ -1,8 +1,8 @@
 /**
- * Runs one partition on this broker in the role that the latest image assigns: leader (leader/leader-role.ts) or follower
+ * Manages the local replica of one partition, in the role that the latest image assigns: leader (leader/leader-role.ts) or follower
  * (follower/follower-role.ts). It owns the state that outlives a role, mainly the log and the high watermark, and decides whether an append
  * is currently possible. Reads (partition-reads.ts), the start offset (log-start.ts) and transactions (partition-transactions.ts) are
- * separate parts.
+ * separate components.
  */
 import { assert } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -50,7 +50,7 @@ export interface PartitionOptions {
   readonly truncatedRecords: TruncatedRecords
   /** See `LogDirectoryCheckpoints.remoteStarts`. */
   readonly remoteStartOffset?: number | undefined
-  /** Null without `remote.log.storage.system.enable`. */
+  /** The remote storage, or null if `remote.log.storage.system.enable` is false. */
   readonly remoteStorage?: RemoteStorage | null
   readonly cluster: PartitionCluster
   /** The leader epoch in which the log failed before it was reopened, or in which the broker stopped. Default: NEVER_FAILED. */
@@ -186,7 +186,7 @@ export class Partition implements FollowedPartition, TieredPartition {
   get isLeader(): boolean {
     return this.#image.leader === this.#localBrokerId && !this.#isResigned && !this.awaitsNewEpoch
   }
-  /** Whether the image lists this broker as the leader in an epoch in which it must not lead: see `LeadingEpochs`. */
+  /** Whether this broker is the assigned leader, but must wait for a leader epoch bump before it can lead: see `LeadingEpochs`. */
   get awaitsNewEpoch(): boolean {
     return this.#image.leader === this.#localBrokerId && this.epochs.mustWait(this.#image)
   }
@@ -212,7 +212,7 @@ export class Partition implements FollowedPartition, TieredPartition {
   get leaderRole(): LeaderRole | null {
     return this.#leader
   }
-  /** Must not be accessed while this broker is the leader. */
+  /** The follower role. Must not be accessed while this broker is the leader. */
   get followerRole(): FollowerRole {
     assert(this.#follower !== null, 'The follower role must not be accessed while this broker is the leader')
     return this.#follower
@@ -242,8 +242,8 @@ export class Partition implements FollowedPartition, TieredPartition {
     return this.leaderRole?.lowWatermark ?? -1
   }
   /**
-   * Whether consumers may have valid positions beyond the end of this leader's log. False for an empty log that is not suspected of being
-   * stale: in that case only appends wait for the manifest.
+   * Whether consumers may have valid positions beyond the end of this leader's log. False for an empty log with no indication that it is
+   * stale: in that case only appends wait for the comparison with the remote manifest.
    */
   get isEndUnknown(): boolean {
     return this.#awaitsManifest && !this.remote!.comparison.isVerified
@@ -252,11 +252,11 @@ export class Partition implements FollowedPartition, TieredPartition {
   get #awaitsManifest(): boolean {
     return this.isTiered && this.isLeader && this.logStart.tiers!.isEndUnknown
   }
-  /** `remote.storage.enable` */
+  /** Whether `remote.storage.enable` is set. */
   get isTiered(): boolean {
     return this.#rules.remote !== null
   }
-  /** Null without tiered storage, or if this broker has no object store. */
+  /** The partition's remote records. Null if the partition is not tiered, or if this broker has no object store. */
   get remote(): RemoteRecords | null {
     return this.logStart.tiers?.remote ?? null
   }
@@ -267,7 +267,7 @@ export class Partition implements FollowedPartition, TieredPartition {
   get lastRecordEpoch(): number {
     return this.#log.leaderEpochs.epochAt(this.logEndOffset - 1)
   }
-  /** See follower/lost-records.ts; −1 if it is not known. */
+  /** The recovered epoch (see follower/lost-records.ts), or −1 if it is unknown. */
   get recoveredEpoch(): number {
     return this.#followerWork.recoveredEpoch ?? -1
   }
@@ -298,8 +298,8 @@ export class Partition implements FollowedPartition, TieredPartition {
   }
 
   /**
-   * Takes the role that the image assigns. Called at construction, in each new leader epoch, and if the log was truncated after the
-   * election.
+   * Becomes leader or follower, according to the image. Called at construction, in each new leader epoch, and if the log was truncated
+   * after the election.
    */
   #takeRole(): void {
     this.#cluster.probes?.reach(this.isLeader ? 'partition.leading' : 'partition.following')
@@ -311,7 +311,7 @@ export class Partition implements FollowedPartition, TieredPartition {
     }
     this.#follower = null
     this.#followerWork.recoveredEpoch ??= this.#isIntact ? -1 : this.leaderEpoch
-    // Replication from the previous leader may have ended before the tombstone bounds were reached. No tombstones are missing for records
+    // Cap the tombstone bounds at the log end offset, which may not have reached them yet. No tombstones can be missing among the records
     // appended from now on.
     this.removedTombstones.logEndsAt(this.#log.logEndOffset)
     if (this.#leader === null) {
@@ -338,7 +338,7 @@ export class Partition implements FollowedPartition, TieredPartition {
     this.#leader = null
   }
 
-  /** Called when a role begins, and when tiering is enabled. */
+  /** Prepares to compare the log with the remote manifest. Called on each role change, and when tiering is enabled. */
   #prepareComparison(highWatermark?: number): void {
     if (this.#mayLackCommitted) this.remote?.comparison.doubt()
     if (this.isLeader) this.remote?.comparison.elected(highWatermark)
@@ -473,7 +473,7 @@ export class Partition implements FollowedPartition, TieredPartition {
   get appendError(): 'NOT_LEADER_OR_FOLLOWER' | 'KAFKA_STORAGE_ERROR' | null {
     if (!this.isLeader || this.#awaitsManifest) return 'NOT_LEADER_OR_FOLLOWER'
     if (this.#isOffline || this.#isHomeless) return 'KAFKA_STORAGE_ERROR'
-    // This broker was elected while truncating its log, so the current records may be about to be removed.
+    // This broker was elected while truncating its log, so the current records may still be removed.
     return this.#log.isUsable ? null : 'NOT_LEADER_OR_FOLLOWER'
   }
 
@@ -524,8 +524,8 @@ export class Partition implements FollowedPartition, TieredPartition {
   }
 
   /**
-   * Called repeatedly while the broker's session is expired. Fails the producers that wait for the followers of an abandoned leader, so
-   * that they look for the new leader.
+   * Called repeatedly while the broker's session is expired. Fails the pending produce requests if the followers have stopped fetching from
+   * this leader, so that the producers discover the new leader.
    */
   sessionExpired(): void {
     if (this.#leader?.isAbandoned !== true) return

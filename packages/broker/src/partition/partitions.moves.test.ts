@@ -10,7 +10,7 @@ const DELETE_DELAY_MS = 60_000
 const HERE = { id: 'T', partitions: 2 }
 const ELSEWHERE = { ...HERE, replicas: [2] }
 
-test('a removed replica is closed immediately, its directory is deleted soon, and waiting producers get an error', async () => {
+test('removing a replica closes its log, schedules its directory for deletion, and fails pending produce requests', async () => {
   const one = new PartitionsFixture()
   await one.open([HERE])
   const partition = one.find('T')
@@ -35,7 +35,7 @@ test('a removed replica is closed immediately, its directory is deleted soon, an
   assert.equal(one.partitions.closedWhole, true)
 })
 
-test('a replica that is added again starts with an empty log', async () => {
+test('a replica that is removed and re-added starts with an empty log', async () => {
   const one = new PartitionsFixture()
   await one.open([HERE])
   await one.append(one.find('T'), { count: 5 })

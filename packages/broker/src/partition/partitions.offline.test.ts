@@ -62,7 +62,7 @@ test('a replica whose log failed to open at startup does not lead in its previou
   assert.equal(one.find('T').isLeader, true)
 })
 
-test('committed records are readable when a failed log is reopened, even below min.insync.replicas', async () => {
+test('committed records are readable when a failed log is reopened, even if the ISR is smaller than min.insync.replicas', async () => {
   const one = new PartitionsFixture()
   const configs = { 'min.insync.replicas': '2' }
   await one.open([{ id: 'T', replicas: [2, 1], isr: [2], configs }])
@@ -151,7 +151,7 @@ test('probes a full disk by writing one small file instead of recovering every l
   assert.equal(one.directories[0]!.isOffline, true)
 })
 
-test('bytes whose fsync failed are rewritten before they are considered durable', async () => {
+test('after a failed fsync, rewrites the affected data before treating it as durable', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }])
   await one.append(one.find('T'), { count: 2 })
@@ -185,7 +185,7 @@ test('records acknowledged by a restarted broker after a failed fsync survive a 
   }
 })
 
-test('records that a restarted broker treats as durable survive a power failure, even if their first fsync failed', async () => {
+test('records recovered at startup survive a power failure, even if their fsync failed before the restart', async () => {
   for (const hasJournal of [false, true]) {
     const one = new PartitionsFixture()
     const open = async (): Promise<void> => {
@@ -210,7 +210,7 @@ test('records that a restarted broker treats as durable survive a power failure,
   }
 })
 
-test('a partition whose log creation failed at first survives a power failure, even after a clean shutdown', async () => {
+test('a partition that was created on a retry after a disk error survives a power failure, even after a clean shutdown', async () => {
   const path = '/data/t-0/00000000000000000000.log'
   for (let seed = 0; seed < 10; seed++) {
     const one = new PartitionsFixture({ seed: `${seed}` })
@@ -280,7 +280,7 @@ test('a log reopened by a topic change during a directory probe stays online', a
   await one.append(opened)
 })
 
-test('a shutdown is not clean if a log was never opened, is being probed, or fails to open', async () => {
+test('a shutdown is unclean if a log that failed to open is still offline or being retried', async () => {
   for (const meets of ['the probe', 'the opening']) {
     const syncDelaysMs: number[] = []
     const one = new PartitionsFixture({ syncDelaysMs })
@@ -327,7 +327,7 @@ test('a topic may be deleted while its failed log is being reopened', async () =
   }
 })
 
-test('a broker stops if all its directories have failed, but not if they are only full', async () => {
+test('a broker shuts down if all log directories have failed, but keeps running if they are full', async () => {
   for (const [code, failures] of [
     ['ENOSPC', 0],
     ['EROFS', 0],
@@ -357,7 +357,7 @@ test('a broker stops if all its directories have failed, but not if they are onl
   }
 })
 
-test('places a new partition in another log directory if the first choice has failed', async () => {
+test('places a new partition in another log directory if the selected directory has failed', async () => {
   const one = new PartitionsFixture({ paths: ['/bad', '/good'] })
   await one.open([])
   const { exists, makeDirectory, open } = one.disk

@@ -6,7 +6,7 @@ import { idOf, PartitionsFixture } from '../testing/partitions-fixture.ts'
 import { PromisedWaiter } from './leader/offset-waiters.ts'
 import { RETRY_MS_MIN } from './storage/offline-logs.ts'
 
-test('opens a partition from the metadata image in a directory that records its topic id', async () => {
+test('opens the log of a partition in the metadata image, and writes the topic id to its directory', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T', partitions: 2 }])
   assert.deepEqual(one.names(), ['t-0', 't-1'])
@@ -94,7 +94,7 @@ test('opens all logs even if the fsyncs of their directories complete out of ord
   assert.deepEqual(syncDelaysMs, [])
 })
 
-test('a deleted topic is closed immediately, its directory is deleted soon, and waiting producers get an error', async () => {
+test('deleting a topic closes its log, schedules its directory for deletion, and fails pending produce requests', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }, { id: 'U', name: 'u' }])
   const partition = one.find('T')
@@ -204,7 +204,7 @@ test('after a crash at any point of a deletion, a new topic of the same name has
   }
 })
 
-test('after a power failure, records found at startup are never attributed to a recreated topic of the same name', async () => {
+test('after a power failure, a recreated topic does not inherit the records of the deleted topic with the same name', async () => {
   for (let seed = 0; seed < 20; seed++) {
     const one = new PartitionsFixture({ seed: `${seed}` })
     await one.open([{ id: 'T' }])
@@ -220,7 +220,7 @@ test('after a power failure, records found at startup are never attributed to a 
   }
 })
 
-test('a directory that could not be renamed on deletion is renamed when its name is reused', async () => {
+test('retries the failed rename of a deleted topic’s directory when the topic is recreated', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }])
   await one.append(one.find('T'), { count: 5 })
@@ -269,7 +269,7 @@ test('uses the directory with the matching topic id if two partition directories
   assert.deepEqual([one.names('/one'), one.names('/two')], [['t-0'], ['t-0.#-stray']])
 })
 
-test('if a log directory is missing, recreates a partition empty only if it has records elsewhere or allows unclean elections', async () => {
+test('recreates a partition of a missing log directory only if it is replicated elsewhere or unclean election is enabled', async () => {
   const one = new PartitionsFixture()
   const controller = { ...one.cluster.controller, reportFailedLogs: async () => null }
   one.cluster = { ...one.cluster, controller }
@@ -317,7 +317,7 @@ async function twoDirectories(generations: { one: number; two: number }): Promis
   return one
 }
 
-test('opens the most recently used of a partition’s two directories, and preserves the other', async () => {
+test('opens the most recently used copy of a partition that exists in two log directories, and preserves the other copy', async () => {
   const older = await twoDirectories({ one: 7, two: 9 })
   assert.deepEqual([older.names('/one'), older.names('/two')], [['t-0.#-stray'], ['t-0']])
   assert.equal(older.find('T').logEndOffset, 2)
@@ -337,7 +337,7 @@ test('keeps a partition offline if it exists in two log directories and the newe
   assert.equal(one.find('T').logEndOffset, 5)
 })
 
-test('prefers a partition’s original log to a replacement created while the original was missing', async () => {
+test('when a missing log directory returns, uses its log instead of the replacement that was created in the meantime', async () => {
   const one = new PartitionsFixture({ paths: ['/one', '/two'] })
   await one.open([{ id: 'T' }])
   await one.append(one.find('T'), { count: 5 })
@@ -373,7 +373,7 @@ test('distributes new partitions evenly over the log directories, taking existin
   assert.deepEqual([one.names('/one').length, one.names('/two').length], [3, 3])
 })
 
-test('removes partitions deleted by an earlier process only after the first metadata image is published', async () => {
+test('does not remove the directories of partitions deleted before a restart until the first metadata image is published', async () => {
   const one = new PartitionsFixture()
   one.disk.makeDirectory('/data/old-3.0123456789abcdef0123456789abcdef-delete/sub')
   one.start()
@@ -384,7 +384,7 @@ test('removes partitions deleted by an earlier process only after the first meta
   assert.deepEqual(one.names(), [])
 })
 
-test('the checkpoints hold each partition’s recovery point, log start and high watermark', async () => {
+test('checkpoints the recovery point, log start offset and high watermark of each partition', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T', partitions: 2 }])
   await one.append(one.find('T', 1), { count: 7 })
@@ -419,7 +419,7 @@ test('checkpoints are written periodically, and at shutdown', async () => {
   assert.equal(one.time.pendingTimers, 0)
 })
 
-test('records are not deleted if the log start cannot be made durable', async () => {
+test('records are not deleted if the new log start offset cannot be checkpointed', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }])
   await one.append(one.find('T'), { count: 5 })
@@ -445,7 +445,7 @@ test('a log that fails to open at startup stays offline without affecting other 
   assert.equal(one.partitions.closedWhole, false)
 })
 
-test('a shutdown before all logs are open is not clean', async () => {
+test('a shutdown is unclean if it begins before all logs are open', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T', partitions: 20 }])
   one.start()
@@ -457,7 +457,7 @@ test('a shutdown before all logs are open is not clean', async () => {
   assert.equal(one.partitions.closedWhole, true)
 })
 
-test('a broker that stops while it opens its logs starts no fetcher afterwards', async () => {
+test('does not start replica fetchers if the broker shuts down while it is opening its logs', async () => {
   const one = new PartitionsFixture()
   one.start()
   one.publish([{ id: 'T', replicas: [2, 1] }])

@@ -103,12 +103,12 @@ export class Partitions implements AsyncDisposable {
     return this.#options.directories
   }
 
-  /** After `dispose`: whether every log was opened and closed without an error, and so is complete on disk. */
+  /** Whether every log was opened and closed without an error, and so is complete on disk. Valid only after disposal. */
   get closedWhole(): boolean {
     return this.#closedWhole
   }
 
-  /** Returns undefined if this broker has no replica of the partition, or has not opened its log yet. */
+  /** Returns the partition, or undefined if this broker has no replica of the partition, or has not opened its log yet. */
   find(topicId: string, index: number): Partition | undefined {
     return this.#held.get(topicId)?.[index]?.partition
   }
@@ -401,7 +401,7 @@ export class Partitions implements AsyncDisposable {
     await this.#removals[Symbol.asyncDispose]()
     await this.health.tryCheckpoint()
     const hasFailed = Array.from(this.all()).some((partition) => partition.isOffline)
-    // A log that was never opened in this run may not have been closed cleanly before.
+    // A log that was never opened in this run may not have been closed cleanly by the previous process.
     this.#closedWhole = this.#opener.areAllOpen && wereClosed && !hasFailed
     if (this.#closedWhole) rememberLogs({ ...this.#options, removals: this.#removals }, [...this.#allHeld()])
   }
@@ -463,7 +463,7 @@ function rememberLogs({ disk, directories, logger, removals }: RememberOptions, 
   }
 }
 
-/** Returns null if the files on disk differ from what the log expects. The next start then reads them. */
+/** Returns the log's summary, or null if the files on disk do not match its state. In that case the next startup reads the files. */
 function remembered(disk: Disk, { topicId, log }: Partition): RememberedLog | null {
   const { summary } = log
   const stamp = summary && stampOf(disk, log.directory, summary)

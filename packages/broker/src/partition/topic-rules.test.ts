@@ -41,7 +41,7 @@ test('DeleteRecords is allowed unless the cleanup policy is exactly compact', ()
   }
 })
 
-test('every compression type is accepted, with its level', () => {
+test('accepts every compression.type and applies its compression level', () => {
   const rows: [type: string, codec: string][] = [
     ['producer', 'producer'],
     ['uncompressed', 'none'],

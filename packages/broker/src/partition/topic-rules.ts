@@ -1,4 +1,4 @@
-/** Translates a topic's effective configuration into the rules for its partitions and logs. Pure. */
+/** Translates a topic's effective configuration into the rules for its partitions and logs. Performs no I/O. */
 
 import { type BrokerConfig, isDiskless, TopicConfig } from '@ottla/config'
 import type { TopicImage } from '@ottla/metadata'
@@ -15,13 +15,13 @@ export interface PartitionRules extends LeaderRules {
   readonly compaction: CompactionRules
   /** Whether DeleteRecords is allowed. It is rejected if the cleanup policy is exactly compact. */
   readonly deletable: boolean
-  /** `unclean.leader.election.enable` */
+  /** The value of `unclean.leader.election.enable`. */
   readonly mayLoseRecords: boolean
   /** The rules that determine which segments the partition retains. */
   readonly retention: RetentionRules
   /** The tiered storage rules, or null if `remote.storage.enable` is not set. */
   readonly remote: RemoteRules | null
-  /** `diskless.enable` */
+  /** The value of `diskless.enable`. */
   readonly isDiskless: boolean
   /** `remote.log.delete.on.disable` of a topic without `remote.storage.enable`. */
   readonly deletesRemote: boolean
@@ -107,8 +107,8 @@ function remoteRules(config: TopicConfig): RemoteRules {
 }
 
 /**
- * `segmentJitter`, in [0, 1), is the fraction of the topic's maximum jitter that applies to this log. It stays the same when settings
- * change.
+ * Returns the settings of one log. `segmentJitter`, in [0, 1), is the fraction of the topic's maximum jitter that applies to this log. It
+ * stays the same when settings change.
  */
 export function logSettings(broker: BrokerConfig, topic: SettingsOf, segmentJitter: number): LogSettings {
   const config = new TopicConfig(broker, topic.configs)

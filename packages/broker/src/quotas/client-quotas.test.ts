@@ -41,7 +41,7 @@ test('client id quotas do not apply to a client with an empty id', () => {
   assert.equal(quotas.burstOf(NAME, { user: 'a', clientId: '' }), Number.POSITIVE_INFINITY)
 })
 
-test('a changed quota takes effect immediately, and preserves earlier usage', () => {
+test('a changed quota takes effect immediately, and keeps the usage recorded so far', () => {
   const quotas = quotasOf([{ user: 'a' }, 1000])
   const client = { user: 'a', clientId: '' }
   assert.equal(quotas.charge(NAME, client, { amount: 1000, nowMs: 0 }), 0)
@@ -49,7 +49,7 @@ test('a changed quota takes effect immediately, and preserves earlier usage', ()
   assert.equal(quotas.charge(NAME, client, { amount: 0, nowMs: 0 }), 9000)
 })
 
-test('memory does not grow with the number of client ids', () => {
+test('evicts the usage of inactive client ids to bound memory', () => {
   const quotas = quotasOf([{ 'client-id': null }, 100])
   const charge = (clientId: string, nowMs: number) =>
     quotas.charge(NAME, { user: 'a', clientId }, { amount: 200, nowMs })
@@ -58,7 +58,7 @@ test('memory does not grow with the number of client ids', () => {
   assert.equal(charge('11999', 119_990), 3000, 'recent usage is not evicted')
 })
 
-test('memory is bounded even if all client ids arrive at once', () => {
+test('limits the number of tracked client ids even if all of them are active at once', () => {
   const quotas = quotasOf([{ 'client-id': null }, 100])
   for (let i = 0; i < 60_000; i++) {
     quotas.charge(NAME, { user: 'a', clientId: `${i}` }, { amount: 1, nowMs: 0 })

@@ -33,7 +33,7 @@ export interface Limit {
   readonly sharedBy: string
 }
 
-/** Entities from the most specific to the most general; `true` stands for the client's own name. */
+/** Entities from the most specific to the most general; `true` matches the client's exact user name or client id. */
 const PRECEDENCE: readonly (readonly [user: true | null | undefined, clientId: true | null | undefined])[] = [
   ...([
     [true, true],
@@ -116,7 +116,7 @@ export class ClientQuotas {
     return rate.waitMs(limit.perSecond, windows, nowMs)
   }
 
-  /** The largest amount that the client may use at once without exceeding its quota for longer than the measurement window. */
+  /** The largest burst for which the client is throttled for no longer than the measurement window. */
   burstOf(name: QuotaName, client: QuotaClient): number {
     const limit = this.limitOf(name, client)
     if (limit === null) return Number.POSITIVE_INFINITY
@@ -124,9 +124,9 @@ export class ClientQuotas {
     return (limit.perSecond * (windows - 1) * windowMs) / 1000
   }
 
-  /** Returns null if the client has no quota. */
+  /** Returns the quota that applies to the client, or null if there is none. */
   limitOf(name: QuotaName, client: QuotaClient): Limit | null {
-    // While no client has a quota of this kind, nothing is measured.
+    // Skip usage tracking if no quota of this type is configured.
     if (!this.#names.has(name)) return null
     const key = keyOf(name, client.user, client.clientId)
     const known = this.#limits.get(key)

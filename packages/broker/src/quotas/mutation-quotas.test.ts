@@ -9,7 +9,7 @@ const WINDOWS = { windows: 11, windowMs: 1000 }
 const STRICT = { user: 'a', clientId: 'c', isStrict: true }
 const PERMISSIVE = { ...STRICT, isStrict: false }
 
-/** Each client may create and delete this many partitions per second. */
+/** Creates a fixture with a quota of `perSecond` partition mutations per second. */
 function fixture(perSecond: number, entity: QuotaEntity = { user: null }) {
   const time = new FakeTime()
   const quotas = new ClientQuotas({ windows: () => WINDOWS })
@@ -19,7 +19,7 @@ function fixture(perSecond: number, entity: QuotaEntity = { user: null }) {
   return { time, limit, mutations: new MutationQuotas({ quotas, windows: () => WINDOWS, clock: time }) }
 }
 
-test('allows the mutation that exceeds the quota, and rejects later mutations until the throttle time has passed', async () => {
+test('accepts the first mutation that exceeds the quota, and rejects subsequent mutations until the throttle time has passed', async () => {
   const { time, mutations } = fixture(2)
   const bill = mutations.billOf(STRICT)
   assert.deepEqual([bill.take(22), bill.take(5), bill.pauseMs], [true, true, 0], '11 windows may be used at once')
@@ -49,7 +49,7 @@ test('clients without a quota can create any number of partitions', () => {
   assert.equal(bill.pauseMs, 0)
 })
 
-test('a changed quota takes effect immediately, and preserves earlier usage', () => {
+test('a changed quota takes effect immediately, and keeps the usage recorded so far', () => {
   const { limit, mutations } = fixture(1)
   assert.equal(mutations.billOf(STRICT).take(16), true)
   limit(10)

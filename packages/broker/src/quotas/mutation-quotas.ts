@@ -11,7 +11,7 @@ const BUCKETS_MAX = 10_000
 /** As in Kafka, the usage of a client that has made no mutation for this long expires, including any debt. */
 const FORGOTTEN_MS = 3_600_000
 
-/** A client that has exceeded its quota is rejected if `isStrict`, and otherwise only throttled. */
+/** A client that is subject to the quota. With `isStrict`, mutations over the quota are rejected; otherwise they are only throttled. */
 export interface ChargedClient extends QuotaClient {
   readonly isStrict: boolean
 }

@@ -19,12 +19,12 @@ export class SessionCapacity {
     this.#clusterPartitions = clusterPartitions
   }
 
-  /** Whether a session has more partitions than a client of this cluster needs. */
+  /** Whether a session exceeds the per-session partition limit. */
   isTooLarge(count: number): boolean {
     return count > PARTITIONS_MAX && count > PARTITIONS_MAX + this.#clusterPartitions()
   }
 
-  /** Whether all sessions together have too many partitions, or would have after adding `more`. */
+  /** Whether the total partition limit of all sessions is exceeded, or would be after adding `more`. */
   isFull(more = 0): boolean {
     const count = this.#taken + more
     return count > ALL_PARTITIONS_MAX && count > ALL_PARTITIONS_MAX + ALL_PER_PARTITION * this.#clusterPartitions()

@@ -21,7 +21,7 @@ export class AclAuthorizer implements Authorizer {
   readonly #logger: Pick<Logger, 'warn'>
   #acls: ReadonlyMap<string, Acl> | null = null
 
-  /** Returns null if no authorizer is configured. */
+  /** Creates the authorizer, or returns null if none is configured. */
   static for(config: BrokerConfig, logger: Pick<Logger, 'warn'>): AclAuthorizer | null {
     if (!config.hasAuthorizer) return null
     const allowsUnlisted = config.boolean('allow.everyone.if.no.acl.found')
@@ -33,7 +33,7 @@ export class AclAuthorizer implements Authorizer {
     this.#logger = logger
   }
 
-  /** Returns whether the rules have changed. */
+  /** Applies the ACLs of a new metadata image. Returns whether the rules have changed. */
   publish(acls: ReadonlyMap<string, Acl>): boolean {
     if (acls === this.#acls) return false
     if (this.#acls === null) this.#logUnmatchable(acls)

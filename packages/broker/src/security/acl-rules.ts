@@ -286,7 +286,7 @@ function changedPrincipals(
   return after
 }
 
-/** Yields the names of the patterns with an ACL that allows the client the operation. Other ACLs may still deny it. */
+/** Yields the names of the patterns on which an ACL grants the operation to the client. Other ACLs may still deny it. */
 function* namesAllowed(byPrincipal: GrantsByPrincipal, client: Requester, bit: number): Generator<string, void, void> {
   for (const one of principalsOf(client)) {
     const grants = byPrincipal.get(one)

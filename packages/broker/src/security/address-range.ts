@@ -21,7 +21,7 @@ export interface AddressRange {
   readonly value: bigint
 }
 
-/** Two strings have the same key if and only if they denote the same address. A string that is not an address is its own key. */
+/** Returns a canonical key that is equal for all notations of an IP address. Returns any other string unchanged. */
 export function addressKey(text: string): string {
   const address = parseAddress(text)
   return address === null ? text : `${address.bits}:${address.value}`
@@ -36,7 +36,7 @@ export function isHostOfClients(text: string): boolean {
   return text === '*' || isAddress(text) || parseRange(text) !== null
 }
 
-/** Returns null if the text is not a CIDR range. Bits after the prefix are ignored. */
+/** Parses a CIDR range, or returns null if the text is not one. Bits after the prefix are ignored. */
 export function parseRange(text: string): AddressRange | null {
   const [, start, length] = /^([^/]+)\/(\d{1,3})$/.exec(text) ?? []
   const address = start === undefined ? null : parseAddress(start)

@@ -17,7 +17,7 @@ const NAME_LENGTH_MAX = 249
 /** The memory overhead of a cache entry, in addition to the topic name. */
 const ENTRY_BYTES = 100
 
-/** The cache must be disposed when the connection closes. */
+/** The authorization cache of one connection. It must be disposed when the connection closes. */
 export class AuthorizationCache implements Disposable {
   readonly #authorizer: Authorizer
   readonly #topics = new Map<string, number>()

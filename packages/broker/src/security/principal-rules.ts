@@ -75,8 +75,8 @@ function hasEveryGroup(pattern: RegExp, replacement: string): boolean {
 }
 
 /**
- * `found` holds the arguments of a String.replace callback: the match, its groups, the offset, the input and any named groups. As in Java,
- * `$12` may mean `$1` followed by a 2.
+ * Expands the group references in a replacement. `found` holds the arguments of a String.replace callback: the match, its groups, the
+ * offset, the input and any named groups. As in Java, `$12` may mean `$1` followed by a 2.
  */
 function expanded(replacement: string, found: readonly unknown[]): string {
   const groups = found.findIndex((item) => typeof item === 'number') - 1

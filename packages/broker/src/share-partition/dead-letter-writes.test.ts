@@ -22,7 +22,7 @@ async function lettersOf(fixture: ShareFixture): Promise<string[]> {
   return letters.map(({ value, headers }) => `${headers[2]!.value}: ${value?.length ?? 'no value'}`)
 }
 
-test('dead-letters records that were deleted before a group starting at the earliest offset first read them', async () => {
+test('with share.auto.offset.reset=earliest, writes dead letters for records deleted before the group’s first fetch', async () => {
   const fixture = await openWithLetters()
   await fixture.produce({ count: 2 }, { count: 2 })
   fixture.source.partition.logStart.advance(2)

@@ -17,7 +17,7 @@ export interface DeadLetterWritesOptions {
 
 const RETRY_MS = 100
 const RETRY_MS_MAX = 2_000
-/** While writes keep failing, a warning is logged about every five minutes. */
+/** The number of failed writes between warnings, which amounts to about one warning every five minutes. */
 const FAILURES_PER_WARNING = 150
 
 export class DeadLetterWrites {

@@ -4,7 +4,7 @@
  * group enables copying, the dead letter also contains the record's key, value and headers, unless they are deleted, corrupt or too large
  * for the topic.
  *
- * A record is finished only after its dead letter is stored (dead-letter-writes.ts), so a dead letter may be written twice.
+ * A record is archived only after its dead letter is stored (dead-letter-writes.ts), so a dead letter may be written twice.
  */
 
 import type { LogFields, Logger } from '@ottla/base/logging'
@@ -65,7 +65,7 @@ const MESSAGES: Readonly<Record<DeadRange['cause'], string>> = {
  * letter, because a group that was offline for a long time may have missed billions of records.
  */
 const DELETED_LETTERS_MAX = 1000
-/** A batch of dead letters is written when its keys and values reach this size, or when it reaches the record count defined below. */
+/** The total size of keys and values at which a batch of dead letters is written, unless it reaches the record limit first. */
 const BATCH_BYTES = 256 * 1024
 const BATCH_LETTERS = 1000
 const PRODUCE_MS_MAX = 5_000
@@ -135,7 +135,7 @@ export class DeadLetters {
     )
   }
 
-  /** Writes one batch if the topic's `max.message.bytes` allows it, otherwise several. Yields the dead letters of each stored batch. */
+  /** Writes the dead letters, split into batches that fit the topic's `max.message.bytes`. Yields the dead letters of each stored batch. */
   async *#store(
     topic: TopicImage,
     source: DeadLetterSource,

@@ -19,23 +19,23 @@ export interface StoredRecords {
   readonly startOffset: number
   /** Sorted by offset in ascending order. */
   readonly batches: readonly StateBatch[]
-  /** Additional finished records, if there are too many to store as batches. */
+  /** Additional acknowledged or archived offsets, if there are too many to store as batches. */
   readonly finished?: OffsetSet | undefined
 }
 
 /** The share-partition state that is sent to the share coordinator in one write. */
 export interface RecordChanges extends Omit<StoredRecords, 'finished'> {
-  /** How many records from `startOffset` on are finished. */
+  /** The number of acknowledged or archived records at or after `startOffset`. */
   readonly deliveryCompleteCount: number
 }
 
 /** The current settings of the group. */
 export interface DeliveryRules {
-  /** `share.delivery.count.limit` */
+  /** The value of `share.delivery.count.limit`. */
   readonly deliveriesMax: number
   /**
-   * `share.partition.max.record.locks`: the maximum number of records that are delivered but not finished. A single log batch may exceed
-   * this limit.
+   * `share.partition.max.record.locks`: the maximum number of records that are delivered but not yet acknowledged or archived. A single log
+   * batch may exceed this limit.
    */
   readonly recordsInFlightMax: number
   /** Whether a dead letter must be written before a record is archived. Defaults to false. */

@@ -3,8 +3,8 @@
  * range is read from the log again, to find the due records and the next due time. Memory does not grow with the number of records: if
  * there are too many ranges, adjacent ranges are merged, at the cost of longer reads. This module performs no I/O.
  *
- * The index is stored periodically. Finished records stay finished, so a stale copy is still correct and only causes more reads. It is
- * encoded as packed numbers (packed-numbers.ts):
+ * The index is stored periodically. Acknowledged and archived are terminal states, so a stale copy is still correct and only causes more
+ * reads. It is encoded as packed numbers (packed-numbers.ts):
  *
  *   version 0 | leader epoch | `share.delivery.delay.ms` | end offset | range size | for each range: distance from the end of the
  *   previous one, last − first, due time
@@ -27,7 +27,7 @@ export const RANGE_OFFSETS_MIN = 64
 const RANGES_MAX = 16_384
 const VERSION = 0
 
-/** A snapshot of the index. Every record below `endOffset` that is not in one of the ranges is finished. */
+/** A snapshot of the index. Every record below `endOffset` that is not in one of the ranges is acknowledged or archived. */
 export interface DueSnapshot {
   readonly endOffset: number
   readonly rangeSize: number
@@ -59,7 +59,7 @@ export class DueIndex {
     return this.#rangeSize
   }
 
-  /** The range that is due first. Ties go to the lowest offsets. */
+  /** The range that is due first. Ties are broken by the lowest offset. */
   get earliest(): DelayedRange | undefined {
     if (this.#earliest.version !== this.version) {
       const ranges = this.#ranges
@@ -178,7 +178,7 @@ export function encodeDueIndex({ leaderEpoch, delayMs, endOffset, rangeSize, ran
   return Buffer.from(packNumbers(numbers))
 }
 
-/** Returns null for an unknown version or malformed bytes. The caller then reads the log instead. */
+/** Decodes a stored index. Returns null for an unknown version or malformed bytes, in which case the caller reads the log instead. */
 export function decodeDueIndex(bytes: Buffer): StoredDueIndex | null {
   const reader = new NumberReader(bytes)
   if (reader.isAtEnd || reader.next() !== VERSION) return null

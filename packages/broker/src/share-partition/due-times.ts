@@ -27,7 +27,7 @@ const NAME = Buffer.from(DELIVER_AT_HEADER)
 
 /** Maximum number of records scanned per read, which takes a few milliseconds. */
 const WORK_MAX = 10_000
-/** Decompressing this many bytes costs as much as scanning one record. */
+/** The number of decompressed bytes that are charged as one record against the scan limit, because they cost about as much. */
 const UNPACKED_FOR_ONE = 50
 
 export interface DueTimeRules {
@@ -97,7 +97,7 @@ function delayedRanges(reader: RecordReader, { nowMs, delayMs }: DueTimeRules): 
   return ranges
 }
 
-/** Returns null if the header is missing or invalid. */
+/** Returns the time in the `ottla-deliver-at` header, or null if the header is missing or invalid. */
 function deliverAt(reader: RecordReader): number | null {
   const { buffer, headerCount, headersAt, position } = reader.cursor
   // Search the raw bytes for the header name first. Most headers are unrelated, such as tracing headers, and searching is faster than

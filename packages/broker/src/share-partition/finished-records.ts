@@ -6,8 +6,8 @@ import { type OffsetRange, OffsetSet } from '@ottla/base'
 import { STORED_STATES, type StateBatch, type StoredRecords } from './delivery-types.ts'
 
 /**
- * The maximum number of runs of finished records. A run lies between two unfinished records, and takes 2 to 4 bytes both here and in the
- * share coordinator.
+ * The maximum number of contiguous runs of acknowledged or archived records. A run lies between two unacknowledged records, and takes 2 to
+ * 4 bytes both here and in the share coordinator.
  */
 const RUNS_MAX = 10_000_000
 /** The maximum number of unsaved batches. They are all sent in one write, and take 19 bytes each. */
@@ -37,17 +37,17 @@ export class FinishedRecords {
     return this.#startOffset
   }
 
-  /** The offset after the last finished record. */
+  /** The offset after the last acknowledged or archived record. */
   get endOffset(): number {
     return Math.max(this.#startOffset, this.#set.end)
   }
 
-  /** The number of finished records after the start offset. */
+  /** The number of acknowledged or archived records after the start offset. */
   get count(): number {
     return this.#set.size
   }
 
-  /** Whether the set of finished records is too fragmented to grow. If so, no new records are read. */
+  /** Whether the set of acknowledged and archived offsets is too fragmented to grow. If so, no new records are read. */
   get isFull(): boolean {
     return this.#set.runCount >= RUNS_MAX
   }
@@ -56,7 +56,7 @@ export class FinishedRecords {
     return this.#unsaved.length > 0
   }
 
-  /** Whether more records may be finished before the next write. */
+  /** Whether the next state write has capacity for more acknowledged or archived records. */
   get hasCapacity(): boolean {
     return this.#unsaved.length < UNSAVED_BATCHES_MAX
   }
@@ -75,14 +75,14 @@ export class FinishedRecords {
     return from > last ? 0 : last - from + 1 - (this.#set.countBelow(last + 1) - this.#set.countBelow(from))
   }
 
-  /** Adds records that are already stored as finished, or need not be stored. `ranges` are ascending. */
+  /** Adds acknowledged or archived records whose state is already persisted, or need not be. `ranges` must be in ascending order. */
   add(ranges: readonly OffsetRange[]): void {
     this.#set.add(ranges)
     this.#startOffset = this.#set.gapFrom(this.#startOffset).first
     this.#set.dropBelow(this.#startOffset)
   }
 
-  /** Adds finished records whose state is not stored yet. */
+  /** Adds acknowledged or archived records whose state is not persisted yet. */
   addUnsaved(batches: readonly StateBatch[]): void {
     this.add(batches.map(rangeOf).sort((a, b) => a.first - b.first))
     for (const batch of batches) if (batch.lastOffset >= this.#startOffset) this.#unsaved.push(batch)

@@ -18,7 +18,7 @@ const STEPS = 300
 const [ACCEPT, RELEASE, RENEW, TYPES] = [1, 2, 4, 5]
 const MEMBERS = ['a', 'b', 'c']
 
-test('a record is never lost, is delivered only when due and to one consumer at a time, and is archived at the delivery limit', async () => {
+test('random operations never lose a record, deliver it early or to two consumers at once, or exceed its delivery limit', async () => {
   await eachSeed({ file: import.meta.url, count: 300 }, (seed) => {
     const fixture = new Fixture(seededRandom(seed))
     for (let step = 0; step < STEPS; step++) fixture.step()
@@ -31,7 +31,7 @@ interface ModelRecord {
   count: number
   member: string
   lockEndMs: number
-  /** The consumer's acknowledgement, until it is stored. */
+  /** The consumer's acknowledgement, while it is waiting to be persisted. */
   pendingAck: 'free' | 'done' | null
   /** Whether a consumer has ever accepted or rejected the record, or the record has reached the delivery limit. */
   mayBeFinished: boolean
@@ -202,7 +202,7 @@ class Fixture {
     }
   }
 
-  /** Another leader takes over, and delivers all unacknowledged records. */
+  /** Simulates a failover to a new leader, which delivers all unacknowledged records. */
   failOver(): void {
     const records = new InFlightRecords(this.#stored, { index: this.#storedIndex })
     const delivered = new Set(

@@ -61,7 +61,7 @@ function range(first: number, last: number, deliveryCount = 1): AcquiredRange {
   return { first, last, deliveryCount }
 }
 
-test('finished records are dropped from memory, and the start offset advances', () => {
+test('acknowledged records are removed from the in-flight state, and the start offset advances', () => {
   const records = empty()
   assert.deepEqual(acquire(records, [batch(0, 9), batch(10, 19)]), [range(0, 19)])
   assert.equal(acknowledge(records, 'a', ack(0, 14, ACCEPT)), 'to be stored')
@@ -98,7 +98,7 @@ test('an expired lock releases its records immediately, and a renewed lock does 
   assert.equal(acknowledge(records, 'a', ack(3, 5, ACCEPT)), 'to be stored')
 })
 
-test('if storing an acknowledgement fails, the consumer still holds the record unless its lock has expired', () => {
+test('a record stays acquired if its acknowledgement cannot be persisted, unless the acquisition lock has expired', () => {
   const records = empty()
   acquire(records, [batch(0, 9)])
   assert.equal(acknowledge(records, 'a', ack(0, 4, ACCEPT)), 'to be stored')
@@ -128,7 +128,7 @@ test('an acknowledgement that contains an invalid record is rejected as a whole'
   assert.equal(records.isUnsaved, false)
 })
 
-test('a consumer whose lock has expired cannot acknowledge a record that another consumer has finished', () => {
+test('a consumer whose lock has expired cannot acknowledge a record that another consumer has since acknowledged', () => {
   const records = empty()
   acquire(records, [batch(0, 0)])
   records.expire(LOCK_MS, RULES)
@@ -139,7 +139,7 @@ test('a consumer whose lock has expired cannot acknowledge a record that another
   assert.equal(acknowledge(records, 'a', ack(0, 0, ACCEPT)), 'INVALID_RECORD_STATE')
 })
 
-test('offset gaps are marked as finished without being delivered', () => {
+test('skips offset gaps in the log without delivering them', () => {
   const records = empty()
   const log = [batch(0, 1), batch(2, 2, false), batch(5, 6)]
   assert.deepEqual(acquire(records, log), [range(0, 1), range(5, 6)])
@@ -163,14 +163,14 @@ test('the log start offset can advance past in-flight records', () => {
   assert.deepEqual([records.startOffset, records.endOffset], [100, 100])
 })
 
-test('a batch is delivered whole, or split if the consumer sets an exact record limit', () => {
+test('acquires whole batches unless the consumer sets a strict record limit', () => {
   const log = [batch(0, 9), batch(10, 19), batch(20, 29)]
   assert.deepEqual(acquire(empty(), log, { max: 11 }), [range(0, 19)])
   assert.deepEqual(acquire(empty(), log, { max: 11, isExact: true }), [range(0, 10)])
   assert.deepEqual(acquire(empty(), log, { rangeRecordsMax: 15 }), [range(0, 19), range(20, 29)])
 })
 
-test('the number of in-flight records is limited, and released records are still redelivered at the limit', () => {
+test('acquires no new records at the in-flight limit, but still redelivers released records', () => {
   const rules = { ...RULES, recordsInFlightMax: 100 }
   const records = empty()
   assert.deepEqual(acquire(records, [batch(0, 89), batch(90, 179), batch(180, 269)], { rules }), [range(0, 179)])
@@ -202,7 +202,7 @@ test('records that fail together are redelivered in progressively smaller groups
   assert.deepEqual(pieces, [250, 125, 62, 31, 1, 1])
 })
 
-test('a record is delivered alone on its last attempt, even after the limit was lowered', () => {
+test('delivers a record by itself on its final delivery attempt, even if the delivery count limit was lowered', () => {
   for (const [deliveryCount, deliveriesMax] of [
     [2, 3],
     [3, 3],
@@ -214,7 +214,7 @@ test('a record is delivered alone on its last attempt, even after the limit was 
   }
 })
 
-test('stored states are reloaded, and records without a stored state are available', () => {
+test('restores the persisted delivery states, and treats all other records as available', () => {
   const records = new InFlightRecords({
     startOffset: 10,
     batches: [
@@ -228,7 +228,7 @@ test('stored states are reloaded, and records without a stored state are availab
   assert.deepEqual(acquired, [range(12, 14), range(20, 20, 3), range(21, 22)])
 })
 
-test('releasing a record as unprocessed does not use up a delivery attempt, even on the last attempt', () => {
+test('releasing a record as unprocessed does not increase its delivery count, even on the last attempt', () => {
   const batches = [{ firstOffset: 0, lastOffset: 0, deliveryState: 0, deliveryCount: 4 }]
   const records = new InFlightRecords({ startOffset: 0, batches })
   for (let stop = 0; stop < 3; stop++) {
@@ -238,7 +238,7 @@ test('releasing a record as unprocessed does not use up a delivery attempt, even
   }
 })
 
-test('accepted, rejected and gap offsets after a delayed record are not kept in memory', () => {
+test('a delayed record does not keep later accepted, rejected or gap offsets in the in-flight state', () => {
   const records = empty()
   acquire(records, [{ ...batch(0, 0), delayed: [{ first: 0, last: 0, dueMs: 1e9 }] }])
   for (let at = 1; at < 3_000; at += 3) {
@@ -302,7 +302,7 @@ test('updates a metric and logs a message when a full delayed-record index merge
   assert.deepEqual([counters.indexCoarsenings, logger.lines.length], [1, 1])
 })
 
-test('prunes finished ranges from a stale delayed-record index incrementally, without missing a due record', () => {
+test('incrementally removes acknowledged ranges from a stale delayed-record index without skipping due records', () => {
   const ranges = Array.from({ length: 1_000 }, (_, i) => ({ first: i * 100, last: i * 100, dueMs: i % 2 ? 5 : 1_000 }))
   const finished = ranges.slice(0, -1).map(({ first, dueMs }) => {
     return { firstOffset: first + (dueMs === 5 ? 0 : 1), lastOffset: first + 99, deliveryState: 2, deliveryCount: 1 }
@@ -315,13 +315,13 @@ test('prunes finished ranges from a stale delayed-record index incrementally, wi
   assert.equal(Array.from({ length: 100 }, () => records.nextOffset(10)).at(-1), 99_900)
 })
 
-test('a new leader rewrites the delivery complete count, because the stored count may miss an unconfirmed write', () => {
+test('a new leader rewrites deliveryCompleteCount in case the persisted value is stale', () => {
   const batches = [{ firstOffset: 1, lastOffset: 3, deliveryState: 2, deliveryCount: 1 }]
   const records = new InFlightRecords({ startOffset: 0, batches })
   assert.deepEqual([records.isUnsaved, store(records).deliveryCompleteCount, records.isUnsaved], [true, 3, false])
 })
 
-test('a record is finished only after its dead letter is stored, even across a leader change', () => {
+test('a record is archived only after its dead letter is stored, even across a leader change', () => {
   const rules = { ...RULES, hasDeadLetters: true }
   const records = empty()
   acquire(records, [batch(0, 0)])
@@ -334,7 +334,7 @@ test('a record is finished only after its dead letter is stored, even across a l
   assert.equal(store(next).startOffset, 1)
 })
 
-test('unfinished records that were deleted from the log are counted and produce dead letters', () => {
+test('counts unacknowledged records that were deleted from the log, and writes dead letters for them', () => {
   const rules = { ...RULES, hasDeadLetters: true }
   const records = empty()
   acquire(records, [batch(0, 3)])

@@ -3,8 +3,8 @@
  * reads, what acknowledgements do, when a record is archived, and what must be stored. A pure state machine: share-partition.ts reads the
  * log, stores the changes and supplies the time.
  *
- * Each record is in flight (record-spans.ts), finished (finished-records.ts), or covered by a range of the delayed-record index
- * (due-index.ts). Only in-flight records have individual state, and the group's settings bound their number.
+ * Each record is in flight (record-spans.ts), acknowledged or archived (finished-records.ts), or covered by a range of the delayed-record
+ * index (due-index.ts). Only in-flight records have individual state, and the group's settings bound their number.
  *
  * An acknowledgement takes effect when it is stored. If the write fails, the consumer still holds the record. A lock expiry takes effect
  * immediately and is stored later, so a leader that takes over in between delivers the record with the previous delivery count.
@@ -41,13 +41,13 @@ const COUNT_MAX = 0x7fff_ffff
 /** Maximum number of ranges per write of dead letters. */
 const DEAD_RANGES_MAX = 1_000
 /**
- * Maximum number of stale index ranges (those with only finished records) removed per search for a due record. A stored index may have
- * thousands, and each removal costs a pass over the index.
+ * Maximum number of stale index ranges (those with only acknowledged or archived records) removed per search for a due record. A stored
+ * index may have thousands, and each removal costs a pass over the index.
  */
 const STALE_RANGES_MAX = 8
 
 export class InFlightRecords {
-  /** The number of records that were rejected, reached the delivery limit, or were deleted before they were finished. */
+  /** The number of records that were rejected, reached the delivery limit, or were deleted before they were acknowledged. */
   archivedCount = 0
   /**
    * The delivery states of the records. Unacknowledged records below the first span were deleted from the log, and wait for their dead
@@ -69,7 +69,7 @@ export class InFlightRecords {
 
   constructor(stored: StoredRecords, { isStored = true, index = null }: InFlightOptions = {}) {
     this.#finished = new FinishedRecords(stored)
-    // Force a rewrite of the stored count of finished records. That count may omit records from the last write, if the previous
+    // Force a rewrite of the stored `deliveryCompleteCount`. That count may omit records from the last write, if the previous
     // leader did not receive the response.
     this.#storedStart = isStored && this.#finished.count === 0 ? stored.startOffset : Number.NaN
     if (!isStored) this.#finished.addUnsaved(stored.batches.filter(isFinal))
@@ -186,7 +186,7 @@ export class InFlightRecords {
     this.#spans.changeAll((span) => (span.dueMs === -Infinity ? span : { ...span, dueMs: -Infinity }))
   }
 
-  /** Whether the set of finished records is too fragmented to grow. If so, no new records are read. */
+  /** Whether the set of acknowledged and archived offsets is too fragmented to grow. If so, no new records are read. */
   get isFull(): boolean {
     return this.#finished.isFull
   }
@@ -209,7 +209,7 @@ export class InFlightRecords {
 
   /**
    * Applies a new log start offset. From now on, acknowledgements below `offset` are ignored. Returns the number of deleted records that
-   * were not finished and had no pending write that would finish them.
+   * were neither acknowledged nor archived, and had no such state change pending.
    */
   logStartsAt(offset: number, { hasDeadLetters }: DeliveryRules): number {
     const first = this.#spans.start
@@ -228,7 +228,7 @@ export class InFlightRecords {
     return count
   }
 
-  /** Acquires records from these batches. Offsets that have no deliverable record, or are missing from the log, are marked as finished. */
+  /** Acquires records from these batches. Offsets that have no deliverable record, or are missing from the log, are skipped permanently. */
   acquire(read: BatchesRead, wanted: Acquisition, rules: DeliveryRules): readonly AcquiredRange[] {
     const acquirer = new RecordAcquirer(wanted, rules.deliveriesMax)
     const capacity = rules.recordsInFlightMax - this.#totals.inFlight
@@ -254,8 +254,8 @@ export class InFlightRecords {
     for (const { firstOffset, lastOffset } of batches) {
       if (lastOffset < this.#deletedBelow) continue
       const first = Math.max(firstOffset, this.#deletedBelow)
-      // Reject offsets below the start offset, which are already finished, and duplicate offsets, which would otherwise be acknowledged
-      // twice.
+      // Reject offsets below the start offset, which are already acknowledged or archived, and duplicate offsets, which would otherwise be
+      // acknowledged twice.
       if (start === end || first < after) return 'INVALID_RECORD_STATE'
       if (lastOffset >= end) return 'INVALID_REQUEST'
       after = lastOffset + 1
@@ -342,7 +342,7 @@ export class InFlightRecords {
   }
 
   /**
-   * Returns the records that will be finished once their dead letters are stored. The caller writes the dead letters and then calls
+   * Returns the records that will be archived once their dead letters are stored. The caller writes the dead letters and then calls
    * `archive`.
    */
   deadRanges({ deliveriesMax }: DeliveryRules): readonly DeadRange[] {
@@ -436,8 +436,8 @@ export class InFlightRecords {
     this.#spans.dropBelow(this.startOffset)
     const { start, end } = this.#spans
     if ((this.#index.ranges[0]?.first ?? Infinity) < start) this.#index.remove({ first: 0, last: start - 1 })
-    // A stored index omits finished records. If a share coordinator of an earlier release has lost the state of some finished records, they
-    // are neither finished nor in the index, so mark them to be read again.
+    // A stored index omits acknowledged records. If a share coordinator of an earlier release has lost their state, they
+    // appear unacknowledged but are not in the index, so mark them to be read again.
     const isWaiting = start === this.startOffset && start < end && this.#spans.at(start).state === 'idle'
     if (isWaiting) this.#index.markUnread({ first: start, last: (this.#index.ranges[0]?.first ?? end) - 1 })
   }
@@ -461,7 +461,7 @@ function sizeOf(ranges: readonly OffsetRange[]): number {
   return ranges.reduce((sum, { first, last }) => sum + last - first + 1, 0)
 }
 
-/** Whether the records will be finished once their next state is stored. */
+/** Whether the records have a pending transition to the acknowledged or archived state. */
 function isFinishing({ next }: Delivery): boolean {
   return next === 'acknowledged' || next === 'archived'
 }

@@ -52,7 +52,7 @@ export class LogPass {
     finished.addUnsaved(this.#gaps)
   }
 
-  /** Processes one batch. Like the other methods, returns whether the pass continues. */
+  /** Processes one batch. Returns false if the pass must stop, as do the methods below. */
   #pass({ first, last, hasRecords, delayed }: LogBatch): boolean {
     if (!this.#skip(hasRecords ? first - 1 : last)) return false
     for (const range of delayed) {

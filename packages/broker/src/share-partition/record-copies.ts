@@ -28,7 +28,9 @@ export class RecordCopier {
     this.#timers = timers
   }
 
-  /** Offsets must ascend between calls. Returns null if the log no longer has the record. Rejects if the record cannot be read. */
+  /**
+   * Returns the record at the offset, or null if the log no longer has it. Rejects if the read fails. Offsets must increase between calls.
+   */
   async at(offset: number): Promise<RecordCopy | null> {
     if (this.#batch === null || this.#batch.lastOffset < offset) {
       const batch = await this.#read(offset)

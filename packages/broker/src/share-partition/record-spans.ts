@@ -6,7 +6,7 @@
 
 import { assert, firstIndex } from '@ottla/base'
 
-/** `idle`: the record is not in flight. It is finished, or it waits in the index of delayed records. */
+/** The delivery state of a record. An `idle` record is not in flight: it is acknowledged, archived, or in the delayed-record index. */
 export type DeliveryState = 'idle' | 'available' | 'acquired' | 'archiving'
 
 export interface Delivery {

@@ -2,8 +2,8 @@
  * Handles one ShareFetch request, from the first read to the acquisition of records. It reads the partitions that have available records,
  * and divides the consumer's byte limit among them. If there is too little data, it waits for a change in these partitions.
  *
- * Records are acquired last, in the event loop turn in which the response is completed, so a consumer that disconnects earlier holds no
- * locks. The records stay in memory until the response is sent, and are charged to the broker's response budget.
+ * Records are acquired last, in the event loop iteration in which the response is completed, so a consumer that disconnects earlier holds
+ * no locks. The records stay in memory until the response is sent, and are charged to the broker's response budget.
  */
 import { type ByteBudget, deferred } from '@ottla/base'
 import type { WithProbes } from '@ottla/base/probes'
@@ -111,7 +111,7 @@ export class ShareFetchOperation {
 
   readonly #wake = (): void => {
     this.#isWoken = true
-    // Defer the wake-up, so that several changes in one event loop turn wake the fetch only once.
+    // Defer the wake-up, so that several changes in one event loop iteration wake the fetch only once.
     if (this.#wakeUp !== null) this.#parts.timers.soon(this.#wakeUp)
     this.#wakeUp = null
   }
@@ -134,7 +134,7 @@ export class ShareFetchOperation {
     timer.cancel()
   }
 
-  /** Returns null if the fetch has to wait for more data. */
+  /** Tries to complete the fetch. Returns null if it has to wait for more data. */
   async #attempt(): Promise<ShareFetchResult[] | null> {
     const started: StartedRead[] = []
     for (const from of this.#request.partitions) {
@@ -235,7 +235,7 @@ export class ShareFetchOperation {
       const { partition, reader } = from
       const isWhole = reader === 'consumer' || lease.bytes === 0
       const aborted = isWhole ? [] : await partition.reads.abortedTransactions(offset, endOf(lease.parts, offset))
-      // The log was compacted meanwhile. The records are read again.
+      // The log was compacted during the read, so the read must be retried.
       if (aborted === null) await this.#nextTurn()
       const nowMs = this.#parts.clock.wallMs()
       const scan = from.looking(nowMs, this.#request.recordsMax)

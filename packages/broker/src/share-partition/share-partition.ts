@@ -45,7 +45,7 @@ export interface SharePartitionOptions extends StoredStateOptions {
 /** The offset range that a fetch reads from the log. */
 export interface ShareRead {
   readonly offset: number
-  /** No record from this offset on is due yet. */
+  /** The exclusive end of the range. Records from this offset on are not due yet. */
   readonly maxOffset: number
 }
 
@@ -65,7 +65,7 @@ export class SharePartition implements PartitionListener {
   /** Resolves when the state is loaded and its start offset is stored, or when loading has failed and `error` is set. */
   readonly loaded: Promise<void>
   readonly #options: SharePartitionOptions
-  /** Null until the state is loaded. */
+  /** The in-flight records, or null until the state is loaded. */
   #records: InFlightRecords | null = null
   #stateEpoch = -1
   #leaderEpoch: number
@@ -124,7 +124,10 @@ export class SharePartition implements PartitionListener {
     return this.#records?.counts ?? { locked: 0, waiting: 0, delayed: 0 }
   }
 
-  /** Records that were rejected, reached the delivery limit, or were deleted before they were acknowledged, since the state was loaded. */
+  /**
+   * The number of records that were rejected, reached the delivery limit, or were deleted before they were acknowledged, since the state
+   * was loaded.
+   */
   get givenUpCount(): number {
     return this.#records?.archivedCount ?? 0
   }
@@ -338,7 +341,7 @@ export class SharePartition implements PartitionListener {
 
   #storeSoon(): void {
     this.#isWriteScheduled = true
-    // Defer the write, so that all acknowledgements of this event loop turn are stored together.
+    // Defer the write, so that all acknowledgements of this event loop iteration are stored together.
     this.#options.timers.soon(() => {
       this.#isWriteScheduled = false
       if (this.#error === null) void this.#store(this.#records!)

@@ -18,7 +18,7 @@ export interface SharePartitionsOptions extends WithProbes {
   readonly persister: SharePersister
   readonly settings: (groupId: string) => ShareSettings
   readonly newestImage: () => Promise<unknown>
-  /** `share.delivery.delay.ms` */
+  /** Returns the topic's `share.delivery.delay.ms`. */
   readonly delayMs: (topicId: string) => number
   readonly deadLetters: Pick<DeadLetters, 'write'>
   readonly counters: ShareCounters

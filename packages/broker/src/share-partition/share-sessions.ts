@@ -42,7 +42,7 @@ export interface ShareSessionRequest {
 }
 
 export interface ShareSessionsOptions {
-  /** `group.share.max.share.sessions` */
+  /** Returns the value of `group.share.max.share.sessions`. */
   readonly sessionsMax: () => number
   readonly capacity: SessionCapacity
   /**

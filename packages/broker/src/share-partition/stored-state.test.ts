@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ShareFixture } from '../testing/share-fixture.ts'
 
-test('a leader with stale metadata applies a new group’s settings before it chooses the start offset', async () => {
+test('a leader with stale metadata waits for a new group’s configuration before it initializes the start offset', async () => {
   const fixture = await ShareFixture.open()
   await fixture.produce({ count: 3 })
   fixture.catchUp = async () => {

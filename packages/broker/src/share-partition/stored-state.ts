@@ -58,7 +58,7 @@ export async function readStoredState(
     return { stateEpoch, records: new InFlightRecords(stored, { index: isValid ? index : null }) }
   }
   // An unclean leader election has lost records. Their offsets are or will be reused for records that no consumer has seen. A single write
-  // cannot restore a packed set of finished records, so the records in that set are delivered again.
+  // cannot restore a packed set of acknowledged offsets, so the records in that set are delivered again.
   const left = batches.filter(({ firstOffset }) => firstOffset < end)
   const truncated = left.map((batch) => ({ ...batch, lastOffset: Math.min(batch.lastOffset, end - 1) }))
   const start = Math.min(startOffset, end)

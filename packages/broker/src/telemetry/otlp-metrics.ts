@@ -31,7 +31,7 @@ const FIELD = {
   resource: { attributes: tag(1, LENGTH) },
   scopeMetrics: { metrics: tag(2, LENGTH) },
   metric: { name: tag(1, LENGTH), gauge: tag(5, LENGTH), sum: tag(7, LENGTH) },
-  /** A gauge has only the `dataPoints` field. */
+  /** Also used for gauges, which have only the `dataPoints` field. */
   sum: { dataPoints: tag(1, LENGTH), aggregationTemporality: tag(2, VARINT), isMonotonic: tag(3, VARINT) },
   dataPoint: { asDouble: tag(4, FIXED64), asInt: tag(6, FIXED64), attributes: tag(7, LENGTH) },
   keyValue: { key: tag(1, LENGTH), value: tag(2, LENGTH) },

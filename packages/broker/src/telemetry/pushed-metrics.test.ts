@@ -45,7 +45,7 @@ test('enforces the limits on the number of clients and on string length', () => 
   assert.deepEqual([pushed.count, pushed.leftOut], [1, 1])
 })
 
-test('renders the output incrementally, in one chunk per metric name and one per client of that metric', () => {
+test('streams the Prometheus output in separate chunks for each metric and client', () => {
   const pushed = new PushedMetrics()
   for (let client = 0; client < 50; client++) {
     const own = points(3).map((point) => ({ ...point, name: `${point.name}_${client}` }))

@@ -28,7 +28,7 @@ type Kind = Point['kind']
 type Attribute = Point['attributes'][number]
 
 interface Label {
-  /** Null if the name is empty after sanitizing. */
+  /** The sanitized name, or null if it is empty. */
   readonly name: string | null
   readonly text: string
 }
@@ -164,7 +164,7 @@ export class PushedMetrics {
   }
 }
 
-/** Returns null if the name is empty after sanitizing. */
+/** Converts a data point to a series value. Returns null if the metric name is empty after sanitizing. */
 function pushedValue(point: Point, labels: Labels): PushedValue | typeof TOO_MUCH | null {
   const name = metricName(point.name)
   if (name === null) return null
@@ -176,7 +176,7 @@ function sizeOf(series: Series): number {
   return series.values().reduce((sum, family) => sum + family.size, 0)
 }
 
-/** Null if the name is empty after sanitizing. */
+/** Returns the Prometheus metric name, or null if it is empty after sanitizing. */
 function metricName(name: string): string | null {
   const plain = plainName(name)
   if (plain === null) return null
@@ -202,7 +202,7 @@ class Labels {
     this.#own = own
   }
 
-  /** If a name occurs more than once, its last value is used. */
+  /** Formats the attributes as labels. If a name occurs more than once, its last value is used. */
   textOf(attributes: Point['attributes']): string {
     const texts = new Map<string, string>()
     for (const attribute of [...attributes, ...this.#own]) {

@@ -69,7 +69,10 @@ export interface ConnectOptions {
   /** The client's host name on the in-memory network. */
   readonly host?: string
   readonly clientId?: string
-  /** If set, responses may take simulated time: await them with `time.until`. Otherwise a response must arrive without time advancing. */
+  /**
+   * If set, a response may require simulated time to advance, and must be awaited with `time.until`. Otherwise a response must arrive
+   * without time advancing.
+   */
   readonly allowsDelay?: boolean
   /** Whether 0 ms timers fire while the client waits for a response. */
   readonly firesDueTimers?: boolean

@@ -37,8 +37,8 @@ export const COMMIT_TIMEOUT_MS = 5000
 const NOW_MS = 1_700_000_000_000
 
 /**
- * A state machine that stores a map of strings. The records of a transaction take effect when it commits. Tickets in `waiting` stay pending
- * until the state machine is unloaded.
+ * A state machine that stores a map of strings. The records of a transaction take effect when it commits. The requests in `waiting` stay
+ * pending until the state machine is unloaded.
  */
 export class ToyMachine implements Machine {
   readonly values = new Map<string, string>()
@@ -139,7 +139,7 @@ export interface TopicState {
   readonly leader?: number
   readonly leaderEpoch?: number
   readonly replicas?: readonly number[]
-  /** Default: only this broker is in the ISR. */
+  /** The ISR. Default: only this broker. */
   readonly isr?: readonly number[]
   readonly minInSyncReplicas?: number
 }

@@ -25,7 +25,7 @@ function pathsOf(value: unknown): string[][] {
 function inflated(value: unknown, [name, ...rest]: readonly string[], count: number): unknown {
   const struct = value as Readonly<Record<string, readonly unknown[]>>
   const [first] = struct[name!]!
-  // Acknowledge types are not made distinct, because they identify nothing and have only a few valid values.
+  // Acknowledgement types need not be unique, because they are not identifiers and have only a few valid values.
   const areTypes = name === 'acknowledgeTypes'
   const elements =
     rest.length > 0

@@ -12,14 +12,14 @@ export interface FollowedPartition extends ThrottledPartition {
   readonly highWatermark: number
   /** `remote.storage.enable`, according to this broker's metadata. */
   readonly isTiered: boolean
-  /** Throws if this broker leads the partition. */
+  /** The follower's log. Accessing it throws if this broker is the leader. */
   readonly followerRole: FollowingLog
 }
 
 /** The log of a follower, which replicates the leader's log. */
 export interface FollowingLog {
   /**
-   * Whether the log is fsynced up to its end (or written, with `write.caching`). The leader treats a fetch offset as confirmation of this,
+   * Whether the log is fsynced up to its end (or written, with `write.caching`). The leader assumes that this holds for every fetch offset,
    * so the partition may be fetched only while this is true.
    */
   readonly isSettled: boolean
@@ -29,8 +29,8 @@ export interface FollowingLog {
   readonly fetchPosition: FetchPosition
   /**
    * Appends the complete batches that the leader has sent. Resolves once they are fsynced, or only written with `write.caching`; the next
-   * fetch confirms them to the leader. The caller may reuse the records' memory as soon as the call returns. Rejects with LogOfflineError
-   * or CorruptMessageError.
+   * fetch acknowledges them to the leader. The caller may reuse the records' memory as soon as the call returns. Rejects with
+   * LogOfflineError or CorruptMessageError.
    */
   appendFetched(records: readonly Buffer[], leader: LeaderMarks): Promise<void>
   /** Updates the high watermark from a fetch response without records. */
@@ -66,7 +66,7 @@ export interface LeaderRange extends LeaderHistory {
 
 export interface FetchPosition {
   readonly fetchOffset: number
-  /** −1 if the epoch of the last record is not known. */
+  /** The leader epoch of the last record, or −1 if it is unknown. */
   readonly lastFetchedEpoch: number
   readonly logStartOffset: number
   /** See `TombstoneBounds`. −1 if the topic is not compacted, or if the follower's version does not report it. */

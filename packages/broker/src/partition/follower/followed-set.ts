@@ -11,7 +11,7 @@ import { keyOf, ReplicaSession, type SessionEntry } from './replica-session.ts'
 export interface FollowedSetOptions {
   readonly localBrokerId: number
   readonly settings: () => FetchBytes
-  /** The quota for everything that this broker fetches for throttled replicas. */
+  /** The follower replication quota, shared by all throttled replicas on this broker. */
   readonly quota: ReplicationQuota
   readonly clock: Clock
 }
@@ -75,8 +75,8 @@ export class FollowedSet {
   /** Adds the partition, replacing any earlier entry for it. */
   add(partition: FollowedPartition): void {
     this.remove(partition)
-    // The leader sends the log start offset only once per fetch session. A reopened log may have lost it, so the partition rejoins the
-    // session.
+    // The leader sends the log start offset only once per fetch session. A reopened log may have lost it, so remove the partition and add
+    // it back to the session.
     if (this.session.lastSent(partition)?.currentLeaderEpoch === partition.leaderEpoch) this.session.rejoin(partition)
     const followed: Followed = { partition, state: 'ready' }
     this.#all.set(keyOf(partition), followed)
@@ -159,7 +159,7 @@ export class FollowedSet {
     else this.session.leaveOut(partition)
   }
 
-  /** Admits as many throttled partitions as the quota allows, assuming that each returns its maximum. */
+  /** Adds as many throttled partitions to the fetch as the quota allows, assuming that each returns its maximum fetch size. */
   #admitThrottled(): void {
     this.#isHeldBack = false
     if (this.#throttled.size === 0) return

@@ -9,7 +9,7 @@ import { type FollowerHost, FollowerRole } from './follower-role.ts'
 
 const NO_MARKS = { highWatermark: 0, logStartOffset: 0 }
 
-/** A follower's log whose fsyncs the test can block. */
+/** Creates a follower with a log whose fsyncs the test can block. */
 async function fixture(options: { writeCaching?: boolean; rules?: Partial<FollowerHost['rules']> } = {}) {
   const writeCaching = options.writeCaching ?? false
   const parts = new LogFixture({ settings: { ...DEFAULT_LOG_SETTINGS, writeCaching } })
@@ -113,7 +113,7 @@ test('adopts the leader’s high watermark and log start offset, clamped to the 
   assert.deepEqual(reported, ['start 2'])
 })
 
-test('defers a new log start offset until the log change in progress completes, instead of dropping it', async () => {
+test('applies a new log start offset from the leader after the log operation in progress has completed', async () => {
   const { parts, role, reported, append } = await fixture()
   for (const from of [0, 4]) await append(from, 4, 1)
   const truncating = role.truncateToShared({ epoch: 1, endOffset: 4 })
@@ -121,7 +121,7 @@ test('defers a new log start offset until the log change in progress completes, 
   assert.equal(reported.at(-1), 'start 2')
 })
 
-test('an empty log adopts the leader’s tombstone bounds, and uses a safe default for a bound that is not reported', async () => {
+test('an empty log adopts the leader’s tombstone bounds, and uses conservative defaults if the leader does not report them', async () => {
   for (const [reported, bounds] of [
     [{ compactedOffset: 9, cleanOffset: 6 }, [9, 6]],
     [{ compactedOffset: 9 }, [9, 9]],
@@ -135,7 +135,7 @@ test('an empty log adopts the leader’s tombstone bounds, and uses a safe defau
   }
 })
 
-test('lowers the clean offset before appending records from a new leader that has compacted less', async () => {
+test('lowers the clean offset before appending if the new leader’s compaction is behind the previous leader’s', async () => {
   const { parts, log, role, reported, fetched } = await fixture({ rules: { compacted: true } })
   const marks = { highWatermark: 16, logStartOffset: 0, compactedOffset: 9 }
   await parts.finished(role.appendFetched([fetched(0, 4, 0)], { ...marks, cleanOffset: 9 }))
@@ -199,7 +199,7 @@ test('skips the truncation if committed records cannot be backed up, or if the r
   assert.deepEqual([log.logEndOffset, reasons()], [8, []])
 })
 
-test('a log reset backs up records that the leader lacks, but not records that the leader has deleted', async () => {
+test('a log reset backs up diverging records, but not records below the leader’s log start offset', async () => {
   const lagging = await filled(8)
   await lagging.parts.finished(lagging.role.resetTo({ startOffset: 100, endOffset: 120, recoveredEpoch: 5 }))
   assert.deepEqual(lagging.reasons(), [])
@@ -260,7 +260,7 @@ test('an out-of-range log is truncated to the leader’s end offset, or reset to
   assert.deepEqual(lagging.reported, ['checkpoints 0', 'truncated 100'])
 })
 
-test('after a log reset, the start offset adopted from the leader does not exceed the new log’s start offset', async () => {
+test('caps the leader’s start offset at the local log start offset after a log reset', async () => {
   const { parts, host, role } = await fixture()
   const starts: number[] = []
   host.leaderStartsAt = (offset) => void starts.push(offset)

@@ -4,7 +4,7 @@
  *
  * A fetcher calls one method at a time for a partition, and waits for the result. After a leader change, a different fetcher makes the
  * calls, while calls from the previous fetcher may still be running. Log changes are therefore serialized: a change in
- * progress completes first, and a change on behalf of a leader that is no longer followed is skipped.
+ * progress completes first, and a change that a previous leader's fetcher requested is skipped.
  */
 
 import type { WithProbes } from '@ottla/base/probes'
@@ -38,7 +38,7 @@ export interface FollowerHost extends WithProbes, TruncatingReplica {
    * Rejects with RemoteLogError.
    */
   historyBelow(offset: number): Promise<History | null> | null
-  /** Called with the partition's start offset on the leader. */
+  /** Called when the leader reports the partition's start offset. */
   leaderStartsAt(offset: number): void
   readonly work: FollowerWork
   /** Raises the high watermark, and never lowers it. Only `truncated` lowers it. */
@@ -64,7 +64,7 @@ export interface FollowerWork {
 
 export class FollowerRole implements FollowingLog {
   readonly #host: FollowerHost
-  /** Whether the log has everything that the leader last reported as committed. */
+  /** Whether the log has reached the high watermark that the leader last reported. */
   hasCommitted = false
 
   constructor(host: FollowerHost) {
@@ -122,8 +122,8 @@ export class FollowerRole implements FollowingLog {
 
   /**
    * Initializes the tombstone bounds of an empty log from the leader's bounds. If the leader reports no bound, any committed
-   * tombstone may be missing from its log. A leader that reports only the upper bound uses it for both bounds, and would make a follower
-   * with a lower `cleanOffset` reset its log indefinitely.
+   * tombstone may be missing from its log. If the leader reports only the upper bound, it is used for both bounds, because such a leader
+   * would make a follower with a lower `cleanOffset` reset its log repeatedly.
    */
   #beginCopy({ highWatermark, compactedOffset = -1, cleanOffset = -1 }: LeaderMarks): void {
     if (!this.#host.rules.compacted) return
@@ -133,14 +133,15 @@ export class FollowerRole implements FollowingLog {
     })
   }
 
-  /** Whether the current leader has compacted less than the leader from which this replica started to copy the log. */
+  /** Whether the current leader has a lower clean offset than the leader from which this replica started replicating. */
   #isCleanerThan({ cleanOffset = -1 }: LeaderMarks): boolean {
     const { log, removedTombstones } = this.#host
     return cleanOffset >= 0 && Math.max(cleanOffset, log.logEndOffset) < removedTombstones.cleanOffset
   }
 
   /**
-   * The lower clean offset must be durable before any record of this leader is appended. The records of this response are fetched again.
+   * Lowers the clean offset durably, which must happen before any record from this leader is appended. The records in the current response
+   * are dropped and fetched again.
    */
   async #lowerCleanOffset(cleanOffset: number): Promise<void> {
     const { removedTombstones } = this.#host
@@ -181,7 +182,7 @@ export class FollowerRole implements FollowingLog {
       if (!isForeign && log.logEndOffset > endOffset && endOffset >= log.logStartOffset) {
         return this.#truncate({ offset: endOffset, recoveredEpoch })
       }
-      // In all other cases no record is lost: the leader has deleted or compacted this log's records, or will send them again.
+      // Records need a backup only if the leader lacks them. Otherwise the leader has deleted or compacted them, or will send them again.
       const isLacked = isForeign || log.logEndOffset > endOffset
       const whole = { offset: log.logStartOffset, recoveredEpoch: isForeign ? Infinity : recoveredEpoch }
       if (isLacked) await this.#saveLost(whole)
@@ -235,7 +236,10 @@ export class FollowerRole implements FollowingLog {
     for (const buffer of copied) this.#appendAll(buffer)
   }
 
-  /** With tiered storage the log starts at the end of an uploaded segment, which may be slightly after `offset`. */
+  /**
+   * Resets the log to start at `offset`. With tiered storage, it starts at the end of an uploaded segment, which may be slightly after
+   * `offset`.
+   */
   async #beginAt(offset: number, { needsHistory = false } = {}): Promise<void> {
     const pendingHistory = this.#host.historyBelow(offset)
     const history = pendingHistory && (await pendingHistory)
@@ -253,8 +257,8 @@ export class FollowerRole implements FollowingLog {
   }
 
   /**
-   * Saves the records that the truncation would lose. Returns null if there is nothing to save. The partition's role may change while the
-   * returned promise is pending.
+   * Backs up possibly committed records before a truncation. Returns null if there is nothing to back up. The partition's role may change
+   * while the returned promise is pending.
    */
   #saveLost(truncation: Truncation): Promise<void> | null {
     const reason = lossOf(this.#host, truncation)

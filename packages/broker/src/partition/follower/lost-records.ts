@@ -1,5 +1,5 @@
 /**
- * Decides whether the records that a follower is about to truncate may have been committed, and saves them if so
+ * Decides whether the records that a follower is about to truncate may have been committed, and backs them up if so
  * (storage/truncated-records.ts).
  *
  * The follower's high watermark is only a lower bound of the committed offset: it lags by one fetch, and after a crash by one checkpoint.
@@ -27,7 +27,7 @@ export interface TruncatingReplica {
 export interface Truncation {
   /** The log is truncated to this offset. */
   readonly offset: number
-  /** The leader lacks the follower's records from this offset on. Default: `offset`. */
+  /** The first offset of the follower's records that the leader does not have. Default: `offset`. */
   readonly lackedOffset?: number
   /** The leader's recovered epoch; −1 if its version does not report it. */
   readonly recoveredEpoch: number
@@ -64,7 +64,7 @@ export async function saveLostRecords(
     })
 }
 
-/** Returns null if none of the records can have been committed. */
+/** Describes the potential data loss of a truncation. Returns null if none of the truncated records can have been committed. */
 export function lossOf({ log, highWatermark, rules }: TruncatingReplica, truncation: Truncation): LossReason | null {
   const { offset, lackedOffset = offset, recoveredEpoch } = truncation
   const firstOffset = Math.max(lackedOffset, log.logStartOffset)

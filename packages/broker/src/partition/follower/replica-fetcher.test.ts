@@ -40,7 +40,7 @@ class FollowedLog implements FollowedPartition, FollowingLog {
   isSettled = true
   end = 5
   startOffset = 0
-  /** How often the fetch position was read. */
+  /** The number of times that the fetch position was read. */
   positionReads = 0
   readonly done: string[] = []
   /** The buffers in which records arrived. */
@@ -205,7 +205,7 @@ test('appends fetched records, and sends the new fetch offsets in an incremental
   assert.equal(w.requested().at(-1), '7/2:')
 })
 
-test('divides the response size limit among the partitions unless replica.fetch.max.bytes is set', async () => {
+test('divides replica.fetch.response.max.bytes among the partitions unless replica.fetch.max.bytes is set', async () => {
   for (const [isGiven, count, bytesMax] of [
     [false, 1, 10_000],
     [false, 4, 2500],
@@ -221,7 +221,7 @@ test('divides the response size limit among the partitions unless replica.fetch.
   }
 })
 
-test('a fetch does not examine unchanged partitions', async () => {
+test('does not read the fetch position of unchanged partitions when building a fetch request', async () => {
   await using w = await fixture()
   const logs = Array.from({ length: 100 }, (_, index) => new FollowedLog(index))
   w.answer({ partitionIndex: 7, records: BYTES })
@@ -289,7 +289,7 @@ test('removes a partition from the fetch session during a slow fsync, and fetche
   )
 })
 
-test('a busy follower reuses its response buffer, and releases it when the leader is idle', async () => {
+test('reuses the response buffer across fetches, and releases it when the leader has no new records', async () => {
   await using w = await fixture()
   const [slow, quick, gate] = [new FollowedLog(0), new FollowedLog(1), deferred<void>()]
   const records = Buffer.alloc(10_000, 1)
@@ -337,7 +337,7 @@ test('truncates a diverging log to the divergence point, and resumes fetching fr
   assert.deepEqual(w.requested(), ['0/0: 0@5', '7/1: 0@3'])
 })
 
-test('resets a log that is outside the leader’s range to the leader’s start offset', async () => {
+test('resets the log to the leader’s start offset if the fetch offset is out of range', async () => {
   await using w = await fixture()
   const log = new FollowedLog()
   w.answer(errorRow('OFFSET_OUT_OF_RANGE'))
@@ -496,7 +496,7 @@ test('retries connecting to a leader until its address is known', async () => {
   assert.deepEqual(w.requested()[0], '0/0: 0@5')
 })
 
-test('a disposed fetcher sends nothing more and leaves no timer', async () => {
+test('a disposed fetcher stops sending requests and cancels its timers', async () => {
   const w = await fixture()
   w.fetcher.add(new FollowedLog())
   await w.time.settle()

@@ -30,7 +30,7 @@ export interface ReplicaFetcherOptions extends FollowedSetOptions {
   /** The leader's inter-broker address; undefined while it is unknown. */
   readonly address: () => { readonly host: string; readonly port: number } | undefined
   readonly settings: () => ReplicaFetchSettings
-  /** Called when the leader's address has refused two consecutive connections, so nothing is listening there. */
+  /** Called when the leader's address has refused two consecutive connections, which indicates that the leader is down. */
   readonly onRefused: (leaderId: number) => void
   readonly network: Network
   readonly timers: Timers
@@ -39,7 +39,7 @@ export interface ReplicaFetcherOptions extends FollowedSetOptions {
 }
 
 export interface ReplicaFetchSettings extends FetchBytes {
-  /** `replica.fetch.wait.max.ms`. The other fields are named after their settings too. */
+  /** `replica.fetch.wait.max.ms`. The following fields also correspond to broker settings. */
   readonly waitMaxMs: number
   readonly minBytes: number
   readonly backoffMs: number
@@ -50,7 +50,7 @@ type FetchPart = Omit<RequestInputOf<typeof Fetch>, 'minBytes'>
 type FetchResponse = ResponseOf<typeof Fetch>
 type PartitionResponse = FetchResponse['responses'][number]['partitions'][number]
 
-/** The first version with topic ids, the broker's epoch, and the follower's high watermark. */
+/** The first Fetch version that has topic ids, the broker epoch, and the follower's high watermark. */
 const FETCH_VERSION_MIN = 17
 /**
  * How long the next fetch waits for the appends of the previous fetch. A partition whose append takes longer is omitted from the next
@@ -58,11 +58,11 @@ const FETCH_VERSION_MIN = 17
  */
 const SYNC_WAIT_MS = 10
 /**
- * The maximum wait of a fetch that omits a partition and cannot be extended. It is short because the omitted partition will soon be ready
- * again.
+ * The `maxWaitMs` of a fetch that omits a partition and does not support adding it later. It is short because the omitted partition will
+ * soon be ready again.
  */
 const INCOMPLETE_WAIT_MS = 5
-/** The minimum interval between two requests that extend a fetch, so that partitions which are fsynced one by one share requests. */
+/** The minimum interval between requests that add partitions to a pending fetch, so that partitions are added in batches. */
 const EXTENSION_PAUSE_MS = 2
 /**
  * The connect timeout. The kernel retransmits with exponential backoff, so a new connection attempt succeeds sooner than a longer wait
@@ -119,7 +119,7 @@ export class ReplicaFetcher implements AsyncDisposable {
    * of a partial response.
    */
   responseCount = 0
-  /** Bytes that the connection had received at the last `notePart`. */
+  /** The number of bytes received on the connection as of the last `notePart` call. */
   #receivedBytes = 0
   /**
    * The buffer that is reused for all responses. With a new buffer for each response, garbage collection would take a fifth of the broker's
@@ -259,8 +259,8 @@ export class ReplicaFetcher implements AsyncDisposable {
       return
     }
     session.handleResponse(response.sessionId)
-    // Release the buffer if the leader had no records during a full-length wait. An empty response after a short wait does not show that
-    // the leader is idle, because the omitted partitions may have records.
+    // Release the buffer if the leader returned no records after the full `maxWaitMs`. An empty response after a short wait does not show
+    // that the leader is idle, because the omitted partitions may have records.
     if (response.responses.length === 0 && !isShort) this.#memory = NO_MEMORY
     await this.#handleResponse(response)
   }
@@ -305,7 +305,7 @@ export class ReplicaFetcher implements AsyncDisposable {
     if (working.length > 0) await this.#waitBriefly(Promise.all(working))
   }
 
-  /** Returns null if there is nothing to wait for. */
+  /** Handles the fetch response for one partition. Returns null if it starts no asynchronous work. */
   #handlePartition(followed: Followed, response: PartitionResponse): Promise<void> | null {
     const { divergingEpoch, logStartOffset, recoveredEpoch } = response
     if (response.errorCode !== 0) return this.#handleRejection(followed.partition, response)
@@ -419,14 +419,14 @@ export class ReplicaFetcher implements AsyncDisposable {
     this.#prepareFetch()
     const extension = this.#followed.session.extension()
     if (extension === null) return false
-    // The response to an extension is empty, and arrives after the response to the waiting fetch. Its errors can be ignored: if this
+    // The response to this request is empty, and arrives after the response to the waiting fetch. Its errors can be ignored: if this
     // request fails, the next fetch fails too.
     const request = { ...extension, extendsLast: true, maxWaitMs: 0 }
     this.#request(this.#connection!, request).catch(() => {})
     return true
   }
 
-  /** Rejected fetches are normal during leader changes, and have already been logged. */
+  /** Logs a partition's failure. Skips rejected fetches, which are expected during leader changes and have already been logged. */
   #logFailure({ topicName: topic, index }: FollowedPartition, error: unknown): void {
     if (this.#stop.signal.aborted || error instanceof FetchRejectedError) return
     const fields = { topic, partition: index, leader: this.#options.leaderId, error }
@@ -460,7 +460,7 @@ export class ReplicaFetcher implements AsyncDisposable {
       frameMemory: (bytes) => this.#memoryFor(bytes),
       connectTimeoutMs: Math.min(CONNECT_MS_MAX, this.#options.settings().socketTimeoutMs),
     })
-    // A new connection does not prove that the leader serves fetches, so only bytes received from now on are counted.
+    // Exclude the bytes of the connection handshake from the liveness check, because they do not show that the leader serves fetches.
     this.#receivedBytes = this.#connection.receivedBytes
     return this.#connection
   }

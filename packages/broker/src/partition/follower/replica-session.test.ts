@@ -48,7 +48,7 @@ test('the first request lists all partitions, and later requests list only chang
   )
 })
 
-test('after a lost session, or if the leader creates none, the next request is a full fetch', () => {
+test('sends a full fetch request if the fetch session was lost or the leader did not create one', () => {
   const session = new ReplicaSession()
   nextRequest(session, entry(0, 5))
   session.handleResponse(9)
@@ -58,7 +58,7 @@ test('after a lost session, or if the leader creates none, the next request is a
   assert.deepEqual(nextRequest(session), { epoch: 0, named: [[0, 5]], forgotten: [] })
 })
 
-test('a request that extends a pending fetch lists only added partitions, and defers other changes to the next request', () => {
+test('a request that adds partitions to a pending fetch omits other session changes until the next fetch', () => {
   const session = new ReplicaSession()
   nextRequest(session, entry(0, 5), entry(1, 7))
   session.handleResponse(9)

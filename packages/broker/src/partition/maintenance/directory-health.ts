@@ -60,11 +60,11 @@ export class DirectoryHealth implements Disposable {
     } catch (error) {
       this.#failed(directory, error)
     }
-    // The flush writes nothing if no offset has changed, so only a probe can determine whether the directory has really failed.
+    // The flush writes nothing if no offset has changed, so probe the directory to determine whether it is still failing.
     if (directory.isOffline && !this.#isOver) void this.probe(directory)
   }
 
-  /** Resolves to true if the directory is not writable. */
+  /** Probes the directory with a test write. Resolves to true if the write fails. */
   async probe(directory: LogDirectory): Promise<boolean> {
     try {
       await directory.probe()
@@ -76,7 +76,7 @@ export class DirectoryHealth implements Disposable {
     return directory.isOffline
   }
 
-  /** Stops the timer and the probes. The last checkpoints can still be written. */
+  /** Stops the timer and the probes. A final checkpoint can still be written afterwards. */
   [Symbol.dispose](): void {
     this.#isOver = true
     this.#timer?.cancel()

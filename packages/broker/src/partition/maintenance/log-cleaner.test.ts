@@ -39,7 +39,7 @@ class Fixture {
   readonly disk = new MemoryDisk({ random: seededRandom(1), clock: this.time })
   readonly logger = new MemoryLogger()
   readonly settings: { readonly [name: string]: string }
-  /** The test changes this field while the cleaner is running. */
+  /** The dynamic broker settings, which tests change while the cleaner is running. */
   dynamic: { readonly [name: string]: string } = {}
   directory!: LogDirectory
   partitions!: Partitions
@@ -95,7 +95,7 @@ class Fixture {
     this.partitions.publish({ ...emptyImage, topicsById, topicsByName }, brokerConfig(this.settings))
   }
 
-  /** With `isClean`, the broker shuts down cleanly, so the next start opens each log only when it is first used. */
+  /** Stops the broker. With `isClean`, the shutdown is clean, so logs are opened lazily after the next start. */
   async stop({ isClean = false } = {}): Promise<void> {
     await this.until(this.cleaner[Symbol.asyncDispose]())
     await this.until(this.partitions[Symbol.asyncDispose]())
@@ -140,7 +140,7 @@ class Fixture {
     return this.disk.exists(path) ? String(this.disk.readFile(path)) : ''
   }
 
-  /** Runs one backoff interval, then a complete cleaning round. */
+  /** Advances the clock by one backoff interval, and then runs a complete cleaning round. */
   async round(): Promise<void> {
     await this.time.run(BACKOFF_MS)
     await this.until(this.cleaner.clean())
@@ -265,7 +265,7 @@ function replicated(isr: number[], partitionEpoch: number): TopicImage {
   return topic('t', KEEPING, { ...ALONE, replicas: [1, 2], isr, partitionEpoch })
 }
 
-test('removes an expired tombstone only while all replicas, including adding replicas, are in sync', async () => {
+test('removes an expired tombstone only while all replicas are in sync, including those being added by a reassignment', async () => {
   const fixture = new Fixture()
   await fixture.start([topic('t', KEEPING)])
   await fixture.write('t', ['a=1', 'a='])
@@ -371,7 +371,7 @@ test('retains all records if compaction is disabled for a topic while its log is
   await fixture.stop()
 })
 
-test('a disabled cleaner compacts nothing, and a stopped cleaner leaves no files or timers behind', async () => {
+test('does not compact if the cleaner is disabled, and leaks no files or timers when it is stopped', async () => {
   const off = new Fixture({ 'log.cleaner.enable': 'false' })
   await off.start([topic('t', {})])
   await off.write('t', times(8, 'a='))

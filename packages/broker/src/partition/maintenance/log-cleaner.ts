@@ -1,8 +1,9 @@
 /**
  * Schedules the compaction of logs. Every `log.cleaner.backoff.ms` it cleans the logs that are due, one at a time, the dirtiest first.
- * packages/storage/src/compaction/compact-log.ts does the work, in a thread. `cleaner-offset-checkpoint` records its progress.
+ * packages/storage/src/compaction/compact-log.ts performs the compaction in a worker thread. `cleaner-offset-checkpoint` records its
+ * progress.
  *
- * As in Kafka, a log whose cleaning has failed is skipped until the next start, unless the disk was only full. If a log is deleted or
+ * As in Kafka, a log whose cleaning has failed is skipped until the next start, unless the cause was a full disk. If a log is deleted or
  * truncated during its cleaning, the cleaning is aborted.
  */
 
@@ -30,9 +31,12 @@ const LOAD_FACTOR = 'log.cleaner.io.buffer.load.factor'
 const READ_BYTES_MIN = 16 * 1024
 /** The maximum age of the metadata image on a broker with a live session. */
 const IMAGE_AGE_MS_MAX = 10_000
-/** The cleaner yields after examining logs for this long, because producer state that is not in memory is read from disk. */
+/** How long the cleaner examines logs before it yields to the event loop. Examining a log may read its producer state from disk. */
 const TURN_MS_MAX = 10
-/** How much longer than `delete.retention.ms` tombstones are retained for offline replicas. Three days cover a long weekend. */
+/**
+ * How much longer than `delete.retention.ms` tombstones are retained for offline replicas. Three days allow for an outage over a long
+ * weekend.
+ */
 const OFFLINE_RETENTION_MS = 3 * 24 * 60 * 60 * 1000
 /** The error codes that are considered transient. */
 const PASSING_CODES = new Set(['ENOSPC', 'EDQUOT', 'EMFILE', 'ENFILE', 'ENOMEM'])
@@ -230,8 +234,8 @@ export class LogCleaner implements AsyncDisposable {
     })
     this.#logRetainedTombstones(partition, stats.tombstonesRetained)
     const { removedTombstones, cleanerOffsets } = this.#options.partitions.checkpointsOf(partition)
-    // Checkpoint the offset before compacting. A compacted log without an entry would be assumed to come from an earlier version, and so to
-    // possibly lack any tombstone.
+    // Checkpoint the offset before compacting. A compacted log without a checkpoint entry is treated as written by an earlier version,
+    // which may have removed any of its tombstones.
     removedTombstones.set(topic, index, partition.removedTombstones.endOffset)
     cleanerOffsets.set(topic, index, nextDirtyOffset)
     // The partition may be deleted during these writes. If the cleaner offset checkpoint is lost, the log is just compacted again.
@@ -240,7 +244,7 @@ export class LogCleaner implements AsyncDisposable {
     return true
   }
 
-  /** Durably records that tombstones below `endOffset` are removed. Rejects with DiskError. */
+  /** Durably records that tombstones below `endOffset` may have been removed. Rejects with DiskError. */
   async #noteRemoved(partition: Partition, endOffset: number): Promise<void> {
     const { removedTombstones } = this.#options.partitions.checkpointsOf(partition)
     partition.removedTombstones.removedBelow(endOffset)
@@ -249,7 +253,9 @@ export class LogCleaner implements AsyncDisposable {
     await removedTombstones.flush()
   }
 
-  /** Logs only the first partition that retains tombstones for out-of-sync replicas. The metrics count all such partitions. */
+  /**
+   * Logs that tombstones are retained for out-of-sync replicas. Only the first such partition is logged, but the metrics count all of them.
+   */
   #logRetainedTombstones(partition: Partition, deletions: number): void {
     const replicas = outOfSync(partition)
     if (deletions === 0 || replicas.length === 0) {
@@ -334,8 +340,8 @@ function limitsOf({ rules, log }: Partition, config: BrokerConfig, mapBytesMax: 
 }
 
 /**
- * Kafka's documentation calls the load factor a percentage, but its default is 0.9, so both 0.9 and 90 are accepted. With 0 or less no key
- * would fit into the map, so the default is used instead.
+ * Returns the load factor of the offset map. Kafka's documentation calls it a percentage, but its default is 0.9, so both 0.9 and 90 are
+ * accepted. With 0 or less no key would fit into the map, so the default is used instead.
  */
 function loadFactorOf(config: BrokerConfig): number {
   const written = Number(config.text(LOAD_FACTOR))

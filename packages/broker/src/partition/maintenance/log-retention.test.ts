@@ -61,7 +61,7 @@ test('segments older than retention.ms are renamed at the next check, and delete
   partition.log.verify()
 })
 
-test('logs once that a future timestamp blocks retention', async () => {
+test('logs a single message when a record with a future timestamp blocks retention', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T', configs: ONE_HOUR }])
   one.partitions.keepRetention(one.config)
@@ -76,7 +76,7 @@ test('logs once that a future timestamp blocks retention', async () => {
   assert.equal(one.find('T').logStartOffset, 0)
 })
 
-test('expires the state of producers that have written nothing for a day', async () => {
+test('expires producer state after one day of inactivity', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }])
   one.partitions.keepRetention(one.config)
@@ -122,7 +122,7 @@ test('the next retention check applies changed topic and broker settings', async
   assert.equal(one.find('T').logStartOffset, 5)
 })
 
-test('reverting a retention limit stops the segment deletions that are in progress', async () => {
+test('reverting a lowered retention limit cancels the pending segment deletions', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T', configs: { ...SMALL_SEGMENTS, 'retention.ms': '1' } }])
   await fill(one, 6, { ageMs: 1000 })
@@ -174,7 +174,7 @@ test('applies the highest offset among concurrent DeleteRecords requests, and re
   assert.equal(one.find('T').logStartOffset, 9)
 })
 
-test('DeleteRecords does not delete old segments above its offset', async () => {
+test('DeleteRecords does not delete expired segments above the requested offset', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T', configs: ONE_HOUR }])
   one.partitions.keepRetention(one.config)
@@ -186,7 +186,7 @@ test('DeleteRecords does not delete old segments above its offset', async () => 
   assert.equal(one.find('T').logStartOffset, 4)
 })
 
-test('retention deletes no uncommitted records', async () => {
+test('retention does not delete records above the high watermark', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T', configs: { ...SMALL_SEGMENTS, 'retention.ms': '0' } }])
   await fill(one, 2, { ageMs: 5 })
@@ -259,7 +259,7 @@ test('a partially written index does not cause a segment to expire early', async
   assert.equal(one.find('T').logStartOffset, 0)
 })
 
-test('files that could not be removed are removed at the next start, even after a clean shutdown', async () => {
+test('retries failed file deletions at the next startup, even after a clean shutdown', async () => {
   const one = new PartitionsFixture()
   const topics = [{ id: 'T', configs: { ...SMALL_SEGMENTS, 'retention.ms': '0' } }]
   await one.open(topics)
@@ -330,7 +330,7 @@ test('on a full disk, deletes old segments and keeps the log online, but defers 
   assert.deepEqual([one.find('T').logStartOffset, one.find('T').log.bytes], [4, 0])
 })
 
-test('retention frees space for a log that a full disk took offline, and the log comes back online', async () => {
+test('a log that is offline because the disk is full comes back online after retention frees space', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T', configs: { 'internal.segment.bytes': '300000', 'retention.ms': '3600000' } }])
   const partition = one.find('T')
@@ -369,7 +369,7 @@ test('on a full disk, DeleteRecords deletes whole segments, and deletes the rema
   assert.equal(await one.until(one.partitions.deleteRecords(partition, third! + 1)), third! + 1)
 })
 
-test('a mid-segment log start offset set by DeleteRecords survives a crash, regardless of what retention deletes', async () => {
+test('a log start offset that DeleteRecords sets in the middle of a segment survives retention and a crash', async () => {
   for (let seed = 0; seed < 20; seed++) {
     const one = new PartitionsFixture({ seed: `${seed}` })
     const topics = [{ id: 'T', configs: { 'internal.segment.bytes': '1000', 'retention.bytes': '2000' } }]
@@ -486,7 +486,7 @@ test('the segment jitter of a log stays the same when other settings change', as
   )
 })
 
-test('a crash at any point neither lowers the reported log start offset nor loses records above it', async () => {
+test('the acknowledged log start offset and the records above it survive a crash at any point', async () => {
   await eachSeed({ file: import.meta.url, count: 120 }, async (seed) => {
     const random = seededRandom(`retention ${seed}`)
     const one = new PartitionsFixture({ seed: `retention ${seed}` })

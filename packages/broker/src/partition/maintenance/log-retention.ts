@@ -1,9 +1,9 @@
 /**
  * Applies retention to all logs of the broker. packages/storage/src/retention.ts decides which segments to delete. The same check expires
- * producers that have written nothing for `producer.id.expiration.ms`.
+ * producers that have been inactive for `producer.id.expiration.ms`.
  *
- * Segments are removed one by one, each durably before the next (`LogChanges.removeOldest`). So retention needs no free space, and frees
- * space on a full disk, even in a log that is offline because the disk was full. Only two things need free space:
+ * Segments are removed one at a time, and each removal is durable before the next starts (`LogChanges.removeOldest`). So retention needs no
+ * free space, and frees space on a full disk, even in a log that is offline because the disk was full. Only two operations need free space:
  *
  * - The active segment is deleted only if a new one can be created.
  * - DeleteRecords moves the log start offset into the middle of a segment, and a checkpoint must persist it.
@@ -228,7 +228,7 @@ export class LogRetention implements AsyncDisposable {
     )
   }
 
-  /** Resolves when the last deletion has ended. */
+  /** Resolves when all pending deletions have completed. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#isStopped = true
     for (const timer of this.#timers.values()) timer.cancel()
@@ -280,8 +280,8 @@ export class LogRetention implements AsyncDisposable {
   }
 
   /**
-   * Deleting these records also advances the partition's start offset in the object store. Followers learn the new offset from their
-   * leader.
+   * Applies retention to a tiered partition on a broker without an object store. The deletion also advances the partition's start offset in
+   * the object store. Followers learn the new offset from their leader.
    */
   #expireStoreless(check: Check, endOffset: number): void {
     const { partition } = check
@@ -334,7 +334,7 @@ export class LogRetention implements AsyncDisposable {
     )
   }
 
-  /** Resolves to null if there is nothing to delete. */
+  /** Selects the segments to delete. Resolves to null if there is nothing to delete. */
   async #decide({ belowOffset, directory, partition }: Check): Promise<Decision | null> {
     const { log } = partition
     for (let queried = -1; log.changes.canShrink; ) {
@@ -353,7 +353,7 @@ export class LogRetention implements AsyncDisposable {
           ? null
           : { ...result, rules: limitsOf(partition), truncations: log.truncations }
       }
-      // Records were appended to the segment while its newest timestamp was being read.
+      // Skip the log if records were appended to the segment while its largest timestamp was being read.
       if (result.segment === queried) return null
       queried = result.segment
       await log.learnRetentionTime(queried)
@@ -496,7 +496,7 @@ function isDiskFailure(error: Error): boolean {
   return error instanceof DiskError || error instanceof LogOfflineError || error instanceof CorruptLogError
 }
 
-/** Writes the log lines of one check, up to a limit. */
+/** Limits the number of messages that one retention check logs. */
 class BoundedLines {
   readonly #logger: Logger
   #count = 0

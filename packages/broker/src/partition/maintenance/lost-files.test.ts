@@ -21,7 +21,7 @@ const LOSSES: Readonly<Record<string, (one: PartitionsFixture) => Promise<void> 
   "its segment's bytes": (one) => one.disk.open(`/data/t-0/${SEGMENT}`).truncate(0),
 }
 
-/** The controller records every report of failed logs in `reported`. */
+/** Opens the topics, with a fake controller that records every log failure report in `reported`. */
 async function open(topics: readonly TestTopic[], reported: FailedLog[] = []): Promise<PartitionsFixture> {
   const one = new PartitionsFixture()
   const { controller, ...cluster } = one.cluster
@@ -63,7 +63,7 @@ for (const [what, take] of Object.entries(LOSSES)) {
   })
 }
 
-test('detects the loss of an idle partition’s files', async () => {
+test('detects deleted log files even if the partition is idle', async () => {
   const one = await open([{ id: 'T' }])
   await one.time.run(10 * SOON_MS)
   await one.disk.removeTree('/data/t-0')
@@ -129,7 +129,7 @@ test('an in-sync replica whose files are missing at startup is not recreated emp
   assert.equal(one.find('T').logEndOffset, 0)
 })
 
-test('a replica missing durable records at startup stays offline as long as it is electable', async () => {
+test('a replica that has lost fsynced records stays offline after a restart while it is eligible for leadership', async () => {
   const path = `/data/t-0/${SEGMENT}`
   for (const isEmpty of [true, false]) {
     const reported: FailedLog[] = []
@@ -187,7 +187,7 @@ test('a broker stops within seconds after all its log directories were emptied',
   }
 })
 
-test('a bounded number of partitions is checked each second, and all are checked eventually', async () => {
+test('the check for missing files covers a limited number of partitions per second, and eventually all of them', async () => {
   const one = await open([{ id: 'T', partitions: 1200 }])
   const stat = one.disk.stat.bind(one.disk)
   let checks = 0

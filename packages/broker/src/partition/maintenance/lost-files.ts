@@ -76,7 +76,10 @@ export class LostFiles implements Disposable {
   }
 }
 
-/** Returns the path of the log's newest segment if the file is missing, or is empty although records were written to it. Otherwise null. */
+/**
+ * Returns the path of the log's newest segment if the file is missing, or is empty although records were written to it. Otherwise returns
+ * null.
+ */
 export function lostFileOf(log: Log, disk: Disk): string | null {
   // The log may have failed after removing its segments and before creating the next one.
   if (log.changes.isPartlyTruncated) return null

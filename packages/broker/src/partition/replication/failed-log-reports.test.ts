@@ -78,7 +78,7 @@ test('resends a log failure report until the metadata image shows that the repli
   w.reports[Symbol.dispose]()
 })
 
-test('reports lost files repeatedly while the replica is electable, and only once if it is outside the ISR', async () => {
+test('keeps reporting lost log files while the replica is eligible for leadership, and otherwise reports them once', async () => {
   const w = fixture()
   const outside = { leader: 2, isr: [2, 3], leaderEpoch: 5 }
   w.state.image = clusterImage([outside])
@@ -112,7 +112,7 @@ test('does not report partitions that have a single replica or have been deleted
   assert.equal(w.time.pendingTimers, 0)
 })
 
-test('reports every failed log even if thousands of them have no alternative leader', async () => {
+test('reports every failed log even if thousands of partitions have no other leader candidate', async () => {
   const w = fixture()
   w.state.image = clusterImage([{ isr: [1] }, {}])
   w.fail(...Array<number>(6000).fill(0), 1)

@@ -22,7 +22,7 @@ export interface FailedLogReportsOptions {
   readonly session: BrokerSession
   readonly controller: Pick<ControllerClient, 'reportFailedLogs'>
   readonly image: () => MetadataImage
-  /** The logs that are offline, were reopened and need a new leader epoch before they can lead, or were imported from another cluster. */
+  /** Returns the offline logs, and the reopened or imported logs that need a leader epoch bump. */
   readonly failedLogs: () => Iterable<FailedLog>
   /** Whether the log's files are lost. Reads the disk. */
   readonly isLost: (topicId: Uuid, index: number) => boolean
@@ -75,7 +75,7 @@ export class FailedLogReports implements Disposable {
     const { signal } = this.#stop
     for (let logs = [...failedLogs()]; logs.length > 0 && !signal.aborted; logs = [...failedLogs()]) {
       const toReport = logs.filter((log) => this.#concernsOthers(log)).map((log) => this.#described(log))
-      // Report all logs each time, so that logs without an alternative leader do not crowd out the rest.
+      // Report all logs each time, so that partitions with no other leader candidate do not starve the rest.
       for (let at = 0; at < toReport.length && !signal.aborted; at += LOGS_MAX) {
         await this.#sendReport(toReport.slice(at, at + LOGS_MAX))
       }

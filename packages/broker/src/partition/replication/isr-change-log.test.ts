@@ -12,7 +12,7 @@ function fixture() {
   return { time, log, change, lines: () => logger.lines.map(({ fields }) => fields) }
 }
 
-test('the leader logs shrinks and expansions with the old and the new ISR', async () => {
+test('the leader logs ISR shrinks and expansions with the old and the new ISR', async () => {
   const { time, change, lines } = fixture()
   change(0, [1, 2, 3], [1, 2])
   change(1, [3, 1], [1])
@@ -32,7 +32,7 @@ test('logs nothing on a follower, or on a leader whose ISR membership is unchang
   assert.deepEqual(lines(), [])
 })
 
-test('logs thousands of ISR changes as one line of bounded length per second', async () => {
+test('aggregates thousands of ISR changes into one log line per second, with a bounded length', async () => {
   const { time, change, lines } = fixture()
   for (let step = 0; step < 20; step++) {
     for (let i = 0; i < 250; i++) change(step * 250 + i, [1, 2], [1])
@@ -45,7 +45,7 @@ test('logs thousands of ISR changes as one line of bounded length per second', a
   ])
 })
 
-test('pending changes are logged at shutdown', () => {
+test('pending ISR changes are logged at shutdown', () => {
   const { log, change, lines } = fixture()
   change(0, [1, 2], [1])
   log[Symbol.dispose]()

@@ -61,7 +61,7 @@ function withRecords(state: { records: Buffer | null }) {
   return { sessionId: 7, responses: [{ topic: '', topicId: TOPIC_ID, partitions }] }
 }
 
-/** The fetchers of broker 1, which follows one partition from broker 2, and their reports about that leader. */
+/** Creates the fetchers of broker 1, which follows one partition led by broker 2, and records their reports on the leader's liveness. */
 async function fixture(settings: { readonly [name: string]: string }) {
   const image = { ...LEADER, replicas: [1, 2], isr: [1, 2], leader: 2 }
   const { partition, log } = await FetchFixture.open({ image })
@@ -164,7 +164,7 @@ test('each new connection to an unresponsive leader gets the same response timeo
   )
 })
 
-test('a response resets the unresponsiveness timeout, and marks the leader as recovered', () => {
+test('a fetch response resets the leader’s liveness timeout and marks the leader as recovered', () => {
   const watch = new UnresponsiveLeaderWatch()
   runChecks(watch, 8)
   assert.deepEqual(watch.check(leader(1)), NOTHING)
@@ -173,7 +173,7 @@ test('a response resets the unresponsiveness timeout, and marks the leader as re
   assert.deepEqual(watch.check(leader(2)), NOTHING)
 })
 
-test('a leader with no followed partitions is not reported as unresponsive, and an existing report is withdrawn', () => {
+test('stops reporting a leader as unresponsive once no partitions are fetched from it', () => {
   const watch = new UnresponsiveLeaderWatch()
   for (let i = 0; i < 20; i++) assert.deepEqual(watch.check(leader(0, 0)), NOTHING)
   runChecks(watch, 9)

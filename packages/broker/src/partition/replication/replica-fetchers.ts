@@ -149,7 +149,7 @@ function settingsOf(config: BrokerConfig): ReplicaFetchSettings {
 export interface FollowedLeader {
   /** The number of responses from this leader so far. */
   readonly responseCount: number
-  /** The number of partitions followed from this leader. A leader with none receives no fetch, so no response is expected. */
+  /** The number of partitions followed from this leader. If it is zero, no fetches are sent and no response is expected. */
   readonly count: number
 }
 

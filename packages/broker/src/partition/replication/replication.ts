@@ -1,6 +1,6 @@
 /**
- * The replication work of this broker's partitions: fetchers for followed partitions, ISR changes for led partitions, and checks for
- * lagging or dead followers.
+ * Manages replication for this broker's partitions: runs the fetchers for follower replicas, proposes ISR changes for leader replicas, and
+ * detects lagging or dead followers.
  */
 import type { Network } from '@ottla/base/network'
 import type { WithProbes } from '@ottla/base/probes'
@@ -20,7 +20,7 @@ import { addressOf, ReplicaFetchers, type ReplicaFetchersOptions } from './repli
 
 const DEAD_CHECK_INTERVAL_MS = 1000
 const CONNECT_MS_MAX = 1000
-/** Two attempts are made, because a broker that is starting may refuse the first connection. */
+/** The number of connection attempts. One is not enough, because a broker that is starting may refuse the first connection. */
 const CONNECT_ATTEMPTS = 2
 const CONNECT_BACKOFF_MS = 50
 
@@ -60,14 +60,14 @@ export class Replication implements AsyncDisposable {
   readonly cluster: PartitionCluster
   /** The quotas for throttled replicas. */
   readonly quotas = { leader: new ReplicationQuota(), follower: new ReplicationQuota() }
-  /** Reports logs to the controller that have failed, could not be opened, or need a higher leader epoch. */
+  /** Notifies the controller of logs that have failed, could not be opened, or need a higher leader epoch. */
   readonly failedLogReports: FailedLogReports
   readonly isrChangeLog: IsrChangeLog
   readonly #options: ReplicationOptions
   readonly #fetchers: ReplicaFetchers
   readonly #deadFollowerWatch: DeadFollowerWatch
   #lagTimer: Timer | null = null
-  /** Callbacks that recheck a joining follower for which the high watermark is held back, in case the follower has died or is lagging. */
+  /** Callbacks that check whether a follower that is joining the ISR has died or is lagging, since it holds back the high watermark. */
   readonly #rechecks = new Set<() => void>()
   #recheckTimer: Timer | null = null
   /** Whether this object has been disposed. A log that was being opened at that time may still call `update`. */
@@ -141,7 +141,7 @@ export class Replication implements AsyncDisposable {
     })
   }
 
-  /** Checks twice per `replica.lag.time.max.ms`, so that a lagging follower is detected soon after that time. */
+  /** Checks for lagging followers at intervals of half of `replica.lag.time.max.ms`. */
   #watchFollowers(): void {
     const lagMaxMs = this.#options.config().int('replica.lag.time.max.ms')
     this.#lagTimer = this.#options.timers.after(lagMaxMs / 2, () => {
@@ -162,7 +162,7 @@ interface DeadFollowerWatchOptions {
 }
 
 /**
- * Detects in-sync followers that have died while records are waiting for them. A dead leader is detected by its followers, whose
+ * Detects in-sync followers that have died while records await replication. A dead leader is detected by its followers, whose
  * connections are refused. But no broker fetches from a broker that leads no partition, so without this check every producer with
  * `acks=all` would wait until the dead follower's session expires.
  */

@@ -40,7 +40,7 @@ export function isDue(cleanable: CleanableLog, { minDirtyRatio }: CompactionRule
   return cleanable.isOverdue || cleanable.dirtyRatio > minDirtyRatio
 }
 
-/** Resolves to null if there is nothing to clean. Records may be appended to the log meanwhile. */
+/** Computes the cleanable range of the log, or null if there is nothing to clean. Concurrent appends are allowed. */
 export async function cleanableLog(log: Log, request: CleanableRequest): Promise<CleanableLog | null> {
   const { rules, nowMs } = request
   const firstDirtyOffset = firstDirty(log, request.checkpoint)

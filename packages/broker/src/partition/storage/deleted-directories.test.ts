@@ -88,7 +88,7 @@ test('a topic whose log could not be opened frees its disk space when it is dele
   }
 })
 
-test('deleting a topic whose log could not be opened releases its entries in the journal', async () => {
+test('deleting a topic whose log could not be opened releases its journal entries', async () => {
   const one = new PartitionsFixture()
   const start = async () => {
     one.start()
@@ -155,7 +155,7 @@ test('a broker starts even if a stray partition’s directory cannot be renamed'
   assert.deepEqual(one.names(), ['t-0', 'u-0'])
 })
 
-test('renames a deleted partition’s directory only after it is removed from the checkpoints, and delays a recreated topic', async () => {
+test('removes a deleted partition from the checkpoints before renaming its directory or recreating the topic', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }])
   await one.append(one.find('T'), { count: 3 })

@@ -27,7 +27,7 @@ export interface DeletedDirectoriesOptions {
   readonly disk: Disk
   readonly removals: DelayedRemovals
   readonly logger: Logger
-  /** Whether a partition uses this name again. */
+  /** Whether a new partition has reused the directory name. */
   readonly isUsed: (gone: GoneDirectory) => boolean
 }
 
@@ -49,7 +49,7 @@ export class DeletedDirectories {
     return closed
   }
 
-  /** Resolves when no rename of, or write to, the directory with this name is pending. */
+  /** Resolves when the directory with this name has no pending rename or write. */
   async left(directory: LogDirectory, name: string): Promise<void> {
     await this.#leaving.get(pathOf({ directory, name }))
   }
@@ -114,8 +114,8 @@ export class DeletedDirectories {
     own: readonly GoneDirectory[],
     left: Map<GoneDirectory, DiskError>,
   ): Promise<void> {
-    // The flush may fail on a full disk, which may be the very reason why the topic is deleted. That is safe, because the checkpoints are
-    // written before the name is reused.
+    // The flush may fail on a full disk, and the topic may have been deleted to free space. Ignoring the failure is safe, because the
+    // checkpoints are written before the name is reused.
     await unlessRejected(checkpoints.flush())
     for (const one of own) await attempt([one], left, async () => rename(this.#options.disk, one))
   }
@@ -125,7 +125,9 @@ function pathOf({ directory, name }: Pick<GoneDirectory, 'directory' | 'name'>):
   return `${directory.path}/${name}`
 }
 
-/** A directory that does not exist is ignored: it was removed manually, or renamed by an earlier attempt. */
+/**
+ * Renames the directory for deletion. Does nothing if it does not exist, because it was removed manually, or renamed by an earlier attempt.
+ */
 function rename(disk: Disk, gone: GoneDirectory): void {
   const path = pathOf(gone)
   if (unlessFailing(() => disk.exists(path)) !== false) disk.rename(path, gone.renamedTo)

@@ -27,14 +27,14 @@ export interface StoringBatch {
 
 export interface DisklessRecords {
   /**
-   * Returns false, and stores nothing, if too much data is already waiting for upload. When that limit is near, `whenRoom` signals when the
-   * producer may continue.
+   * Queues the batch for upload. Returns false without queuing it if too much data is already waiting for upload. When that limit is near,
+   * `whenRoom` signals when the producer may continue.
    */
   store(batch: StoringBatch): boolean
   readonly whenRoom: Promise<void> | null
   /** Like `Log.read`, but resolves references to their batches. Resolves to LATE_LEASE if the object store is too slow. */
   read(request: ReadRequest): Promise<ReadLease>
-  /** Loads the batch of a reference. Rejects with RemoteLogError. */
+  /** Loads the batch that a reference points to. Rejects with RemoteLogError. */
   load(reference: Buffer): Promise<Buffer>
   /**
    * Yields the batches of the lease with their references resolved. Unlike `load`, it never reads merged segments, which may have different

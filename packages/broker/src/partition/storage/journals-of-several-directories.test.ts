@@ -9,7 +9,7 @@ import { PartitionsFixture } from '../../testing/partitions-fixture.ts'
 const T = { id: 'T' }
 const PATHS = ['/a', '/b']
 
-/** Starts with journals enabled, including after a crash. */
+/** Starts or restarts the broker with journals enabled. */
 async function start(one: PartitionsFixture): Promise<void> {
   one.start()
   await one.openJournals()
@@ -51,7 +51,7 @@ test('records of a deleted topic do not reappear in a topic of the same name in 
   }
 })
 
-test('a disk failure loses no records from that disk’s journal or from other disks', async () => {
+test('a disk failure does not lose records in the failed disk’s journal or on other disks', async () => {
   for (const operation of ['write', 'sync'] as const) {
     const one = new PartitionsFixture({ paths: PATHS, seed: operation })
     const topics = [{ id: 'T', partitions: 4 }]
@@ -73,7 +73,7 @@ test('a disk failure loses no records from that disk’s journal or from other d
   }
 })
 
-test('new partitions avoid a log directory whose journal cannot be read', async () => {
+test('does not place new partitions in a log directory whose journal cannot be read', async () => {
   const one = new PartitionsFixture({ paths: PATHS })
   await start(one)
   for (let i = 0; i < 2; i++) await one.append(one.find('T'))

@@ -21,7 +21,8 @@ export class LeadingEpochs {
   }
 
   /**
-   * The leader epoch in which this log or its predecessor failed. NEVER_FAILED if neither has failed, or if this was the sole replica.
+   * The leader epoch in which the log failed, either before or after it was reopened. NEVER_FAILED if it has not failed, or if this was the
+   * sole replica.
    */
   get failed(): number {
     return this.#failed

@@ -45,7 +45,7 @@ test('detects whether the file system is case-insensitive', () => {
   )
 })
 
-test('does not keep the lock on an unreadable directory', () => {
+test('releases the lock if the log directory cannot be read', () => {
   const disk = crashableDisk()
   open(disk)[Symbol.dispose]()
   disk.replaceFile(`${PATH}/recovery-point-offset-checkpoint`, Buffer.from('garbage'))
@@ -72,7 +72,7 @@ test('meta.properties is written once, in Kafka’s format, and checked at each 
   })
 })
 
-test('checks the owner of a directory before meta.properties is written, and before the cluster exists', () => {
+test('can validate a log directory’s owner before meta.properties or the cluster exists', () => {
   const disk = crashableDisk()
   const directory = open(disk)
   directory.checkOwner(owner({ clusterId: '' }))
@@ -203,7 +203,7 @@ test('returns the broker epoch of a clean shutdown only if all used directories 
   assert.equal(stopped({ '/c': 'new' }), null)
 })
 
-test('treats all writes of a killed process as intact unless the machine has rebooted', () => {
+test('assumes no data loss after the process was killed, unless the machine has rebooted', () => {
   const disk = crashableDisk()
   const startRun = (run: Run): LogDirectory => {
     const directory = open(disk)
@@ -244,7 +244,7 @@ test('the data generation survives a power failure, and an interrupted write pre
   }
 })
 
-test('a broker can start on a full disk, but its next start assumes possible data loss', () => {
+test('a broker can start on a full disk, but assumes possible data loss at the following restart', () => {
   const disk = crashableDisk()
   const before = open(disk)
   before.identify(owner())

@@ -105,7 +105,7 @@ export class LogDirectory {
   #isGenerationNoted = false
   /** See meta-properties.ts. Null if it is not known. */
   #reservation: string | null
-  /** Whether the journal files are stale, because an older release was forced to use the directory after they were written. */
+  /** Whether the journal files are stale, because an operator forced an older release to use the directory after they were written. */
   readonly #isJournalStale: boolean
 
   private constructor(disk: BlockingDisk, path: string, options: LogDirectoryOptions & { lock: DirectoryLock }) {
@@ -119,7 +119,7 @@ export class LogDirectory {
     this.#lock = lock
     this.#reservation = properties.reservation
     this.ignoresCase = disk.exists(`${path}/${LOCK.toUpperCase()}`)
-    // No release writes the clean shutdown marker while it has a journal. If both exist, a snapshot was copied over the directory, and the
+    // The clean shutdown marker is never written while a journal exists. If both exist, a snapshot was copied over the directory, and the
     // marker is stale.
     const hasJournal = properties.reservation !== '' && journalFilesIn(disk, path).length > 0
     this.wasCleanlyStopped = !hasJournal && disk.exists(`${path}/${CLEAN_SHUTDOWN}`)
@@ -131,7 +131,7 @@ export class LogDirectory {
     if (this.wasCleanlyStopped) this.remembered = readLogSummaries(disk, path)
   }
 
-  /** Throws LogDirectoryError if another process has locked the directory, DiskError if it cannot be created. */
+  /** Opens and locks the directory. Throws LogDirectoryError if another process holds the lock, or DiskError if it cannot be created. */
   static open(disk: BlockingDisk, path: string, options: LogDirectoryOptions): LogDirectory {
     makeDurably(disk, path)
     const lock = lockOrExplain(disk, path)
@@ -144,7 +144,7 @@ export class LogDirectory {
     }
   }
 
-  /** Null until `openJournal`, or if the journal is disabled and was empty. */
+  /** The directory's journal. Null before `openJournal` is called, or if the journal is disabled and had nothing to replay. */
   get journal(): Journal | null {
     return this.#journal
   }
@@ -244,7 +244,7 @@ export class LogDirectory {
     })
   }
 
-  /** See meta-properties.ts. Rejects with DiskError. */
+  /** Adds or removes the node id suffix that locks out older versions (see meta-properties.ts). Rejects with DiskError. */
   async #reserve(isReserved: boolean): Promise<void> {
     const reservation = isReserved ? RESERVATION : ''
     if (reservation === this.#reservation) return
@@ -258,7 +258,7 @@ export class LogDirectory {
     this.#reservation = reservation
   }
 
-  /** Called when all logs are closed. Resolves to true if the next start needs no journal. */
+  /** Closes the journal after all logs are closed. Resolves to true if the next startup has nothing to replay. */
   async closeJournal(): Promise<boolean> {
     await this.#journal?.close()
     return this.#journal?.isEmpty ?? true
@@ -289,7 +289,7 @@ export class LogDirectory {
     })
   }
 
-  /** Resolves when the generation is durable. Rejects with DiskError. Calls must not overlap. */
+  /** Records the data generation, and resolves when it is durable. Rejects with DiskError. Calls must not overlap. */
   async noteGeneration(generation: number): Promise<void> {
     this.#isGenerationNoted = true
     await this.#syncs.replaceFile(`${this.path}/${GENERATION}`, Buffer.from(JSON.stringify({ generation })))
@@ -408,7 +408,7 @@ export function rejectSingleBrokerData(disk: Disk, path: string): void {
   )
 }
 
-/** Whether this directory is shared by several brokers whose cluster has been formatted. */
+/** Whether this is the shared data directory of a formatted multi-broker cluster. */
 export function isOfSeveral(disk: Pick<Disk, 'exists'>, path: string): boolean {
   return disk.exists(`${directoryOfBroker(path, 1)}/${META_PROPERTIES_NAME}`)
 }
@@ -437,7 +437,7 @@ function makeDurably(disk: BlockingDisk, path: string): void {
   disk.syncDirectory(parent)
 }
 
-/** Throws LogDirectoryError if another broker uses the directory. */
+/** Locks the directory. Throws LogDirectoryError if another broker is using it. */
 export function lockOrExplain(disk: Disk, path: string): DirectoryLock {
   try {
     return disk.lockDirectory(path)

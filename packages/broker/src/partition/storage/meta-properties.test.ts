@@ -1,4 +1,4 @@
-/** Apache Kafka, and versions without a journal, must not use a log directory that may need its journal. */
+/** Tests that Apache Kafka and versions without journal support cannot use a log directory whose journal may need to be replayed. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred, seededRandom } from '@ottla/base'
@@ -30,7 +30,7 @@ class Fixture {
     return directory
   }
 
-  /** This batch exists only in the journal. */
+  /** Appends a batch to the journal without writing it to a log. */
   async append({ journal }: LogDirectory): Promise<void> {
     this.disk.makeDirectory('/data/t-0')
     this.disk.replaceFile(SEGMENT, BATCH)
@@ -78,7 +78,7 @@ test('modifies the node id in meta.properties to lock out older versions while t
   assert.equal(fixture.disk.readFile(META).toString(), plain)
 })
 
-test('a start with the journal disabled replays the existing journal, and then lets older versions use the directory', async () => {
+test('starting with the journal disabled replays the existing journal and allows a downgrade', async () => {
   const fixture = new Fixture()
   await fixture.append(await fixture.start())
   fixture.disk.crash()
@@ -101,7 +101,7 @@ for (const how of ['crash', 'clean shutdown']) {
   })
 }
 
-test('replays a journal whose meta.properties has the node id suffix of an earlier release', async () => {
+test('replays the journal if meta.properties has the legacy node id suffix', async () => {
   const fixture = new Fixture()
   await fixture.append(await fixture.start())
   fixture.disk.crash()

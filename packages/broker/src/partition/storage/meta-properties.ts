@@ -1,5 +1,5 @@
 /**
- * Owns the content of a log directory's `meta.properties`: its cluster, node and directory ids, in Apache Kafka's format.
+ * Manages the content of a log directory's `meta.properties`: its cluster, node and directory ids, in Apache Kafka's format.
  *
  * While the directory has a journal, a text suffix is appended to the node id. Apache Kafka, and releases that cannot replay this journal,
  * then see the id of another node and reject the directory, showing the suffix in their error message. Otherwise they would start without
@@ -11,7 +11,7 @@ import type { Disk } from '@ottla/base/disk'
 import { META_PROPERTIES_NAME } from '@ottla/storage'
 
 export const RESERVATION = ' (has a journal: first start the newer version of Ottla again, and stop it with SIGTERM)'
-/** The suffix that earlier releases wrote, whose journal entries have no incarnation id. */
+/** The node id suffix of earlier releases, which wrote journal entries without an incarnation id. */
 const LEGACY_RESERVATION = ' (first start the newer version of Ottla again, and stop it with SIGTERM)'
 const NODE_ID_KEYS = ['node.id', 'broker.id']
 

@@ -232,8 +232,8 @@ export class PartitionDirectories {
   }
 
   /**
-   * Called when all partitions in the metadata image have claimed their directories. The remaining directories belong to no topic, or to a
-   * partition that has no replica on this broker, and are renamed. A directory that cannot be renamed is left in place.
+   * Renames stray directories, once all partitions in the metadata image have claimed theirs. The remaining directories belong to no topic,
+   * or to a partition that has no replica on this broker. A directory that cannot be renamed is left in place.
    */
   async renameStrays(isTopic: (id: string) => boolean): Promise<void> {
     const forgetting = Array.from(this.#unclaimed, ([name, holders]) => {
@@ -352,8 +352,9 @@ export class PartitionDirectories {
   }
 
   /**
-   * Throws DiskError. The caller has already tried to write the checkpoints without the partition. That write may have failed on a full
-   * disk, which is safe: renaming needs no space, and the checkpoints are written before the name is reused.
+   * Renames a directory to `-stray`, or throws DiskError. The caller has already tried to write the checkpoints without the partition. That
+   * write may have failed on a full disk, which is safe: renaming needs no space, and the checkpoints are written before the name is
+   * reused.
    */
   #renameStray(directory: LogDirectory, name: string, reason: keyof typeof STRAY_REASONS): void {
     const { disk, logger } = this.#options
@@ -401,7 +402,7 @@ function knows({ checkpoints }: LogDirectory, { topicName, index }: PartitionNam
   return has(checkpoints.recoveryPoints) || has(checkpoints.highWatermarks)
 }
 
-/** Rejects with DiskError. */
+/** Removes the partition from the directory's checkpoints. Rejects with DiskError. */
 async function forget({ checkpoints }: LogDirectory, { topicName, index }: PartitionName): Promise<void> {
   checkpoints.remove(topicName, index)
   await checkpoints.flush()

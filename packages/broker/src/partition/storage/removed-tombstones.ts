@@ -12,7 +12,7 @@ export interface TombstoneBounds {
    */
   readonly endOffset: number
   /**
-   * A lower bound: for each tombstone below this offset, the log either still has the tombstone, or has none of the records that it
+   * A lower bound: if a tombstone below this offset was removed, the log has none of the records that the tombstone
    * deletes. This guarantee does not cover transaction markers, because a committed record needs its marker until a later record replaces
    * it.
    */
@@ -58,7 +58,7 @@ export class RemovedTombstones implements TombstoneBounds {
     this.#cleanOffset = Math.max(this.#cleanOffset, offset)
   }
 
-  /** Called before the log is truncated to `offset`, or when a leader epoch of this broker starts there. */
+  /** Called before the log is truncated to `offset`, or when this broker becomes leader with that log end offset. */
   logEndsAt(offset: number): void {
     this.#endOffset = Math.min(this.#endOffset, offset)
     this.#cleanOffset = Math.min(this.#cleanOffset, offset)
@@ -85,8 +85,8 @@ export class RemovedTombstones implements TombstoneBounds {
     // removal raised the lower bound.
     const isOwnCopy = this.#copiers?.get(replicaId) === brokerEpoch
     if (Math.max(fetchOffset, cleanOffset) >= (isOwnCopy ? this.#cleanOffset : this.#endOffset)) return false
-    // A clean offset of −1 means that the replica runs a version that does not report it. Such a replica is not made to refetch, because it
-    // would restart its log indefinitely.
+    // A clean offset of −1 means that the replica runs a version that does not report it. Do not force such a replica to refetch, because
+    // it would reset its log repeatedly.
     return cleanOffset >= 0 && fetchOffset !== logStartOffset
   }
 }

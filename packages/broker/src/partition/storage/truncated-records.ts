@@ -21,7 +21,7 @@ export type LossReason = (typeof LOSS_REASONS)[number]
 
 /** The number of bytes that are read, written and fsynced at a time. */
 const CHUNK_BYTES_MAX = 1024 * 1024
-/** The chunk size for a diskless log, where each reference of a hundred bytes stands for a whole batch. */
+/** The chunk size for a diskless log, where each reference takes about a hundred bytes but expands to a whole batch. */
 const REFERENCES_BYTES_MAX = 8 * 1024
 /** The minimum free disk space that must remain for the logs after a copy is saved. */
 const FREE_BYTES_MIN = 16 * 1024 * 1024
@@ -32,10 +32,10 @@ export interface SaveOptions {
   readonly topicId: string
   readonly topicName: string
   readonly index: number
-  /** The records are saved from the batch that contains this offset to the end of the log. */
+  /** The backup starts at the batch that contains this offset, and extends to the end of the log. */
   readonly offset: number
   readonly reason: LossReason
-  /** False once the truncation is cancelled. */
+  /** Returns false once the truncation is cancelled. */
   readonly isWanted: () => boolean
   /** Resolves the references of a diskless log, whose objects are deleted after the truncation. */
   readonly diskless?: Pick<DisklessRecords, 'resolveAll'> | null
@@ -57,8 +57,8 @@ export class TruncatedRecords {
   }
 
   /**
-   * Resolves to the path when the copy is durable, or to null if it is no longer needed. Rejects with DiskError, CorruptLogError,
-   * LogOfflineError or RemoteLogError.
+   * Backs up the records. Resolves to the backup's path once it is durable, or to null if the truncation was cancelled. Rejects with
+   * DiskError, CorruptLogError, LogOfflineError or RemoteLogError.
    */
   async save(log: Log, options: SaveOptions): Promise<string | null> {
     const { topicId, topicName, index, offset, reason } = options
@@ -153,7 +153,7 @@ export class TruncatedRecords {
     this.#sizes = sizes
   }
 
-  /** Yields one size for each entry below the directory. */
+  /** Walks the directory recursively, and yields a size for each entry. */
   *#sizesIn(directory: string): Generator<number> {
     if (!this.#disk.exists(directory)) return
     for (const { name, isDirectory } of this.#disk.list(directory)) {

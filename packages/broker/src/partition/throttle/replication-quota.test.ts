@@ -11,7 +11,7 @@ function quotaOf(settings: Partial<typeof SETTINGS> = {}): ReplicationQuota {
   return quota
 }
 
-test('after an idle period, the quota allows one window’s bytes, and then accrues credit at the configured rate', () => {
+test('allows a burst of one quota window after an idle period, and then limits transfers to the configured rate', () => {
   const quota = quotaOf()
   assert.equal(quota.availableBytes(50_000), 1000)
   quota.record(1000, 50_000)
@@ -21,21 +21,21 @@ test('after an idle period, the quota allows one window’s bytes, and then accr
   assert.equal(quota.availableBytes(51_600), 100)
 })
 
-test('unused credit is kept for the configured number of windows', () => {
+test('unused quota accumulates for up to replication.quota.window.num windows', () => {
   const quota = quotaOf({ windows: 2 })
   quota.record(1000, 0)
   assert.equal(quota.availableBytes(1999), 1999)
   assert.equal(quota.availableBytes(2000), 1000)
 })
 
-test('blocks transfers until the excess over the quota has been offset, however long that takes', () => {
+test('after a quota violation, blocks transfers until the average rate is back within the quota', () => {
   const quota = quotaOf({ windows: 2 })
   quota.record(10_000, 0)
   for (const atMs of [1000, 2000, 5000, 9000]) assert.ok(quota.availableBytes(atMs) <= 0, `${atMs}`)
   assert.ok(quota.availableBytes(9001) > 0)
 })
 
-test('waitMs returns the time until bytes may be transferred again', () => {
+test('waitMs returns the remaining throttle time', () => {
   const quota = quotaOf()
   quota.record(4321, 100)
   const waitMs = quota.waitMs(200)
@@ -59,7 +59,7 @@ test('throttles nothing if no rate is configured', () => {
   assert.equal(quota.throttledBytes.value, 1e12)
 })
 
-/** Transfers a batch whenever the quota allows it, as the quota's real callers do. */
+/** Transfers a batch whenever the quota allows it, as replication does. */
 function greedy(settings: typeof SETTINGS, options: { batchBytes: number; stepMs: number; forMs: number }): number {
   const quota = quotaOf(settings)
   for (let nowMs = 0; nowMs < options.forMs; nowMs += options.stepMs)

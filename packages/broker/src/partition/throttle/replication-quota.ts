@@ -1,11 +1,11 @@
 /**
  * Limits the rate at which bytes are sent to, or fetched by, replicas that are catching up. A broker has one quota for what it sends as a
- * leader and one for what it fetches as a follower. Pure: the caller passes the time of a monotonic clock.
+ * leader and one for what it fetches as a follower. The caller supplies monotonic time.
  *
  * Credit accrues at the configured rate. Unused credit is kept for up to `replication.quota.window.num` windows, so that a delayed replica
  * can still reach the rate. After being idle for that long, only one window's credit remains. Bytes are recorded after they are
- * transferred, and a batch is never split, so the credit can become negative; later credit repays the debt. So even a rate far below the
- * size of a batch holds on average. Only a rate of 0 stops replication completely.
+ * transferred, and a batch is never split, so the credit can become negative; later credit repays the debt. So the average rate is enforced
+ * even if it is far below the size of one batch per second. Only a rate of 0 stops replication completely.
  *
  * Difference from Kafka: bytes for in-sync replicas are not counted. Otherwise they could exhaust the quota of the replicas that are
  * catching up.
@@ -13,7 +13,7 @@
 import { assert, Counter } from '@ottla/base'
 
 export interface QuotaSettings {
-  /** Infinity means unlimited. */
+  /** The rate limit, or Infinity if unlimited. */
   readonly bytesPerSecond: number
   readonly windows: number
   readonly windowMs: number

@@ -1,10 +1,10 @@
 /**
  * Determines which replicas of a topic are throttled by `leader.replication.throttled.replicas` and
- * `follower.replication.throttled.replicas`. Pure.
+ * `follower.replication.throttled.replicas`. Performs no I/O.
  */
 import type { PartitionImage } from '@ottla/metadata'
 
-/** Null for no replica, which is the usual case; `*` for all; otherwise the listed replicas, each as `partition:broker`. */
+/** The throttled replicas: null for none (the usual case), `*` for all, or a set of `partition:broker` entries. */
 export type ThrottledReplicas = '*' | ReadonlySet<string> | null
 
 export interface ThrottleRules {
@@ -29,7 +29,7 @@ export function throttledReplicas(items: readonly string[]): ThrottledReplicas {
 }
 
 /**
- * Whether the leader throttles what it sends to this follower. The throttled replicas list must name the leader, not the follower. A
+ * Whether the leader throttles replication to this follower. The throttled replicas list must name the leader, not the follower. A
  * follower that is in sync, or about to be, is never throttled.
  */
 export function isSendingThrottled(partition: ThrottledPartition, followerId: number): boolean {
@@ -38,7 +38,7 @@ export function isSendingThrottled(partition: ThrottledPartition, followerId: nu
   return isNamed(named, partition.index, partition.image.leader)
 }
 
-/** Whether this follower throttles what it fetches. */
+/** Whether this follower throttles its fetches. */
 export function isFetchingThrottled(partition: ThrottledPartition, followerId: number): boolean {
   const { follower: named } = partition.rules.throttle
   if (named === null || isInSync(partition, followerId)) return false

@@ -26,7 +26,7 @@ const FIELD = /([^,=]+)=("[^"]*"|[^,]*)(?:,|$)/g
 const FIELDS: readonly string[] = ['name', 'password', 'salt', 'saltedpassword', 'iterations']
 const BASE64 = /^[A-Za-z0-9+/]+={0,2}$/
 
-/** Throws ConfigError. Error messages never contain a password. */
+/** Parses one user definition. Throws ConfigError if it is invalid. Error messages never contain a password. */
 export function addedUser(text: string, random: Random): ScramUser {
   const [, mechanism, inside] = WHOLE.exec(text.trim()) ?? []
   if (mechanism === undefined) throw unusable(`expected ${FORM}`)

@@ -22,7 +22,7 @@ export interface SaslOptions extends Omit<OauthSources, 'setting' | 'handlerClas
 const USER = 'user_'
 const OAUTH = 'OAUTHBEARER'
 
-/** The caller must dispose the returned mechanisms. Rejects with ConfigError if the settings are invalid. */
+/** Creates the listener's mechanisms, which the caller must dispose. Rejects with ConfigError if the settings are invalid. */
 export async function saslMechanisms(options: SaslOptions): Promise<ReadonlyMap<string, SaslMechanism>> {
   const { name: listener, config } = options
   const names = items(config().listenerText(listener, 'sasl.enabled.mechanisms')!)
@@ -36,7 +36,7 @@ export async function saslMechanisms(options: SaslOptions): Promise<ReadonlyMap<
   return names.includes(OAUTH) ? made.set(OAUTH, await oauth(options)) : made
 }
 
-/** The OAUTHBEARER code is loaded lazily, because most brokers have no identity provider. */
+/** Creates the OAUTHBEARER mechanism. Its code is loaded lazily, because most brokers have no identity provider. */
 async function oauth(options: SaslOptions): Promise<SaslMechanism> {
   const { configuredOauth, HANDLER_CLASS, OauthSettingsError } = await import('./oauth/configured-oauth.ts')
   const { name: listener, config } = options
@@ -74,7 +74,7 @@ function mechanism(name: string, options: SaslOptions): SaslMechanism {
   )
 }
 
-/** Error messages never contain any part of the setting's value. */
+/** Returns the configured passwords by user name. Error messages never contain any part of the setting's value. */
 function passwordsOf({ name: listener, config }: SaslOptions): ReadonlyMap<string, string> {
   const setting = `listener.name.${listener.toLowerCase()}.plain.sasl.jaas.config`
   const example = `org.apache.kafka.common.security.plain.PlainLoginModule required user_NAME="PASSWORD";`

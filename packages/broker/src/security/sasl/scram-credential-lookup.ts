@@ -23,7 +23,7 @@ export interface TokenCredential {
 
 const SALT_BYTES = 16
 
-/** Returns null if no key is configured, which disables delegation tokens. */
+/** Returns `delegation.token.secret.key`, or null if it is not set, which disables delegation tokens. */
 export function tokenSecretKey(config: BrokerConfig): string | null {
   return config.text('delegation.token.secret.key') || null
 }

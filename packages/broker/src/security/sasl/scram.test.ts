@@ -8,7 +8,7 @@ import { scram } from './scram.ts'
 const USER = 'a,b=c'
 const NONCE = 'client-nonce'
 
-/** A user whose password is `right`. */
+/** Starts a SCRAM exchange for a user whose password is `right`. */
 function exchange(mechanism: ScramMechanism = 'SCRAM-SHA-256', iterations = 4096) {
   const salt = Buffer.from('salt')
   const salted = saltedPassword(mechanism, { password: 'right', salt, iterations })
@@ -64,7 +64,7 @@ for (const message of [
   })
 }
 
-test('only the tokenauth extension selects delegation token authentication', () => {
+test('uses delegation token authentication only if the client sends the tokenauth extension', () => {
   const { challenge } = exchange().next(Buffer.from(`n,,n=${NAME},r=x,TOKENAUTH=true`))
   assert.match(challenge.toString(), /^r=x/)
 })

@@ -311,7 +311,7 @@ async function deleteRecords(scene: Scene, model: LogModel): Promise<string> {
   const { random, process, count } = scene
   const partition = partitionOf(scene, model)
   const { logStartOffset: from, highWatermark } = partition
-  // Usually delete only a few records, so that enough remain for a crash to affect.
+  // Usually delete only a few records, so that a later crash still has records to affect.
   const share = random.below(6) === 0 ? 1 : 4
   const offset = from + random.below(Math.floor((highWatermark - from) / share) + 1)
   model.startRequested = Math.max(model.startRequested, offset)

@@ -110,7 +110,7 @@ export class LogMachine {
   /** Random topic settings, as an operator may change them at any time. */
   newConfigs(): [string, string][] {
     const { random } = this
-    // Some segments are so large that their indexes have several sectors.
+    // Occasionally use segments that are large enough for their indexes to span several disk sectors.
     const isLong = random.below(4) === 0
     return [
       ['internal.segment.bytes', String(isLong ? 30_000 : 700 + random.below(2500))],
@@ -298,7 +298,7 @@ export class LogProcess {
     return isWhole
   }
 
-  /** If the clean shutdown marker cannot be written, the next start recovers the logs. */
+  /** Writes the clean shutdown marker. If that fails, the next start recovers the logs. */
   #markEnd(): boolean {
     try {
       for (const directory of this.#directories) directory.endUse(EPOCH)

@@ -9,10 +9,10 @@ const SEEDS = 120
  * These events occur in about one of 20 seeds. All other events occur at least ten times in 100 seeds, so they are not missed by chance.
  */
 const RARE: readonly string[] = ['start failed', 'log came back']
-/** A disk that acknowledges fsyncs without performing them is detected within a few seeds, but not with every seed. */
+/** The maximum number of seeds to try with a disk that silently skips fsyncs. Not every seed detects the fault. */
 const LIE_SEEDS_MAX = 20
 
-test('logs keep their guarantees across crashes, kills, disk failures and clean shutdowns, with all common events covered', async () => {
+test('logs match the model after random crashes, process kills, disk failures and clean shutdowns', async () => {
   const events = new Events()
   const isWhole = await eachSeed({ file: import.meta.url, count: SEEDS }, async (seed) => {
     events.addAll((await runSeed(String(seed))).events)

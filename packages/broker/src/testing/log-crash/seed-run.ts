@@ -32,7 +32,7 @@ export interface SeedRun {
   readonly events: Events
 }
 
-/** Throws an error with the seed and the end of the transcript if a log violates a guarantee. */
+/** Runs the test with one seed. If a log violates a guarantee, throws an error with the seed and the end of the transcript. */
 export async function runSeed(
   seed: string,
   options: { lie?: Lie; onLine?: (line: string) => void } = {},
@@ -131,7 +131,7 @@ class Run {
     checkFailures(process)
   }
 
-  /** An operator may move a partition before the next start. */
+  /** Simulates an operator who moves a partition to another log directory before the next start. */
   #move(): void {
     const { models } = this.#machine
     const model = models[this.#moves.below(MOVES_PER_MODEL * models.length)]
@@ -141,7 +141,7 @@ class Run {
     this.#note('move', model.name)
   }
 
-  /** Makes the next fsync of a segment fail. That is often the fsync during startup. */
+  /** Makes the next fsync of a segment fail. This often hits the fsync during startup. */
   #failFirstSync(): void {
     const { disk, models } = this.#machine
     const model = models[this.#random.below(models.length)]!
@@ -159,7 +159,7 @@ class Run {
     return { process, random: this.#random, count, faults: this.#faults, mayFail, leases: [] }
   }
 
-  /** Returns false if startup failed because of a fault left from the previous process. */
+  /** Starts the process. Returns false if startup failed because of a fault that was injected into the previous process. */
   async #start(process: LogProcess): Promise<boolean> {
     try {
       await process.start()

@@ -53,7 +53,7 @@ for (const text of [
   test(`rejects the malformed token ${JSON.stringify(text)}`, () => assert.throws(() => readToken(text), TokenError))
 }
 
-test('uses only the public signing keys of sufficient length from a key set', () => {
+test('ignores JWKS entries that are too short or are not public signing keys', () => {
   const provider = new TestProvider('good')
   const weak = generateKeyPairSync('rsa', { modulusLength: 1024 }).publicKey.export({ format: 'jwk' })
   const others = [

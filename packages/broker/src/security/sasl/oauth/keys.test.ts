@@ -46,7 +46,7 @@ test('loads the provider’s keys, and refreshes them at each interval', async (
   assert.equal(provider.asked, 2)
 })
 
-test('an unknown key ID triggers a refresh, but at a limited rate', async () => {
+test('an unknown key ID triggers a rate-limited JWKS refresh', async () => {
   const { time, provider, keys } = endpoint()
   using _ = keys
   await time.settle()
@@ -76,7 +76,7 @@ test('refreshes the keys before it rejects a token with an unknown key', async (
   assert.equal(provider.asked, 2)
 })
 
-test('keeps the known keys while the provider is unavailable, and logs the failure once', async () => {
+test('keeps the cached keys while the provider is unavailable, and logs the failure once', async () => {
   const { time, provider, keys, logged } = endpoint()
   using _ = keys
   await time.settle()
@@ -100,7 +100,7 @@ test('stops refreshing after disposal', async () => {
   assert.equal(provider.asked, 1)
 })
 
-test('keeps the known keys while the key file is inaccessible', () => {
+test('keeps the cached keys while the key file is inaccessible', () => {
   const logger = new MemoryLogger()
   let isInReach = true
   const reach = <T>(found: T): T => {

@@ -64,7 +64,7 @@ export class KeyFile implements ProviderKeys {
     return named(this.#keys, id)
   }
 
-  /** Returns undefined if the file is missing or inaccessible. */
+  /** Returns when the file last changed, or undefined if it is missing or inaccessible. */
   #lastChange(): bigint | undefined {
     try {
       return this.#files.stat(this.#path)?.modifiedNs

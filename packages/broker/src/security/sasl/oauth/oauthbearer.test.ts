@@ -21,7 +21,7 @@ function begin() {
   return (text: string) => exchange.next(Buffer.from(text))
 }
 
-test('authenticates the owner of a token until the token expires', () => {
+test('authenticates the token’s subject, and ends the session when the token expires', () => {
   const token = provider.token(CLAIMS)
   for (const text of [
     `n,,\x01auth=Bearer ${token}\x01\x01`,
@@ -32,7 +32,7 @@ test('authenticates the owner of a token until the token expires', () => {
   }
 })
 
-test('a rejected token gets an error challenge followed by an authentication failure, and the reason is only logged', () => {
+test('sends an error challenge for an invalid token and then fails authentication, without revealing the reason to the client', () => {
   const next = begin()
   const invalidToken = '{"status":"invalid_token"}'
   const expired = provider.token({ ...CLAIMS, iat: 1, exp: 2 })

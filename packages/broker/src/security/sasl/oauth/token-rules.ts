@@ -64,7 +64,7 @@ function checkAudience(aud: unknown, { audiences: expected, allowsAnyAudience }:
   throw wrong(aud === undefined ? 'has no audience' : `has unexpected audience ${quoted(aud)}${hint}`)
 }
 
-/** The broker requires no scope, but Kafka rejects a token with blank or duplicate scopes. */
+/** Rejects blank or duplicate scopes, as Kafka does. No particular scope is required. */
 function checkScopes(claim: unknown, name: string): void {
   const scopes: readonly unknown[] = typeof claim === 'string' ? [claim] : Array.isArray(claim) ? claim : []
   const names = scopes.map((scope) => (typeof scope === 'string' ? scope.trim() : ''))
