@@ -1,6 +1,6 @@
 /**
  * Parsers for command-line arguments: positions, partition lists, pairs and numbers. Each parser takes the text as typed and returns a
- * value, or throws a UsageError that describes the expected form. None uses the network or the clock.
+ * value, or throws a UsageError that describes the expected form. The parsers do not use the network or the clock.
  */
 import { parseIsoTime } from '@ottla/base/time'
 
@@ -20,7 +20,7 @@ export type Position =
 /** The maximum size of a partition range. A longer range is treated as a typo. */
 const PARTITIONS_MAX = 100_000
 
-/** `earliest` and `latest` are accepted because Kafka's own tools use these names. */
+/** The position keywords. `earliest` and `latest` are accepted for compatibility with the Kafka CLI tools. */
 const NAMED_POSITIONS: ReadonlyMap<string, 'beginning' | 'end'> = new Map([
   ['beginning', 'beginning'],
   ['earliest', 'beginning'],
@@ -137,7 +137,7 @@ function escapedByte(sequence: string, text: string): number {
   return byte
 }
 
-/** The end of the year 9999. A later time was probably not given in milliseconds, and would resolve to the log end offset. */
+/** The maximum timestamp (end of year 9999). A larger value is probably in the wrong unit, and would resolve to the log end offset. */
 const TIME_MS_MAX = 253_402_300_799_999
 
 function timeOf(digits: string): number {

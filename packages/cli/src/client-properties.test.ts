@@ -25,7 +25,7 @@ function contextWith(files: Readonly<Record<string, string>>): CommandContext {
   return { disk, environment: { NAME: 'ann' } } as unknown as CommandContext
 }
 
-test('a client properties file can refer to an external password, as in Kafka', async () => {
+test('a client properties file can read a password from a config provider, as in Kafka', async () => {
   const users = { '/secrets/users': 'ann=hush\n' }
   const { sasl } = await fileSettings(
     contextWith({ ...users, '/secrets/a': PROVIDERS + SASL_PROPERTIES }),

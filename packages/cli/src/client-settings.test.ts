@@ -36,7 +36,7 @@ test('resolves @NAME to the brokers of a named cluster, regardless of the fileâ€
   assert.throws(() => resolveBootstrap('@prod', () => Buffer.from('{')), /Cannot read the clusters file/)
 })
 
-test('commands connect with the client settings and the named cluster', async () => {
+test('commands connect to the named cluster using the given client settings', async () => {
   const opened: [string, ClientSettings | undefined][] = []
   const openClient = async (bootstrap: string, settings?: ClientSettings): Promise<never> => {
     opened.push([bootstrap, settings])
@@ -75,7 +75,7 @@ test('reports a missing client properties file', async () => {
   assert.match(err, /Cannot read the client settings in \/none/)
 })
 
-test('rejects an empty password for a user', async () => {
+test('rejects an empty user password', async () => {
   const { code, err } = await run(['user', 'set', 'ann'])
   assert.equal(code, 2)
   assert.match(err, /first line of standard input/)

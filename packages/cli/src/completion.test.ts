@@ -29,7 +29,7 @@ test('completes the options that ottla start lists in its help, and falls back t
   assert.equal(completed(''), '\n')
 })
 
-test('bash completion treats a name returned by the broker as one word, and never executes it', async (t) => {
+test('bash completion escapes names returned by the broker, so that they are not split or executed', async (t) => {
   const { out } = await run(['completion', 'bash'])
   const directory = mkdtempSync(join(tmpdir(), 'ottla-completion-'))
   t.after(() => rmSync(directory, { recursive: true }))

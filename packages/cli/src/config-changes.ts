@@ -32,7 +32,7 @@ export async function alterConfigs(
   throwFirst(outcomes.map(({ error }) => error))
 }
 
-/** Kafka's settings are accepted even if they have no effect. Their documentation then begins with this prefix. */
+/** The documentation prefix of settings that are accepted for compatibility with Kafka but have no effect. */
 const NO_EFFECT = 'Has no effect: '
 
 /** Reports which of the altered settings have no effect, and why. */

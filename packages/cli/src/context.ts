@@ -1,4 +1,4 @@
-/** The I/O dependencies of a command. Tests replace them, and so need neither a child process nor a network. */
+/** The I/O dependencies of a command. Tests replace them with fakes to avoid child processes and network access. */
 import type { Disk } from '@ottla/base/disk'
 import type { Prompt, Stdio, Terminal, TerminalListener } from '@ottla/base/terminal'
 import type { Clock } from '@ottla/base/time'
@@ -39,7 +39,7 @@ export interface BrokerOptions {
   readonly bootstrap: string
 }
 
-/** Writes to standard output, and waits if its reader is slower than the command. */
+/** Writes to standard output, and waits if the stream applies backpressure. */
 export async function print(context: CommandContext, text: string | Uint8Array): Promise<void> {
   await context.streams.write(text)
 }

@@ -51,7 +51,7 @@ test('rejects an unknown format specifier with a usage error', () => {
   assert.throws(() => compileFormat('100%'), UsageError)
 })
 
-test('JSON distinguishes null, text and bytes', () => {
+test('JSON output distinguishes null, text and binary values', () => {
   assert.deepEqual(JSON.parse(written(writeJson)), {
     topic: 't',
     partition: 3,

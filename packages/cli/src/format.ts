@@ -27,7 +27,7 @@ export type RecordWriter = (record: PrintableRecord, sink: ByteSink) => void
 type Shown = (bytes: Buffer) => Uint8Array
 type PartWriter = (record: PrintableRecord, sink: ByteSink, shown: Shown) => void
 
-/** A terminal interprets these control characters, so a record could alter earlier output. Tabs and line breaks are harmless. */
+/** Matches the control characters with which a record could alter earlier terminal output. Excludes tabs and line breaks. */
 const OBEYED = /(?!\r\n)[^\P{Cc}\t\n]|[\u202a-\u202e\u2066-\u2069]/gu
 
 /** The help text for the placeholders of a format string. */

@@ -80,7 +80,7 @@ function provider(aheadMs = 0) {
   return { time, state, token }
 }
 
-test('uses the last token until it expires while the provider is unavailable', async () => {
+test('falls back to the unexpired cached token while the identity provider is unavailable', async () => {
   const { time, state, token } = provider()
   const first = await token()
   state.failure = new NetworkError('away', 'ECONNREFUSED')

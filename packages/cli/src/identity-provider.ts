@@ -22,7 +22,7 @@ export interface ProviderSources {
 
 const URL_SETTING = 'sasl.oauthbearer.token.endpoint.url'
 const EXTENSION = 'extension_'
-/** The fraction of a token's lifetime after which the next authentication fetches a new one. Clients re-authenticate after that point. */
+/** The fraction of a token's lifetime after which it is refreshed. Clients re-authenticate later than this, so they get a new token. */
 const USED_SHARE = 0.8
 /** The retry backoff after a provider failure, while the last token is still valid. */
 const RETRY_BACKOFF_MS = 10_000

@@ -15,7 +15,7 @@ test('uses a plain input line as the record value, byte for byte', () => {
   assert.deepEqual(plainLines(plain)(line, 1), { value: line })
 })
 
-test('splits key and value at the first separator, and treats a line without a separator as keyless', () => {
+test('splits key and value at the first separator, and uses a null key if the line has no separator', () => {
   const parse = plainLines({ ...plain, keySeparator: Buffer.from('::') })
   assert.deepEqual(parse(Buffer.from('a::b::c'), 1), { key: Buffer.from('a'), value: Buffer.from('b::c') })
   assert.deepEqual(parse(Buffer.from('abc'), 1), { value: Buffer.from('abc') })
@@ -89,7 +89,7 @@ test('the error for an invalid JSON line contains the line number and the reason
     )
 })
 
-test('rejects JSON that is not a record, rather than storing a tombstone', () => {
+test('rejects a JSON line that does not describe a record instead of producing a tombstone', () => {
   const parse = jsonLines({ headers: [], partition: null, onLeftOut: failOnSkip })
   assert.throws(
     () => parse(Buffer.from('{"key":"42","name":"Ada"}'), 3),
@@ -99,7 +99,7 @@ test('rejects JSON that is not a record, rather than storing a tombstone', () =>
   assert.deepEqual(parse(Buffer.from('{"key":"42","value":null}'), 5), { key: '42', value: null })
 })
 
-test('rejects JSON that is not UTF-8, rather than storing wrong characters', () => {
+test('rejects JSON input that is not valid UTF-8', () => {
   const parse = jsonLines({ headers: [], partition: null, onLeftOut: failOnSkip })
   assert.throws(() => parse(Buffer.from('{"value":"\xfc"}', 'latin1'), 2), /Line 2: it is not UTF-8; .* --encoding/)
 })

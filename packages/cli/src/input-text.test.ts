@@ -39,7 +39,7 @@ test('converts input in a given encoding to UTF-8, and rejects invalid input', a
   )
 })
 
-test('raw input keeps its byte order mark and each carriage return', async () => {
+test('the raw encoding preserves the byte order mark and carriage returns', async () => {
   const bytes = Buffer.from('\uFEFFa\r\nb\r\n')
   assert.deepEqual(await linesOf(bytes, { ...PLAIN, encoding: 'raw' }), [utf8('\uFEFFa\r'), 'b\r'])
 })

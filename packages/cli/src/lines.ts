@@ -12,7 +12,7 @@ export const LINE_BYTES_MAX = 64 * 1024 * 1024
 const NEWLINE = 10
 
 /**
- * Yields one array for each chunk in which a line ends, so that the cost is per chunk and not per line. The lines are views of
+ * Yields the completed lines of each chunk as one array, to avoid the overhead of yielding each line. The lines are views of
  * the chunk where possible.
  */
 export async function* splitLines(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer[]> {
@@ -34,7 +34,7 @@ export async function* splitLines(chunks: AsyncIterable<Buffer>): AsyncGenerator
   if (pieces.length > 0) yield [Buffer.concat(pieces)]
 }
 
-/** The lines that end in this chunk. `pieces` is the start of the first line, from earlier chunks. */
+/** Returns the lines that end in this chunk. `pieces` holds the beginning of the first line, which was read from earlier chunks. */
 function linesOf(chunk: Buffer, end: number, pieces: Buffer[]): Buffer[] {
   const lines: Buffer[] = []
   let at = 0

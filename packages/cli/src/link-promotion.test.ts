@@ -32,7 +32,7 @@ const PERMISSIONS: readonly admin.Acl[] = (
   ] as const
 ).map((acl) => ({ ...OF_LINK, ...acl, permission: 'allow' }))
 
-test('promotion either leaves both clusters identical or fails and reports the difference', async () => {
+test('link promotion succeeds only if both clusters are identical, and otherwise reports the difference', async () => {
   const outcomes = { equal: 0, rejected: 0 }
   const areFixed = await eachSeed({ file: import.meta.url, count: 24 }, async (seed) => {
     await using clusters = await LinkedClusters.startSecured()
@@ -41,7 +41,7 @@ test('promotion either leaves both clusters identical or fails and reports the d
   if (areFixed) assert.ok(outcomes.equal >= 6 && outcomes.rejected >= 6, JSON.stringify(outcomes))
 })
 
-test('rerunning the command completes an interrupted promotion of named topics', async () => {
+test('rerunning link promote resumes an interrupted promotion of selected mirror topics', async () => {
   await using clusters = await LinkedClusters.start()
   await clusters.until(admin.createTopics(clusters.there, [{ name: 't-a' }, { name: 't-b' }]))
   await clusters.link('t-*')
@@ -73,7 +73,7 @@ class Migration {
     const [before, after] = [this.#random.below(CHANGES_MAX / 2), 1 + this.#random.below(CHANGES_MAX)]
     for (let i = 0; i < before; i++) await time.until(this.#change(false))
     await clusters.link('t-*', { ...SECURED_CREDENTIALS, acls: 'true', quotas: 'true' })
-    // The test adds at most one obstacle, because a second one would fail the command even if the first went unnoticed.
+    // Inject at most one fault, because a second fault would make the command fail even if it did not detect the first.
     const obstacleAt = this.#random.below(3) > 0 ? this.#random.below(after) : -1
     for (let i = 0; i < after; i++) {
       await time.run(this.#pick([0, 0, 50, 700, 2000]))
@@ -139,7 +139,7 @@ class Migration {
     }
   }
 
-  /** Most obstacles change the source afterwards, so that the destination is missing data if the obstacle goes unnoticed. */
+  /** Returns the faults to inject. Most also modify the source cluster, so that an undetected fault causes missing data. */
   #obstacles(topic: admin.TopicDescription): Record<string, () => Promise<unknown>> {
     const { there, here } = this.#clusters
     const { produce, commit } = this.#changes(topic)
@@ -170,7 +170,7 @@ class Migration {
     return Object.fromEntries(Object.entries(steps).map(([name, all]) => [name, inOrder(all)]))
   }
 
-  /** The records are sent in a single batch. */
+  /** Produces the records in a single batch. */
   async #produce(client: Client, { topic, partition }: { topic: string; partition: number }): Promise<void> {
     await client.metadata.refresh({})
     await using producer = new Producer(client)

@@ -16,7 +16,7 @@ function jsonLines(text: string): Record<string, unknown>[] {
     .map((line) => JSON.parse(line))
 }
 
-test('batches and records are shown with the field names of Kafka’s tool', async () => {
+test('prints batches and records with the same field names as kafka-dump-log', async () => {
   const { code, out } = await run(['log', 'dump', SEGMENT, '--records'], { [SEGMENT]: batch() })
   assert.equal(code, 0)
   const [path, head, first, ...others] = out.trimEnd().split('\n')

@@ -40,7 +40,7 @@ test('prints only the totals and exits with code 0 for an intact directory', asy
   }
 })
 
-test('verifies the directories of all brokers that run in one process', async () => {
+test('verifies the data directory of every broker of a single-process cluster', async () => {
   const ofBroker = (id: number, files: Record<string, Buffer>) =>
     Object.entries(files).map(([path, bytes]) => [path.replace('/data/', `/data/broker-${id}/`), bytes] as const)
   const owner = { '/data/meta.properties': Buffer.from('version=1\n') }
@@ -76,7 +76,7 @@ test('--json prints one object per finding, followed by the totals', async () =>
   assert.deepEqual(others, [])
 })
 
-test('exits with code 0 if files only need a rebuild at startup, and prints one total for several paths', async () => {
+test('exits with code 0 if the broker can rebuild the affected files, and prints combined totals for multiple paths', async () => {
   const files = dataDirectory()
   delete files['/data/t-0/00000000000000000000.index']
   const { code, out } = await run(['log', 'verify', '/data/t-0', SEGMENT], files)

@@ -18,7 +18,7 @@ test("parses a file from Kafka's --export, with quoted names and a group column"
   assert.throws(() => parseOffsetsFile(groups, 'h'), /no offsets for group "h", only for "g", "other"/)
 })
 
-test('parses a CSV file that a spreadsheet saved', () => {
+test('parses a CSV file exported from a spreadsheet', () => {
   const files = [
     'a-long.name-of-a-topic-here;0;12\r\nb;1;0\r\n',
     'Topic\tPartition\tOffset\n a-long.name-of-a-topic-here\t0\t12\n\t\t\nb\t1\t0\n',
@@ -29,7 +29,7 @@ test('parses a CSV file that a spreadsheet saved', () => {
   for (const file of files) assert.deepEqual(parseOffsetsFile(file, 'g'), EXPECTED, file)
 })
 
-test('rejects an ambiguous row with its line number', () => {
+test('rejects an ambiguous row and reports its line number', () => {
   const wrong: [string, RegExp][] = [
     ['a,0,1\nb,0', /^Line 2: "b,0" is not topic,partition,offset/],
     ['a,0,1\n\nb,0,1.2E+11', /^Line 3: "1.2E\+11" is not a whole number/],

@@ -18,7 +18,7 @@ export interface GivenOffset {
   readonly times?: ReadTimes
 }
 
-/** The topic names that brokers accept. The pattern rejects title and total rows that a spreadsheet may add. */
+/** Matches valid topic names. Used to reject title rows and summary rows that a spreadsheet may add. */
 const TOPIC_NAME = /^[\w.-]+$/
 const COLUMNS = ['group', 'topic', 'partition', 'offset']
 const [NEXT_TIME, LAST_TIME] = ['next-time', 'last-time']

@@ -29,7 +29,7 @@ test('control characters in names are escaped', () => {
   assert.equal(fields([['id', 'a\rb']]), 'id: a\\u000db\n')
 })
 
-test('aligns the values of a field list', () => {
+test('aligns the values in a list of name-value pairs', () => {
   assert.equal(
     fields([
       ['id', 'x'],
@@ -40,7 +40,7 @@ test('aligns the values of a field list', () => {
   )
 })
 
-test('JSON ends with a newline', () => {
+test('JSON output ends with a newline', () => {
   assert.equal(json({ a: 1 }), '{\n  "a": 1\n}\n')
   assert.equal(json('\x9b1m\u202e'), '"\\u009b1m\\u202e"\n')
 })

@@ -26,13 +26,13 @@ export function table(columns: readonly string[], rows: readonly (readonly Cell[
   return `${lines.join('\n')}\n`
 }
 
-/** One name and value per line, with the values aligned. */
+/** Formats one name-value pair per line, with the values aligned. */
 export function fields(pairs: readonly (readonly [name: string, value: Cell])[]): string {
   const width = Math.max(...pairs.map(([name]) => widthOf(name)))
   return pairs.map(([name, value]) => `${padded(`${name}:`, width + 2)}${cellText(value)}\n`).join('')
 }
 
-/** Indented JSON with a trailing newline. Also escapes the control characters that JSON allows unescaped. */
+/** Formats the value as indented JSON with a trailing newline. Also escapes the control characters that JSON allows unescaped. */
 export function json(value: unknown): string {
   return `${printable(JSON.stringify(value, null, 2), { lines: true })}\n`
 }

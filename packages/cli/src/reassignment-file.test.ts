@@ -9,6 +9,6 @@ test('parses a reassignment file saved by Kafka, PowerShell or a Windows editor'
     assert.deepEqual(parseReassignment(bytes, 'plan.json'), partitions)
 })
 
-test('quotes the version in the error message if it is a string', () => {
+test('the error message shows a string-valued version field in quotes', () => {
   assert.throws(() => parseReassignment(Buffer.from('{"version": "1"}'), 'plan.json'), /version "1" is unknown/)
 })

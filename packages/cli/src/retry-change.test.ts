@@ -28,7 +28,7 @@ function changing(...results: readonly unknown[]) {
   return { time, attempts, done: retryChange(client as never, change, { signal }) }
 }
 
-test('retries a change with an unknown outcome, and flags each retry as possibly already applied', async () => {
+test('retries a request whose outcome is unknown, and indicates that it may already have been applied', async () => {
   const known = [{ name: 't', error: null }]
   const { time, attempts, done } = changing(
     new ConnectionClosedError('Lost'),
@@ -42,7 +42,7 @@ test('retries a change with an unknown outcome, and flags each retry as possibly
   assert.deepEqual(attempts, [false, true, true, true, true])
 })
 
-test('an unknown outcome of one change does not affect other changes, and other errors are not retried', async () => {
+test('returns partial results if one outcome stays unknown, and does not retry a non-retriable error', async () => {
   const partly = [
     { name: 'a', error: null },
     { name: 'b', error: UNKNOWN },

@@ -8,7 +8,7 @@
  */
 import { type Client, isLostConnection, isRetriable, retryRequest } from '@ottla/client'
 
-/** The timeout is long enough for a broker restart or a failover. */
+/** The total retry timeout, which is long enough for a broker restart or a failover. */
 const RETRY_TIMEOUT_MS = 30_000
 const UNKNOWN = 'REQUEST_TIMED_OUT'
 

@@ -9,7 +9,7 @@ import { systemClock } from '@ottla/base/time'
 import { runCommand } from './run.ts'
 import { fakeStreams, run } from './testing/cli-fixture.ts'
 
-test('without arguments the help lists every command and the exit codes', async () => {
+test('prints help with all commands and exit codes when run without arguments', async () => {
   const { code, out } = await run([])
   assert.equal(code, 0)
   for (const word of [
@@ -77,7 +77,7 @@ test('exits with code 2 and prints the reason for invalid arguments', async () =
   }
 })
 
-test('exits with code 3 and advice for an unreachable broker, and with code 4 for a missing file', async () => {
+test('exits with code 3 and a hint if the broker is unreachable, and with code 4 if a file is missing', async () => {
   const unreachable = await run(['topic', 'list', '--bootstrap', 'h:1'])
   assert.equal(unreachable.code, 3)
   assert.match(unreachable.err, /Cannot reach any broker \(h:1\)[\s\S]*--bootstrap/)
@@ -123,7 +123,7 @@ test('every command supports --version and --help, and a usage error points to t
   assert.match((await run(['help', 'topic', 'create'])).out, /^Usage: ottla topic create/)
 })
 
-test('accepts the connection options before every command', async () => {
+test('accepts connection options before the command name', async () => {
   const places = [
     ['--bootstrap', 'before:3', 'topic', 'list'],
     ['topic', '-b', 'before:3', 'list'],

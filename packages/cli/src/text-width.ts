@@ -11,7 +11,7 @@ export function widthOf(text: string): number {
   return ASCII.test(text) ? text.length : library.load().default(text)
 }
 
-/** Adds spaces until the text is this wide. */
+/** Pads the text with spaces to the given display width. */
 export function padded(text: string, width: number, { toTheRight = false } = {}): string {
   const space = ' '.repeat(Math.max(0, width - widthOf(text)))
   return toTheRight ? `${space}${text}` : `${text}${space}`

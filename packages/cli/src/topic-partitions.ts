@@ -22,7 +22,7 @@ export function partitionsOf(selected: readonly TopicPartitions[]): string {
     .join(' ')
 }
 
-/** One entry for each partition. Rejects with ProtocolError or NotFoundError if a topic or a partition does not exist. */
+/** Returns one entry per partition. Rejects with ProtocolError or NotFoundError if a topic or a partition does not exist. */
 export async function resolvePartitions(
   client: Client,
   selected: readonly TopicPartitions[],

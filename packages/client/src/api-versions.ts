@@ -8,7 +8,7 @@ import { AuthenticationError, BrokenProtocolError, UnsupportedVersionError } fro
 export const CLIENT_SOFTWARE_NAME = 'ottla-client'
 export const CLIENT_SOFTWARE_VERSION = VERSION
 
-/** Version 5 adds only the expected cluster id and broker id, which this client does not send. */
+/** The ApiVersions version to try first. Version 5 adds only the expected cluster id and broker id, which this client does not send. */
 const INITIAL_VERSION = 4
 const UNSUPPORTED_VERSION = errorCode('UNSUPPORTED_VERSION')
 /** ApiVersions is retried once, with the version that the broker returned. */

@@ -100,7 +100,7 @@ test('a record that cannot be encoded fails its transaction, and no record leaks
   assert.deepEqual(id.committed, ['next'])
 })
 
-test('an asynchronous format decodes with promises, and rejects only if the registry is unavailable', async () => {
+test('asynchronous deserialization rejects only if the schema registry is unavailable', async () => {
   const { topic } = slowTopic()
   const record = (value: string | null): ConsumerRecord => {
     const bytes = value === null ? null : Buffer.from(value)

@@ -4,7 +4,7 @@ import { ProtocolError } from '@ottla/protocol'
 import { blameOf } from './blame.ts'
 import * as errors from './errors.ts'
 
-test('classifies each client error by cause, and attributes only one error type to the record', () => {
+test('RecordTooLargeError is the only client error that is classified as a record error', () => {
   const ofRecord = Object.entries(errors).filter(([, Class]) => blameOf(Reflect.construct(Class, ['why'])) === 'record')
   assert.deepEqual(
     ofRecord.map(([name]) => name),
@@ -12,7 +12,7 @@ test('classifies each client error by cause, and attributes only one error type 
   )
 })
 
-test('attributes only record-level broker errors to the record', () => {
+test('classifies broker errors as record, transient or environment errors by their error code', () => {
   const names = [
     'MESSAGE_TOO_LARGE',
     'ILLEGAL_GENERATION',
@@ -25,7 +25,7 @@ test('attributes only record-level broker errors to the record', () => {
   )
 })
 
-test('an admin call with wrong arguments is not retried forever', () => {
+test('classifies invalid admin requests as record errors, so that they are not retried indefinitely', () => {
   for (const name of ['TOPIC_ALREADY_EXISTS', 'INVALID_CONFIG', 'INVALID_PARTITIONS', 'NON_EMPTY_GROUP'] as const)
     assert.equal(blameOf(new ProtocolError(name)), 'record')
 })
@@ -39,7 +39,7 @@ test('an unclassified application error inherits the classification of its cause
   for (const other of [cycle, null, 'text', { blame: 'the weather' }]) assert.equal(blameOf(other), 'record')
 })
 
-test('a send that times out because its topic does not exist is not retried forever', () => {
+test('classifies a delivery timeout as an environment error if the topic does not exist', () => {
   const blameWith = (cause: Error) => blameOf(new errors.DeliveryTimeoutError('late', { cause }))
   assert.equal(blameWith(new ProtocolError('UNKNOWN_TOPIC_OR_PARTITION')), 'environment')
   assert.equal(blameWith(new ProtocolError('NOT_LEADER_OR_FOLLOWER')), 'transient')

@@ -12,7 +12,7 @@ test('parses host names, IPv4 and bracketed IPv6 addresses, with the default por
   ])
 })
 
-test('accepts addresses in the formats of broker output and broker configuration', () => {
+test('accepts addresses with a kafka:// or PLAINTEXT:// prefix', () => {
   const addresses = [
     { host: 'a', port: 1 },
     { host: '::1', port: 2 },
@@ -21,7 +21,7 @@ test('accepts addresses in the formats of broker output and broker configuration
   assert.deepEqual(parseBootstrap('PLAINTEXT://a:1,PLAINTEXT://[::1]:2'), addresses)
 })
 
-test('rejects an invalid address and shows the expected form', () => {
+test('rejects an invalid address and reports the expected format', () => {
   for (const text of [
     '',
     ',',

@@ -11,7 +11,7 @@ export interface Address {
 }
 
 export const DEFAULT_PORT = 9092
-/** A longer bootstrap list is assumed to be a mistake. */
+/** The maximum number of bootstrap addresses. A longer list is assumed to be a configuration error. */
 export const BOOTSTRAP_ADDRESSES_MAX = 1000
 
 /**

@@ -25,7 +25,7 @@ export class BrokerEndpoint {
   openingAbort = new AbortController()
   failures = 0
   notBeforeMs = 0
-  /** Whether the lane was closed, in which case the disconnect is not reported. */
+  /** Whether the connection's lane was closed on purpose. If so, no event is emitted for the disconnect. */
   isUnneeded = false
 
   constructor(address: Address, frameMemory?: FrameMemory) {

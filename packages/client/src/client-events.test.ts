@@ -41,7 +41,7 @@ async function fixture() {
   }
 }
 
-test('emits events for connections, retries and throttling, and counts what was sent', async () => {
+test('emits events for connections, retries and throttling, and updates the send metrics', async () => {
   const { time, producer, broker, events, types, client, refuse, throttle, kafka } = await fixture()
   refuse(2)
   await settled(time, producer.sendBatch('t', [{ value: 'a' }, { value: 'b' }]), 2000)
@@ -62,7 +62,7 @@ test('emits events for connections, retries and throttling, and counts what was 
   assert.equal(events.at(-1), lost)
 })
 
-test('a lost connection with requests in flight is a warning', async () => {
+test('emits a warning if a connection is lost with requests in flight', async () => {
   const { time, producer, broker, events } = await fixture()
   broker.on(Produce, () => 'hang-up')
   const failure = assert.rejects(producer.send('t', { value: 'a' }))

@@ -11,7 +11,7 @@ import type { FetchedBatch } from './consumer/fetched-batch.ts'
 /** Subscribers to this `node:diagnostics_channel` channel receive the events of all clients, tagged with the clientId. */
 const CHANNEL = channel('ottla:client')
 
-/** Duplicated from consumer/group/membership.ts, which depends on the client and therefore on this file. */
+/** Duplicated from consumer/group/membership.ts to avoid a circular dependency. */
 interface GroupPartition {
   readonly topic: string
   readonly partition: number

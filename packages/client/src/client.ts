@@ -1,6 +1,6 @@
 /**
- * The connections and metadata that an application's producers, consumers and admin operations share for one cluster. Dispose the client
- * last.
+ * Holds the connections and metadata for one cluster, which producers, consumers and admin operations share. Dispose the client after its
+ * producers and consumers.
  */
 
 import { type Random, systemRandom } from '@ottla/base'

@@ -115,7 +115,7 @@ test('a broker is not considered unresponsive while it throttles the client', as
   await settled(time, Promise.all([...both, connection.request(Metadata, metadataRequest)]), 50_000)
 })
 
-test('a request timeout names the API and closes the connection', async () => {
+test('a request timeout closes the connection, and the error message includes the API name', async () => {
   const { time, broker, opened } = await fixture()
   broker.on(Metadata, () => null)
   const connection = await opened()

@@ -249,8 +249,8 @@ export class BrokerConnection {
   }
 
   /**
-   * As in the Java client, an idle connection does not re-authenticate. The broker also accepts re-authentication after the session has
-   * expired.
+   * Re-authenticates if the SASL session is due for renewal. As in the Java client, an idle connection does not re-authenticate, because
+   * the broker still accepts re-authentication after the session has expired.
    */
   #logInIfDue(): void {
     const mayBeDue = this.#reauthDueMs !== Number.POSITIVE_INFINITY && !this.#isLoggingIn

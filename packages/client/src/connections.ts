@@ -235,7 +235,7 @@ export class Connections {
     return await unlessAborted(endpoint.opening, signal)
   }
 
-  /** Several callers may wait for this attempt, so one caller's signal does not abort it. */
+  /** Opens a connection. The attempt may be shared by several callers, so a single caller's signal does not abort it. */
   async #connect(endpoint: BrokerEndpoint, connectTimeoutMs: number): Promise<BrokerConnection> {
     const { network, clock, timers, random, clientId, requestTimeoutMs, backoff = DEFAULT_BACKOFF } = this.#options
     endpoint.openingAbort = new AbortController()
@@ -293,7 +293,7 @@ export class Connections {
     return this.#options.bootstrap.some((one) => addressText(one) === addressText(address))
   }
 
-  /** One timer serves all endpoints. It runs while a connection is open or being opened. */
+  /** Schedules the next check for unresponsive brokers. All endpoints share one timer, which runs while any is open or connecting. */
   #checkLater(): void {
     const { timers, clock, onUnresponsive } = this.#options
     if (this.#checkTimer !== null || onUnresponsive === undefined || this.isDisposed) return
@@ -302,7 +302,7 @@ export class Connections {
       const endpoints = [...this.#endpoints.values()]
       const nowMs = clock.monotonicMs()
       const isResponsive = (address: Address): boolean => !this.#isUnresponsive(address, nowMs)
-      // If all brokers are unresponsive, none can serve a metadata refresh.
+      // Trigger a metadata refresh only if at least one broker is responsive and can serve it.
       if (endpoints.some((endpoint) => endpoint.isUnresponsive(nowMs)) && this.#candidates().some(isResponsive))
         onUnresponsive()
       if (endpoints.some((endpoint) => endpoint.isOpen || endpoint.opening !== null)) this.#checkLater()
@@ -315,7 +315,7 @@ export function isUnknownHost(error: unknown): boolean {
   return error instanceof NetworkError && error.code === 'ENOTFOUND'
 }
 
-/** The user did not configure this host name, so the message explains where it comes from. */
+/** Adds a hint to a DNS error that the host name comes from the broker's advertised.listeners, not from the client's configuration. */
 function withOrigin(error: unknown): unknown {
   if (!(error instanceof NetworkError) || !(isUnknownHost(error) || error.code === 'EAI_AGAIN')) return error
   const problem = isUnknownHost(error) ? 'cannot resolve it' : 'cannot look it up'

@@ -8,8 +8,8 @@ const COMMITTED = { partitionIndex: 0, committedOffset: 0, committedMetadata: nu
 const FETCHED = { partition: 0, fetchOffset: 0, partitionMaxBytes: 1 }
 
 /**
- * Returns the minimal request of an API version. With `topics`, it includes topics even where they are optional, so that every response has
- * a field for an error.
+ * Returns the minimal request of an API version. With `topics`, optional topic lists are filled in, so that every response has
+ * an error code field.
  */
 export function minimalRequest(key: number, version: number, { topics = false } = {}): RequestInputOf<AnyApi> {
   const topic = { name: 't', topic: 't', topicId: ZERO_UUID }
@@ -89,7 +89,7 @@ export function minimalRequest(key: number, version: number, { topics = false } 
   }
 }
 
-/** Requests about partition placement and leadership. */
+/** Returns a minimal request for the APIs that manage partition placement and leadership. */
 function minimalPlacementRequest(key: number, version: number): RequestInputOf<AnyApi> {
   switch (key) {
     case 29:
@@ -139,7 +139,7 @@ function minimalAclFilter() {
   return { ...all, resourceTypeFilter: 1, patternTypeFilter: 1, operation: 1, permissionType: 1 }
 }
 
-/** Requests for a group `g`, from a nonexistent member `m`. */
+/** Returns a minimal group request for the group `g` and the nonexistent member `m`. */
 function minimalGroupRequest(key: number, version: number): RequestInputOf<AnyApi> {
   const member = { groupId: 'g', memberId: 'm', generationId: 1 }
   switch (key) {
@@ -200,7 +200,7 @@ function minimalGroupRequest(key: number, version: number): RequestInputOf<AnyAp
   }
 }
 
-/** Inter-broker requests for a nonexistent partition. */
+/** Returns a minimal inter-broker share state request for a nonexistent partition. */
 function minimalShareStateRequest(key: number): RequestInputOf<AnyApi> {
   const epochs = { 83: { stateEpoch: 0 }, 84: { leaderEpoch: 0 }, 85: { stateEpoch: 0, leaderEpoch: 0 }, 86: {} }[key]
   const start = key === 83 || key === 85 ? { startOffset: 0 } : {}
@@ -209,7 +209,7 @@ function minimalShareStateRequest(key: number): RequestInputOf<AnyApi> {
   return { groupId: 'g', topics: [{ topicId: ZERO_UUID, partitions: [partition] }] }
 }
 
-/** Requests for the transactional ID `x`, from a nonexistent producer. */
+/** Returns a minimal transaction request for the transactional ID `x` and a nonexistent producer. */
 function minimalTransactionRequest(key: number, version: number): RequestInputOf<AnyApi> {
   const producer = { transactionalId: 'x', producerId: 7, producerEpoch: 0 }
   const topics = [{ name: 't', partitions: [0] }]
@@ -243,7 +243,7 @@ function minimalTransactionRequest(key: number, version: number): RequestInputOf
   }
 }
 
-/** Requests about the authentication of a user `u`. */
+/** Returns a minimal request for the authentication APIs, for the user `u`. */
 function minimalAuthRequest(key: number): RequestInputOf<AnyApi> {
   switch (key) {
     case 17:

@@ -1,4 +1,4 @@
-/** The shared fixture for tests with many partitions: the partitions of one broker with a disk that survives restarts and a fake clock. */
+/** The fixture for multi-partition tests. It runs one broker's partitions with a fake clock, on a disk that survives restarts. */
 import assert from 'node:assert/strict'
 import { seededRandom } from '@ottla/base'
 import { DiskError, type DiskFile, MemoryDisk, SyncQueue } from '@ottla/base/disk'
@@ -71,7 +71,7 @@ export class PartitionsFixture {
     })
   }
 
-  /** Restarts on the same disk. Unless it was stopped, the previous instance is abandoned, as after kill -9. */
+  /** Restarts the broker on the same disk. If the previous instance was not stopped, this simulates a crash (kill -9). */
   start(): void {
     for (const directory of this.directories ?? []) directory[Symbol.dispose]()
     const { disk, time, logger } = this
@@ -157,7 +157,7 @@ export class PartitionsFixture {
       await assert.rejects(this.until(waiter.whenSafe!), { error: 'KAFKA_STORAGE_ERROR' })
   }
 
-  /** Makes the nth directory operation from now fail, where n is `step`. */
+  /** Injects a failure into an upcoming directory operation. `step` is the number of that operation, counted from this call. */
   failAtStep(step: number, onFailure: () => void): void {
     let steps = 0
     const { disk } = this

@@ -9,7 +9,7 @@ import { type AnyApi, decodeResponse, encodeRequest, type RequestInputOf, type R
 const LENGTH_BYTES = 4
 const CONNECT_TIMEOUT_MS = 10_000
 
-/** Runs pending work while the client waits for a response. Without a pump, the client waits for the network. */
+/** A callback that runs pending tasks while the client waits for a response. If there is none, the client waits for socket data. */
 export type Pump = () => Promise<void>
 
 export class RawClient implements Disposable {
@@ -80,8 +80,8 @@ export class RawClient implements Disposable {
   }
 
   /**
-   * Returns the next frame without its size prefix, or null once the broker has closed the connection. With a pump, the frame must arrive
-   * without time advancing.
+   * Returns the next frame without its size prefix, or null once the broker has closed the connection. If a pump is set, the frame must
+   * arrive without the clock advancing.
    */
   async frame(): Promise<Buffer | null> {
     for (;;) {
@@ -95,7 +95,7 @@ export class RawClient implements Disposable {
 
   /** Returns the next frame if it has already arrived. */
   takeFrame(): Buffer | null {
-    // A long frame is concatenated once, when it is complete.
+    // Wait until the frame is complete, so that its chunks are concatenated only once.
     if (this.#bytes.length + this.#arrivedBytes < this.#frameEnd()) return null
     this.#join()
     if (this.#bytes.length < LENGTH_BYTES) return null
@@ -106,7 +106,7 @@ export class RawClient implements Disposable {
     return frame
   }
 
-  /** Returns the end position of the next frame, as far as it is known without concatenating the received chunks. */
+  /** Returns the end position of the next frame, or the length of the size prefix if the prefix is not yet in `#bytes`. */
   #frameEnd(): number {
     return LENGTH_BYTES + (this.#bytes.length < LENGTH_BYTES ? 0 : this.#bytes.readInt32BE(0))
   }

@@ -1,7 +1,7 @@
 /**
  * Two replicas of a tiered partition that share one object store. The test acts as the controller and the replica fetcher, one event at a
- * time. No time passes, so comparing a log with the manifest never times out, and a replica accesses the object store only in events that
- * do so explicitly.
+ * time. The clock does not advance, so comparing a log with the manifest never times out, and a replica accesses the object store only
+ * when the test triggers it.
  */
 import assert from 'node:assert/strict'
 import { seededRandom } from '@ottla/base'
@@ -32,7 +32,7 @@ export class ReplicaPair {
   /** Whether replica 1 has stopped receiving metadata images. */
   isStale = false
   isTiered: boolean
-  /** The segment size is so small that each record has its own segment. */
+  /** Uses a small segment size, so that each record gets its own segment. */
   readonly #parts = new LogFixture({ settings: { segmentBytes: 100, segmentMs: Number.MAX_SAFE_INTEGER } })
   readonly #objects = new MemoryObjectStore()
   readonly #replicas = new Map<number, Partition>()
@@ -42,7 +42,7 @@ export class ReplicaPair {
   readonly #committed = new Map<number, Set<string>>()
   /**
    * The first offset at which two leaders committed different records before the upload. From this offset on, either leader's records may
-   * win.
+   * be retained.
    */
   #contestedOffset = Number.POSITIVE_INFINITY
   #backup: readonly Buffer[] = []
@@ -183,7 +183,7 @@ export class ReplicaPair {
     return kind === 'appended'
   }
 
-  /** Produces and commits a record, if the leader accepts it. A follower that cannot fetch it is removed from the ISR. */
+  /** Produces and commits a record, unless the leader rejects it. A follower that cannot replicate the record is removed from the ISR. */
   async produce(): Promise<boolean> {
     const leader = this.#leader
     if (leader.image !== this.image || !(await this.append(this.image.leader))) return false
@@ -232,7 +232,7 @@ export class ReplicaPair {
     this.#connectedId = 0
   }
 
-  /** Runs the replica's periodic read of the manifest, in its current role, which may be stale. */
+  /** Triggers the periodic manifest read. The replica acts as leader or follower according to its own metadata, which may be stale. */
   async readManifest(id: number): Promise<void> {
     const { remote, isLeader, leaderEpoch } = this.#replica(id)
     if (!(remote instanceof RemoteLog)) return
@@ -261,7 +261,7 @@ export class ReplicaPair {
     return endOffset === log.logEndOffset - 1
   }
 
-  /** Call this after each event. Returns a summary of the state, which omits the private state of the manifest comparison. */
+  /** Returns a summary of the replicas' state, excluding private fields of the manifest comparison. Must be called after each event. */
   async observe(): Promise<string> {
     await this.#parts.time.settle()
     const states: unknown[] = [this.image.leader, this.image.isr, this.isStale, this.isTiered, this.#uploaded.size]

@@ -41,7 +41,7 @@ export class ShareFixture {
   readonly denied: Denied[number][] = []
   /** The only partition of the topic `dlq.t`. */
   letters: PartitionFixture | null = null
-  /** Awaited when the broker catches up with the metadata store. */
+  /** A hook that is awaited whenever the broker catches up with the metadata store. */
   catchUp: () => Promise<void> = async () => {}
   #image: MetadataImage
   readonly #handlers: { fetch: ReturnType<typeof shareFetch>; acknowledge: ReturnType<typeof shareAcknowledge> }

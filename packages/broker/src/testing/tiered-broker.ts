@@ -27,7 +27,7 @@ export async function openTieredBroker({
   /** Topic settings in addition to `remote.storage.enable`. */
   readonly configs?: Settings
   readonly settings?: Settings
-  /** Whether responses may take simulated time, as in `BrokerFixture.connect`. */
+  /** Whether the simulated clock may advance while a response is pending, as in `BrokerFixture.connect`. */
   readonly allowsDelay?: boolean
 } = {}): Promise<TieredBroker> {
   const fixture = await BrokerFixture.start({ settings: { ...TIERED_BROKER, ...NO_IDLE_TIMEOUT, ...settings } })

@@ -3,7 +3,7 @@
 export interface BalancedBroker {
   readonly id: number
   readonly rack: string | null
-  /** The advertised host: brokers without a rack that have the same host are treated as one machine. Absent if unknown. */
+  /** The advertised host, if known. If brokers have no rack, those on the same host are treated as one failure domain. */
   readonly host?: string
   /**
    * The number of bytes that may be copied to the broker, excluding the reserved disk space. Undefined if the broker does not report its

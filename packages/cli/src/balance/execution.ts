@@ -23,7 +23,7 @@ import { isPassing, OUTAGE_MS_MAX, retryDuringOutage } from './retries.ts'
 import { keyOf, presentBrokers, type Snapshot } from './snapshot.ts'
 import { type Copy, Throttle } from './throttle.ts'
 
-/** The maximum number of concurrent partition moves. More moves would only compete for the same disks and network. */
+/** The maximum number of concurrent partition moves. Additional moves would only compete for disk and network bandwidth. */
 const MOVES_IN_FLIGHT_MAX = 20
 const CHECK_INTERVAL_MS = 500
 /**
@@ -60,7 +60,7 @@ export interface ExecutionOptions {
   readonly onLeftoverThrottle: () => void
   /** Called for a retriable error; the run continues once the error has cleared. */
   readonly onRetry: (error: Error) => void
-  /** Called with the brokers that are offline and will still have their throttle configured when they return. */
+  /** Called with the ids of the brokers whose throttle could not be removed because they are offline. */
   readonly onThrottleLeft: (brokers: readonly number[]) => void
 }
 
@@ -81,7 +81,7 @@ export class Execution {
   readonly #errors: Error[] = []
   #movesDone = 0
   #bytesDone = 0
-  /** How long some moves have been neither in progress nor at their target. */
+  /** How long any moves have been missing from the list of reassignments without having reached their target replicas. */
   #strayMs = 0
   /** How long all moves have waited for offline brokers or for a leader. */
   #stuckMs = 0
@@ -144,7 +144,7 @@ export class Execution {
     return await retryDuringOutage(this.#client, request, this.#options)
   }
 
-  /** Excludes brokers that joined after the plan was made: the plan does not use them, and this client may not know their addresses. */
+  /** Returns the brokers, except those that joined after planning. The plan does not use them, and their addresses may be unknown. */
   async #plannedBrokers(): Promise<number[]> {
     const present = await presentBrokers(this.#client, { signal: this.#options.signal })
     return this.#brokers.filter((id) => present.has(id))
@@ -229,7 +229,7 @@ export class Execution {
     return [...gone].filter(([key]) => !stray.includes(key))
   }
 
-  /** The moving partitions that have no leader to copy from. */
+  /** Returns the partitions that are being reassigned and have no leader. */
   async #leaderless(): Promise<ReadonlySet<string>> {
     const names = [...new Set([...this.#running.values()].map(({ topic }) => topic))]
     const topics = await describeTopics(this.#client, names, { signal: this.#options.signal })
@@ -317,7 +317,7 @@ export class Execution {
     return bytes
   }
 
-  /** A preferred leader that is not in the ISR yet is not an error: the cluster elects it automatically later. */
+  /** Elects the preferred leaders. It is not an error if one is not yet in the ISR, because the cluster elects it automatically later. */
   async #electPreferred(): Promise<void> {
     const outcomes = await electLeaders(this.#client, 'preferred', { signal: this.#options.signal })
     const errors = outcomes.flatMap(({ error }) => (error === null || HARMLESS.has(error.error) ? [] : [error]))

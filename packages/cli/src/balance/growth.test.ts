@@ -80,7 +80,7 @@ function carriedOut(state: ClusterState, plan: ReturnType<typeof planBalance>): 
   return { ...state, partitions }
 }
 
-test('after new brokers join, the plan balances bytes and leaders with little data movement, and the next plan is empty', () => {
+test('after new brokers join, a single plan balances disk usage and leaders with little data movement', () => {
   fc.assert(
     fc.property(growths, (growth) => {
       const state = grown(growth)
@@ -98,7 +98,7 @@ test('after new brokers join, the plan balances bytes and leaders with little da
   )
 })
 
-test('balances leadership by also moving small replicas to new brokers that receive a few large ones', () => {
+test('moves small replicas to balance leadership when a new broker receives only a few large replicas', () => {
   const partitions = ['filled', 'light', 'lighter'].flatMap((topic, at) =>
     Array.from({ length: 24 }, (_, partition): BalancedPartition => {
       const replicas = partition % 2 === 0 ? [1, 2] : [2, 1]

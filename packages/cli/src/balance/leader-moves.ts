@@ -11,7 +11,7 @@ import type { BalancedBroker } from './cluster-state.ts'
 import { type Placement, TOLERANCE } from './placement.ts'
 import { boundsOfLeaders } from './preferred-leaders.ts'
 
-/** How many replicas are tried for an exchange, and how many a broker may receive in one step. */
+/** The maximum number of candidate replicas for a swap, and the maximum number of replicas that a broker receives in one step. */
 const EXCHANGES_MAX = 256
 const GOT_MAX = 512
 
@@ -29,7 +29,7 @@ interface Pair {
 }
 
 /**
- * The minimum and maximum total weight that can be transferred so that both brokers stay balanced or at least become no less balanced.
+ * The range of total replica weight that can be transferred without unbalancing either broker or worsening an existing imbalance.
  */
 interface Range {
   readonly least: number
@@ -43,8 +43,8 @@ class LeaderMoves {
   readonly #least: number
   readonly #meanWeight: number
   /**
-   * The broker pairs for which no move was found, with each broker's version counter at that time. A pair is retried only after one of them
-   * has changed.
+   * The broker pairs for which no move was found, with each broker's version counter at that time. A pair is retried only after one of its
+   * brokers has changed.
    */
   readonly #inVain = new Map<string, string>()
 
@@ -107,7 +107,7 @@ class LeaderMoves {
     return missing > 0 && spare > 0 && this.#exchange(this.#ledByOthers(movable, from), { from, to, gainMax: missing })
   }
 
-  /** Returns the movable partitions that other brokers lead, limited for each broker to its surplus over the minimum leader count. */
+  /** Returns the movable partitions that other brokers lead, taking only as many as keep each broker at the minimum leader count. */
   #ledByOthers(movable: readonly number[], from: number): number[] {
     const taken = new Map<number, number>()
     return movable.filter((index) => {
@@ -119,7 +119,7 @@ class LeaderMoves {
     })
   }
 
-  /** `led` contains the partitions that `to` could receive and lead, the smallest first. */
+  /** Moves partitions from `led` (sorted by size) to `to`, swapping a replica back if needed. Returns whether a move was made. */
   #exchange(led: readonly number[], pair: Pair): boolean {
     const { from, to, gainMax } = pair
     if (led.length === 0) return false

@@ -15,7 +15,7 @@ import type { BalancedBroker, BalancedPartition } from './cluster-state.ts'
 export const TOLERANCE = 0.05
 /** The constant part of a partition's weight, as a fraction of the mean partition size. */
 const EMPTY_WEIGHT = 0.01
-/** The number of similarly sized replicas that are compared, to choose the replica whose move best spreads its topic over the brokers. */
+/** The maximum number of similarly sized replicas to compare when choosing the move that distributes a topic most evenly. */
 const ALIKE_MAX = 16
 const ALIKE_SHARE = 0.9
 
@@ -49,7 +49,7 @@ export class Placement {
   readonly #partitions: readonly Placed[]
   /**
    * The broker pairs for which no useful move was found, with each broker's version counter at that time. Within one call of `evenBytes`, a
-   * pair is retried only after one of them has changed.
+   * pair is retried only after one of its brokers has changed.
    */
   readonly #inVain = new Map<string, string>()
   #changes = 0
@@ -166,7 +166,7 @@ export class Placement {
     }
   }
 
-  /** Moves replicas from brokers above the mean to brokers below it, until all are balanced or no move helps. */
+  /** Moves replicas from overloaded to underloaded brokers, until all are balanced or no move improves the balance. */
   evenBytes(): void {
     // Retry all pairs, because a replica on a third broker that blocked a move may have moved since.
     this.#inVain.clear()
@@ -206,8 +206,8 @@ export class Placement {
   }
 
   /**
-   * Moves the heaviest replica that pushes neither broker past the mean. If there is none, moves the lightest replica that improves the
-   * balance.
+   * Moves the heaviest replica for which neither broker's load crosses the mean. If there is none, moves the lightest replica that improves
+   * the balance.
    */
   #giveOne(giver: Holder, taker: Holder, mean: number): boolean {
     const tried = `${giver.id}>${taker.id}@${mean}`
@@ -236,8 +236,8 @@ export class Placement {
   }
 
   /**
-   * Among the replicas of about the same weight as the replica at position `at`, returns the one whose move best spreads its topic over the
-   * two brokers.
+   * Considers the replicas of about the same weight as the replica at index `at`, and returns the one whose move distributes its topic most
+   * evenly between the two brokers.
    */
   #bestAlike(at: number, giver: Holder, taker: Holder): number {
     const first = giver.held[at]!
@@ -265,7 +265,7 @@ export class Placement {
     return !isLeft || isNew
   }
 
-  /** Replicas that are moved off the broker do not free any capacity, because they are not deleted until a minute after the move. */
+  /** Whether the partition fits on the broker. Outgoing replicas free no space, because they are deleted only a minute after the move. */
   #hasCapacity(index: number, to: Holder): boolean {
     const { original, weight } = this.#partitions[index]!
     return original.includes(to.id) || weight <= to.capacity

@@ -98,7 +98,7 @@ test('the plan for a balanced cluster is empty', () => {
   )
 })
 
-test('a plan moves no broker further from the mean load, and its predicted result is accurate', () => {
+test('a plan never increases the load imbalance of a broker, and predicts the resulting load correctly', () => {
   fc.assert(
     fc.property(clusters, (state) => {
       const plan = planBalance(state)
@@ -194,7 +194,7 @@ test('moves no data if only leadership is unbalanced', () => {
   )
 })
 
-test('without racks, spreads replicas that share a host across hosts', () => {
+test('moves replicas on the same host to different hosts if no racks are configured', () => {
   const brokers = ['m1', 'm1', 'm2', 'm2'].map((host, i) => ({ id: i + 1, rack: null, host }))
   const partitions = stateOf([null, null], [{ replicas: [1, 2] }]).partitions
   const { moves } = planBalance({ brokers, partitions })
@@ -204,13 +204,13 @@ test('without racks, spreads replicas that share a host across hosts', () => {
   )
 })
 
-test('spreads replicas that share a rack across racks', () => {
+test('moves replicas in the same rack to different racks', () => {
   const state = stateOf(['a', 'a', 'b', 'b'], [{ replicas: [1, 2] }, { replicas: [3, 4] }])
   for (const { to } of planBalance(state).moves) assert.equal(racksOf(state, to), 2)
   assert.equal(planBalance(state).moves.length, 2)
 })
 
-test('also balances empty partitions, and spreads the partitions of each topic over all brokers', () => {
+test('balances empty partitions, and spreads the partitions of each topic over all brokers', () => {
   const partitions = ['a', 'b'].flatMap((topic) =>
     Array.from({ length: 12 }, (_, partition) => ({ topic, partition, replicas: [1], bytes: 0 })),
   )
@@ -274,7 +274,7 @@ test('respects the free space of brokers, and rejects an impossible drain before
   )
 })
 
-test('no plan assigns a broker more bytes than it has free space', () => {
+test('a plan never exceeds the free disk space of a broker', () => {
   const rooms = fc.array(fc.nat(2000), { minLength: 7, maxLength: 7 })
   fc.assert(
     fc.property(clusters, rooms, (state, freeBytes) => {

@@ -45,7 +45,7 @@ export interface BalancePlan {
   readonly moves: readonly Move[]
   readonly before: readonly BrokerLoad[]
   readonly after: readonly BrokerLoad[]
-  /** How many replicas of internal topics stay on the drained broker. All records of these partitions also exist on other brokers. */
+  /** The number of internal topic replicas that stay on the drained broker. Their records are fully replicated on other brokers. */
   readonly kept: number
   /** Partitions that stay on the drained broker because they have no leader to copy from. */
   readonly leaderless: readonly BalancedPartition[]

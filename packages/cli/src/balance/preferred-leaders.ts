@@ -10,7 +10,7 @@ import { type Placement, TOLERANCE } from './placement.ts'
 
 export function evenLeaders(placement: Placement, brokers: readonly BalancedBroker[]): void {
   const leading = new PreferredLeaders(placement, brokers)
-  // Each chain takes a leadership from a broker that has too many, or gives one to a broker that has too few.
+  // Each chain of leader transfers starts at a broker that leads too many partitions, or ends at one that leads too few.
   for (let steps = placement.count; steps > 0; steps--) if (!leading.passOne()) return
 }
 

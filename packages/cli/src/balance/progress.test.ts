@@ -12,7 +12,7 @@ test('the progress line shows moves, bytes, the rate and the remaining time', ()
   assert.equal(progressText(done, 0), '2 of 2 moves, 0 B of 0 B, 0 B/s')
 })
 
-test('reports at most one retried error per minute', () => {
+test('reports retriable errors at most once per minute', () => {
   const time = new FakeTime()
   const output: string[] = []
   const streams = fakeStreams({ writeError: (text) => void output.push(text) })

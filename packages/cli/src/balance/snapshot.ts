@@ -57,7 +57,7 @@ export async function readCluster(client: Client, options: { readonly signal: Ab
 /** The fraction of each disk that is reserved for records that arrive while replicas are copied. */
 const RESERVE_SHARE = 0.1
 
-/** The capacity of a broker whose log directories are all cordoned: it accepts no replica, not even an empty one. */
+/** The capacity of a broker whose log directories are all cordoned. It is negative so that even empty replicas do not fit. */
 const NO_CAPACITY = -1
 
 /**

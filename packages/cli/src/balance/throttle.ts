@@ -75,7 +75,7 @@ export class Throttle {
     }
   }
 
-  /** Ends the throttling of these replicas after their moves. */
+  /** Removes the throttle from these replicas after their reassignment has completed. */
   async removeReplicas(copies: readonly Copy[]): Promise<void> {
     for (const [topic, rows] of Map.groupBy(copies, (copy) => copy.topic)) {
       for (const name of LISTS)

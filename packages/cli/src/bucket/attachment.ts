@@ -52,7 +52,7 @@ interface Plan {
   readonly attachment: Attachment
   readonly topic: Attachment['topic']
   readonly origin: string
-  /** The staged topic that an earlier run left in the object store, if any. */
+  /** The topic data that an earlier run has already staged in the object store, if any. */
   readonly staged: StagedTopic | null
   /** Whether an earlier run has already created the topic. */
   readonly isDone: boolean
@@ -61,11 +61,11 @@ interface Plan {
 type Copied = Pick<RecoveredPartition, 'startOffset' | 'endOffset' | 'lost'> & { partition: number; bytes: number }
 
 const POLL_MS = 250
-/** The lease is polled several times, because the brokers may have started only recently. */
+/** The maximum number of attempts to read the object store lease, which recently started brokers may not have written yet. */
 const LEASE_POLLS_MAX = 20
 /** How long to wait until the partitions are served. This includes the time that a leader waits for the lease on the object store. */
 const SERVING_TIMEOUT_MS = 120_000
-/** A dummy attachment for a validation request, which detects whether the cluster can attach topics before anything is copied. */
+/** A dummy value for a validate-only request, which checks that the cluster supports attaching topics before any data is copied. */
 const TRIAL = formatAttachment({ topicId: 'AAAAAAAAAAAAAAAAAAAAAg', leaderEpoch: 1 })
 
 export async function attachAll(attachments: readonly Attachment[], options: AttachmentOptions): Promise<void> {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { checkedAcl } from './acl.ts'
 
-test('prints a note for a principal that contains an asterisk, because the ACL matches only that literal name', () => {
+test('warns that an asterisk within a principal name is matched literally', () => {
   const noteFor = (principal: string): string | null =>
     checkedAcl({
       ...{ principal, host: '*', permission: 'deny', operation: 'all' },

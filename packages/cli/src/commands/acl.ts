@@ -7,7 +7,7 @@ import { json, NOTHING_DELETED, table } from '../output.ts'
 import { retryChange } from '../retry-change.ts'
 
 const EVERY = '*'
-/** The names that brokers accept for topics. */
+/** Matches valid topic names. */
 const TOPIC_NAME = /^[\w.-]{1,249}$/
 const IPV4 = /^\d{1,3}(\.\d{1,3}){3}(\/\d{1,2})?$/
 const IPV6 = /^[\da-fA-F:.]*:[\da-fA-F:.]*(\/\d{1,3})?$/

@@ -71,7 +71,7 @@ export async function disks(
     try {
       return await describeLogDirs(client, { signal, nodeIds: [nodeId] })
     } catch (error) {
-      // Convert the error, because its exit code 3 would mean that no broker at all could be reached.
+      // Only one broker is unreachable, so convert the error. Its exit code 3 would indicate that the whole cluster is unreachable.
       throw error instanceof BrokersUnreachableError ? new CommandError(error.message) : error
     }
   }

@@ -143,7 +143,7 @@ async function readAsMember(
     const unknown = known.filter(({ error }) => error?.error === 'UNKNOWN_TOPIC_OR_PARTITION')
     for (const { name } of unknown)
       context.streams.writeError(`Topic "${name}" does not exist. The group waits until it is created.\n`)
-    // A group member skips records of aborted transactions if it writes JSON.
+    // With --group, JSON output defaults to read_committed, so records of aborted transactions are skipped.
     const isolation = options.isolation ?? (options.json === true ? 'read_committed' : 'read_uncommitted')
     const reading = { group, topics, from, protocol, isolation, ...rackOf(options) } as const
     await using consumer = await GroupConsumer.join(client, { ...reading, ...autoCommit }, { signal })
@@ -165,7 +165,7 @@ export async function untilInterrupted(context: CommandContext, act: () => Promi
   }
 }
 
-/** A pipe receives the raw bytes; on a terminal, control characters are escaped. */
+/** Returns the record writer. It escapes control characters for a terminal, and writes raw bytes to a pipe. */
 export function writerOf(options: ConsumeOptions, { streams }: CommandContext): RecordWriter {
   if (options.json === true && options.format !== undefined)
     throw new UsageError('Specify --json or --format, not both')
@@ -185,7 +185,7 @@ interface WriteOptions {
   readonly decoder: RecordDecoder | null
   readonly countMax: number
   /**
-   * Whether to write each batch as soon as it arrives. This is needed if a user is watching, or because a group commits only written
+   * Whether to write each batch as soon as it arrives. This is needed for interactive use, and in a group, which commits only written
    * records.
    */
   readonly atOnce: boolean

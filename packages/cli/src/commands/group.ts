@@ -107,7 +107,7 @@ export async function remove(
   throwFirst([...outcomes.map(({ error }) => error), ...errors])
 }
 
-/** One row for each partition that has a committed offset or is assigned to a member. */
+/** Returns one table row for each partition that has a committed offset or is assigned to a member. */
 async function detailsOf(client: Client, group: GroupDescription, signal: AbortSignal) {
   const { groupId, state, type, assignor, epoch } = group
   const committed = await listGroupOffsets(client, groupId, { signal })

@@ -177,7 +177,7 @@ async function openTransactions(
   return { open, errors: found.map(({ error }) => error) }
 }
 
-/** Returns the transactions that no coordinator will end. */
+/** Returns the hanging transactions, which no coordinator will commit or abort. */
 async function withoutCoordinator(
   client: Client,
   open: readonly OpenTransaction[],
@@ -196,7 +196,7 @@ async function withoutCoordinator(
   return hanging.filter((row) => keys.has(keyOf(row)))
 }
 
-/** Returns the pairs of producer id and partition for which a coordinator will end the open transaction. */
+/** Returns the pairs of producer id and partition whose open transaction a coordinator will commit or abort. */
 async function expectedEnds(
   client: Client,
   producerIds: ReadonlySet<number>,

@@ -73,7 +73,7 @@ function mirrorTable(mirrors: readonly MirrorDescription[], { partitions }: Desc
   return table(['TOPIC', 'PARTITIONS', 'STATE', 'BEHIND', 'FOR', 'PROBLEM'], rows)
 }
 
-/** Returns the worst state, the lag in records and in time, and the first problem. */
+/** Summarizes the mirrors: their least healthy state, their lag in records and in time, and the first reported problem. */
 function stateOf(mirrors: readonly MirrorDescription[]): (string | number | null)[] {
   const areKnown = mirrors.every(({ sourceOffset }) => sourceOffset >= 0)
   const records = mirrors.reduce((sum, one) => sum + Math.max(0, one.sourceOffset - one.endOffset), 0)

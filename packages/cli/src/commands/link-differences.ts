@@ -17,7 +17,7 @@ export interface AcceptOptions {
 /** The comparison timeout for commands that continue regardless of the result. */
 export const BRIEF_TIMEOUT_MS = 3000
 
-/** A failed comparison is also treated as a difference. */
+/** Compares this cluster with the source cluster. If the comparison fails, the failure is reported as a difference. */
 export async function compare(client: Client, link: string, options: VerifyOptions): Promise<LinkComparison> {
   try {
     return await verifyLink(client, link, options)

@@ -43,7 +43,7 @@ export async function promote(context: CommandContext, link: string, options: Pr
   const accepted = await untilEqual(promotion)
   await print(context, differencesText(accepted))
   const topics = await mirrorsToPromote(promotion)
-  // A mirror with an accepted difference would never catch up with the source, so it is promoted without waiting.
+  // Do not wait for mirror topics whose differences the user accepted with --accept, because they would never catch up.
   const stuck = new Set(
     accepted.filter(({ status }) => status === 'different' || status === 'unknown').map(({ name }) => name),
   )
@@ -57,7 +57,7 @@ export async function promote(context: CommandContext, link: string, options: Pr
   )
 }
 
-/** Waits while the link catches up. Returns the notes and the accepted differences. */
+/** Waits for the mirrors to catch up with the source. Returns the remaining differences, which are informational or accepted. */
 async function untilEqual(promotion: Promotion): Promise<readonly LinkDifference[]> {
   const { context, client, link, options } = promotion
   const { signal } = context
@@ -156,8 +156,8 @@ async function linksOf({ context, client }: Promotion, names: readonly string[])
 }
 
 /**
- * Detects a stall. Progress means that the remaining work has reached a new low, so a source that still receives writes soon appears
- * stalled.
+ * Detects when mirroring has stalled, that is, when the backlog no longer drops below its previous minimum. This soon happens if the source
+ * cluster still receives writes.
  */
 class Progress {
   readonly #clock: Client['ports']['clock']

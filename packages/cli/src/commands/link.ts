@@ -95,7 +95,7 @@ function itemsOf(list: string): string[] {
   return list.split(',').flatMap((item) => item.trim() || [])
 }
 
-/** Sends the requests that the link will send for settings, ACLs and quotas, and returns those that the source denies. */
+/** Checks the link's permissions to read settings, ACLs and quotas on the source cluster. Returns the requests that were denied. */
 async function deniedRequests(
   source: Client,
   topics: readonly { readonly name: string }[],

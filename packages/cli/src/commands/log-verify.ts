@@ -15,7 +15,7 @@ export interface VerifyCommandOptions {
 /** The maximum number of findings listed per path. Further findings are only counted, because a whole disk may be corrupt. */
 const WAITING_FINDINGS_MAX = 100_000
 
-/** Fails if any data is corrupt. Notes and files that the broker will rebuild do not cause a failure. */
+/** Verifies the paths, and fails if any data is corrupt. Informational findings and files that the broker will rebuild are not errors. */
 export async function verify(
   context: CommandContext,
   paths: readonly string[],

@@ -29,11 +29,11 @@ export interface ProduceOptions extends EncodingOptions {
   readonly quiet?: boolean
 }
 
-/** How long an interrupted command waits until the records that it has read are stored, in ms. */
+/** How long an interrupted command waits for pending records to be acknowledged, in ms. */
 const LAST_WAIT_MS_MAX = 10_000
 const SPACE = 32
 
-/** If the input fails or the user interrupts, the records that were already read are still stored. */
+/** Produces the input lines. On an input error or an interrupt, the records that were already read are still sent. */
 export async function produce(context: CommandContext, topic: string, options: ProduceOptions): Promise<void> {
   const { streams, signal } = context
   const leftOut = new LeftOutRecords()
@@ -183,7 +183,7 @@ class LeftOutRecords {
   }
 
   /**
-   * Returns the summary. The short form omits records of aborted transactions, because only records of open transactions may still be
+   * Returns the summary. With `isShort`, it reports only the skipped records of open transactions, because those may still be
    * committed.
    */
   text({ isShort }: { readonly isShort: boolean }): string {

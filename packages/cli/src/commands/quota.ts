@@ -79,7 +79,7 @@ export async function set(context: CommandContext, options: LimitOptions): Promi
     await retryChange(client, async () => await alterQuotas(client, [{ entity, values }], { signal }), { signal }),
   )
   const found = await listQuotas(client, entity, { signal: context.signal })
-  // The response also contains entities that have additional components besides the requested ones.
+  // The quota filter is not strict, so the response also contains entities with additional components.
   await show(
     context,
     found.filter((quotas) => Object.keys(quotas.entity).length === Object.keys(entity).length),

@@ -202,7 +202,7 @@ function outageOptionsOf({ signal, streams, clock }: CommandContext): OutageOpti
   return { signal, onRetry: (error) => progress.reportRetry(error) }
 }
 
-/** Retries if the response was lost: the request is idempotent. */
+/** Alters the partition reassignments. The request is idempotent, so it is retried if the response is lost. */
 async function alter(
   client: Client,
   wanted: readonly Reassignment[],
@@ -221,5 +221,5 @@ async function alter(
   )
 }
 
-/** The protocol treats this error as retriable, because a new topic takes a moment to propagate to all brokers. */
+/** The error for a deleted topic. The protocol treats it as retriable, because a new topic takes a moment to propagate to all brokers. */
 const GONE = 'UNKNOWN_TOPIC_OR_PARTITION'

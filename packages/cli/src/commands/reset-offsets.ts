@@ -157,7 +157,7 @@ function beyondText(beyond: readonly PlannedOffset[], target: Target | null): st
   return `The group skips all records of partitions that end before the requested offset: ${ends}\n${advice}`
 }
 
-/** `beyond` contains the rows of the plan whose requested offset is beyond the end offset. */
+/** Computes the new offsets. `beyond` lists the partitions whose requested offset exceeds the log end offset. */
 async function planOf(
   client: Client,
   places: readonly Reset[],

@@ -48,7 +48,7 @@ function jsonOf(reading: Reading): unknown {
   return stats
 }
 
-/** Renders a page of `ottla top` for a file or a pipe: all rows and columns, untruncated, without colours. */
+/** Renders a page of `ottla top` as plain text for a file or a pipe, without truncation or colours. */
 function plainText({ sentences, sections }: Page): string {
   const notes = sentences.map(({ text }) => `${printable(text)}\n`).join('')
   return [...(notes === '' ? [] : [notes]), ...sections.map(tableText)].join('\n')

@@ -1,4 +1,4 @@
-/** Implements `ottla topic list`, which lists topics, or the partitions that have a problem. */
+/** Implements `ottla topic list`, which lists topics, or only unhealthy partitions. */
 
 import type { Client } from '@ottla/client'
 import { describeConfigs, listTopics, type TopicDescription } from '@ottla/client/admin'
@@ -23,7 +23,7 @@ export async function list(context: CommandContext, options: ListOptions): Promi
   const all = await listTopics(client, { signal: context.signal })
   const onlyUnhealthy =
     options.underReplicated === true || options.withoutLeader === true || options.underMinIsr === true
-  // Show partitions of internal topics too if they have a problem.
+  // Include internal topics when listing only unhealthy partitions.
   const isShown = ({ name, isInternal }: TopicDescription): boolean =>
     matchesName(name) && (options.internal === true || onlyUnhealthy || !isInternal)
   const topics = all.filter(isShown)

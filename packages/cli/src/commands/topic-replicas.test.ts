@@ -28,7 +28,7 @@ function planned(
   return wanted.map(({ replicas }) => replicas)
 }
 
-test('new replicas go to the brokers with the fewest bytes, and existing replicas stay first', () => {
+test('assigns new replicas to the least loaded brokers, and appends them after the existing replicas', () => {
   const brokers = [1, 2, 3, 4].map((id) => broker(id))
   assert.deepEqual(planned(brokers, [[1], [1], [2]], { count: 2 }), [
     [1, 3],

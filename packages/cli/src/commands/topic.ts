@@ -110,7 +110,7 @@ async function modelled(
   return await (await import('./topic-like.ts')).likeThere(context, client, { topics, like, likeConfig })
 }
 
-/** Warns about topics with a single replica, but not if all brokers share one host, because they would fail together anyway. */
+/** Warns about topics with a single replica, unless all brokers share one host and would therefore fail together anyway. */
 function warnAboutSingleReplicas(
   { streams }: CommandContext,
   client: Client,
@@ -249,7 +249,7 @@ export async function remove(
     },
     { signal },
   )
-  // After a lost response, the client reports any missing topic as deleted, even if it never existed.
+  // Report an error for topics that never existed, because after a lost response the client treats any missing topic as deleted.
   const outcomes = results.map(({ name, error }) => {
     return { name, error: error === null && !existed.has(name) ? new NoTopicError(name) : error }
   })

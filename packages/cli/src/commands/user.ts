@@ -22,7 +22,7 @@ export async function list(context: CommandContext, options: BrokerOptions & { j
   await print(context, table(['USER', 'MECHANISM', 'ITERATIONS'], rows))
 }
 
-/** The password is read from standard input, as other users of the machine can see arguments. */
+/** Sets a user's password. It is read from standard input, because command-line arguments are visible to other local users. */
 export async function set(context: CommandContext, user: string, options: MechanismOptions): Promise<void> {
   if (context.readSecretLine !== undefined) context.streams.writeError(`Password of ${user}: `)
   const password = checked(await (context.readSecretLine?.() ?? firstLine(context)))

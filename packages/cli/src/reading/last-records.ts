@@ -47,7 +47,7 @@ export async function startsOfLast(
     if (open.length === 0) break
     for (const window of open) {
       window.to = window.from
-      // The first window has `count` offsets. Each further window doubles the total range.
+      // Scan `count` offsets first, and double the scanned range on each further iteration.
       window.from = Math.max(window.beginning, window.to - Math.max(window.count, window.end - window.to))
     }
     const byPlace = new Map(open.map((window) => [keyOf(window), window]))

@@ -14,7 +14,7 @@ export interface PartitionOffsets {
   readonly errors: readonly Error[]
 }
 
-/** The topics must be known to the client. A partition that cannot be queried does not affect the results of the others. */
+/** Looks up offsets, and tolerates failures of individual partitions. The client must already have metadata for the topics. */
 export async function offsetsWherePossible(
   client: Client,
   queries: readonly OffsetQuery[],

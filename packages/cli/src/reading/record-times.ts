@@ -19,7 +19,7 @@ export interface ReadTimes {
   readonly lastMs: number | null
 }
 
-/** Records of aborted and open transactions are skipped, because a copy of the topic does not contain them. */
+/** Returns the timestamps at the group's offsets. Skips records of aborted and open transactions, which a copy of the topic omits. */
 export async function readTimesOf(
   client: Client,
   committed: readonly CommittedOffset[],

@@ -103,7 +103,7 @@ export class CompatibilityCheck {
     return parseDefinition(file.type, file.text, await this.#dependenciesOf(file))
   }
 
-  /** Like the registry, rejects a name that stands for two different texts. */
+  /** Returns the schemas that the file depends on. Like the registry, rejects a reference name that resolves to two different schemas. */
   async #dependenciesOf(file: SchemaFile): Promise<ReferencedSchema[]> {
     const files = new Set([file])
     for (const { imports } of files) for (const one of imports) files.add(one)
@@ -121,7 +121,7 @@ export class CompatibilityCheck {
     return Array.from(texts, ([name, text]) => ({ name, text }))
   }
 
-  /** Returns the text that the registry has stored for an imported file, or would store. */
+  /** Returns the schema text of an imported file, in the form in which the registry stores it. */
   async #storedTextOf(file: SchemaFile): Promise<string> {
     const version = this.#registered.get(file)
     if (version !== undefined)

@@ -27,7 +27,7 @@ export class RecordDecoder {
     this.#warn = warn
   }
 
-  /** Rejects if the registry is unavailable or denies access, because the record may be valid. */
+  /** Decodes the key and value. Rejects if the registry is unavailable or denies access, rather than treating the record as invalid. */
   async decode(record: PrintableRecord): Promise<PrintableRecord> {
     const [key, value] = [await this.#json(record, 'key'), await this.#json(record, 'value')]
     const isJson = { key: key !== null, value: value !== null }

@@ -17,7 +17,7 @@ export interface EncodingOptions extends RegistryOptions {
   readonly keyMessage?: string
 }
 
-/** Rejects with InputError. A null key or value stays null. */
+/** Encodes the key and value of a record, unless they are null. Rejects with InputError for invalid input. */
 export type RecordEncoder = (record: ProducerRecord, lineNumber: number) => Promise<ProducerRecord>
 
 /** Resolves each schema version once, so that all records of a run use the same version. */

@@ -17,7 +17,7 @@ export interface FileOptions {
 }
 
 export interface SchemaFile {
-  /** The path by which the file was imported or given. */
+  /** The file's path, as written in the import statement or on the command line. */
   readonly name: string
   /** The subject of an imported file is its import path, in the context of the main subject. */
   readonly subject: string

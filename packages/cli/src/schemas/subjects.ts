@@ -27,7 +27,7 @@ export function versionPath({ subject, version }: SubjectVersion): string {
   return `${subjectPath(subject)}/versions/${version}`
 }
 
-/** Returns the path below `/schemas`, in the form that `fetchSchema` takes. */
+/** Returns the URL path for a schema id, relative to `/schemas`, as `fetchSchema` expects it. */
 export function idPath(id: string): string {
   if (!/^[1-9]\d{0,9}$/.test(id)) throw new UsageError(`"${id}" is not a schema id: expected a number from 1`)
   return `ids/${id}`

@@ -31,7 +31,7 @@ export function resultText(result: QueryResult, style: ResultStyle): AsyncGenera
   return { table: tableText, csv: csvText, jsonl: jsonLines }[style.format](result, style)
 }
 
-/** The first 2,048 rows determine the column widths, so that memory does not grow with the result. */
+/** Formats the result as a table. Column widths are computed from the first 2,048 rows, so that memory usage is bounded. */
 async function* tableText(result: QueryResult, { signal }: ResultStyle): AsyncGenerator<string> {
   const { columns } = result
   const names = columns.map(({ name }) => printable(name))

@@ -10,7 +10,7 @@ import { openClient } from '@ottla/client'
 import { BrokersUnreachableError } from '@ottla/client/errors'
 import { runCommand } from '../run.ts'
 
-/** A batch written by Kafka's own classes: three records at 2023-11-14T22:13:20Z, the first with key k1 and value v1. */
+/** A record batch encoded by Kafka's Java code: three records at 2023-11-14T22:13:20Z, the first with key k1 and value v1. */
 export const BATCH_HEX =
   '00000000000000000000006affffffff021b1467820000000000020000018bcfe568000000018bcfe56805ffffffffffffffffffffffffffff00' +
   '00000322000000046b310476310402680278026e013a000a02012e68656c6c6f2068656c6c6f2068656c6c6f2068656c6c6f0010001304046b33' +

@@ -178,7 +178,7 @@ function sums(values: readonly (readonly [topic: string, value: number])[]): Rea
   return byTopic
 }
 
-/** The size of the leader replicas. Null if this user is not authorized to describe the log directories. */
+/** Returns the sizes of the leader replicas, or null if the user is not authorized to describe the log directories. */
 function sizesOf({
   topics,
   directories,

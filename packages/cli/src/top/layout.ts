@@ -18,7 +18,7 @@ export interface Area {
 export interface Layout {
   readonly sentences: readonly Span[]
   readonly sections: readonly PlacedSection[]
-  /** The rows that the arrow keys can reach. */
+  /** The rows that can be selected with the arrow keys. */
   readonly reachable: readonly Row[]
   /** The index of the selected row in `reachable`, or −1 if there is none. */
   readonly chosen: number
@@ -26,7 +26,7 @@ export interface Layout {
 
 interface PlacedSection extends Section {
   readonly visible: readonly Row[]
-  /** How many rows fit. */
+  /** The number of rows that fit on the screen. */
   readonly height: number
 }
 
@@ -40,7 +40,7 @@ export interface Choice {
 /** The lines above a table's rows: an empty line and the header. */
 const TITLE_LINES = 2
 
-/** A page with one table can be scrolled. With several tables, each shows its first rows. */
+/** Lays out a page. A single table is scrollable. If there are several tables, each shows only its first rows. */
 export function layoutOf(page: Page, { area, choice }: { area: Area; choice: Choice }): Layout {
   const { sections } = page
   const titles = sections.length * TITLE_LINES
@@ -135,7 +135,7 @@ function spanOf(cell: string | Span): Span {
   return typeof cell === 'string' ? { text: cell, style: 'plain' } : cell
 }
 
-/** One column takes the remaining width. On a narrow screen the last columns are truncated. */
+/** Computes the column widths. One flexible column fills the remaining space. On a narrow screen the last columns are truncated. */
 function widthsOf(shown: readonly Shown[], width: number): number[] {
   const wanted = shown.map((one) =>
     one.column.isTight === true ? Math.min(one.column.width, widest(one)) : one.column.width,

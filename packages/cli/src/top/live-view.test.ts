@@ -132,7 +132,7 @@ async function open(cluster: FakeCluster, size: TerminalSize = { columns: 80, ro
   return { time, terminal, interrupt, ended, press }
 }
 
-test('q, Ctrl-C and a signal end the view and restore the terminal', async () => {
+test('exits and restores the terminal on q, Ctrl-C or a signal', async () => {
   for (const end of ['q', 'ctrl-c', null]) {
     const { terminal, interrupt, ended, press, time } = await open(new FakeCluster(['orders']))
     assert.match(terminal.text, /orders/)
@@ -165,7 +165,7 @@ test('escapes terminal control sequences in user data on every page and at every
   }
 })
 
-test('fills an 80×24 screen with problems first, then topics, groups and brokers', async () => {
+test('the overview shows cluster problems, topics, groups and brokers in this order on an 80×24 screen', async () => {
   const { terminal } = await open(new FakeCluster(['orders'], ['billing']))
   const places = ['PROBLEM: Broker 2', 'TOPIC', 'orders', 'GROUP', 'billing', 'BROKER'].map((text) =>
     terminal.text.indexOf(text),
@@ -178,7 +178,7 @@ test('fills an 80×24 screen with problems first, then topics, groups and broker
   assert.equal(terminal.lines.length, 24)
 })
 
-test('a long problem list leaves room for topics and groups, and is shown in full on the brokers page', async () => {
+test('truncates a long list of cluster problems in the overview, and shows it in full on the brokers page', async () => {
   const cluster = new FakeCluster(['orders'], ['billing'])
   cluster.problems = 9
   const { terminal, press } = await open(cluster)
@@ -203,7 +203,7 @@ test('Enter opens the selected row, Escape goes back, and a filter shows only ma
   assert.match(terminal.text, /Group billing[\s\S]*orders/)
 })
 
-test('fetches expensive statistics for a row only once it is visible', async () => {
+test('fetches expensive statistics only for visible rows', async () => {
   const topics = Array.from({ length: 10_000 }, (_, i) => `topic-${i}`)
   const cluster = new FakeCluster(topics)
   const { press, time } = await open(cluster)
@@ -243,7 +243,7 @@ test('shows the last known values while the cluster is unavailable, and resumes 
   assert.doesNotMatch(terminal.text, /no response|last known values|Cannot reach/)
 })
 
-test('reports a denied request as an error, not as a missing response', async () => {
+test('shows an authorization error instead of reporting the cluster as unresponsive', async () => {
   const cluster = new FakeCluster(['orders'])
   const { terminal, time } = await open(cluster)
   cluster.outage = Object.assign(new Error('Not allowed to see groups'), { error: 'GROUP_AUTHORIZATION_FAILED' })

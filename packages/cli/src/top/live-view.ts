@@ -20,7 +20,7 @@ export interface LiveViewOptions {
 }
 
 const READ_EVERY_MS = 2_000
-/** The second poll follows after this short delay, because rates can only be computed from two samples. */
+/** The delay before the second poll. It is short because rates cannot be shown until there are two samples. */
 const SECOND_READING_MS = 1_000
 /** The polling delay while the user scrolls through a long list. */
 const SCROLLED_MS = 200

@@ -55,13 +55,13 @@ const HEALTH_STYLES: Readonly<Record<Verdict, Style>> = {
   ahead: 'bad',
 }
 const WIDE = 100
-/** The overview lists one problem per this number of screen lines. */
+/** Limits the problem list in the overview: the screen height divided by this value is the number of problems shown. */
 const PROBLEM_ROWS = 12
 
 interface Situation {
   /** Wall-clock time, for the age of records. */
   readonly nowMs: number
-  /** The height of the screen; Infinity if everything fits. */
+  /** The screen height in lines, or Infinity if it is unlimited. */
   readonly rows: number
 }
 

@@ -17,7 +17,7 @@ interface Spot {
   readonly name?: string
 }
 
-/** Returns the same key for a page and for the data that was read for it. */
+/** Returns the key that associates a page with its fetched data. */
 export function placeKey({ page, name = '' }: Spot): string {
   return `${page} ${name}`
 }

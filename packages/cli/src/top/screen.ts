@@ -28,7 +28,7 @@ const START: Moment = { wallMs: 0, monotonicMs: 0 }
 const FIRST: Choice = { key: null, index: 0 }
 /** The number of lines that the tab bar and the key help occupy. */
 const FRAME_LINES = 2
-/** The cluster is shown as unresponsive only after this time, because a busy cluster may take this long to respond. */
+/** How long to wait for a response before showing the cluster as unresponsive. This allows for slow responses from a busy cluster. */
 const UNRESPONSIVE_MS = 5_000
 const READINGS_MAX = 20
 
@@ -59,7 +59,7 @@ export class Screen {
   /** When the oldest request without a response was sent. */
   #requestedMs: number | null = null
   #errorText: string | null = null
-  /** Whether the last request got no response. An error response is still a response. */
+  /** Whether the last request received no response at all. False if it received an error response. */
   #isUnreachable = false
   #isTyping = false
   #isHelp = false
@@ -174,7 +174,7 @@ export class Screen {
     const step = Object.hasOwn(steps, key) ? steps[key]! : 0
     if (step === 0) return
     const index = Math.max(0, Math.min(chosen + step, reachable.length - 1))
-    // The selection stays on the first row, even if another item moves there.
+    // If the first row is selected, pin the selection to that position, even if the rows are reordered.
     this.#visit.choice = index === 0 ? FIRST : { key: reachable[index]!.key, index }
   }
 
@@ -259,7 +259,7 @@ export class Screen {
     return 'name' in place ? titled(`${place.page === 'topic' ? 'Topic' : 'Group'} ${place.name}`, page) : page
   }
 
-  /** The list that the page belongs to. */
+  /** The index of the tab to which the current page belongs. */
   get #list(): number {
     const { page } = this.#visits[0].place
     return page === 'group' ? 2 : page === 'topic' || page === 'record' ? 1 : LISTS.indexOf(page)

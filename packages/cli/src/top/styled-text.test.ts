@@ -19,7 +19,7 @@ test('a combining accent has zero width and is not split from its base letter', 
   assert.equal(fit('e\u0301'.repeat(3), 2), 'e\u0301…')
 })
 
-test('ASCII is truncated with an ellipsis, after control characters are escaped', () => {
+test('escapes control characters before truncating ASCII text with an ellipsis', () => {
   assert.equal(fit('orders', 6), 'orders')
   assert.equal(fit('orders', 5), 'orde…')
   assert.equal(fit('a\nb', 9), 'a\\u000ab ')

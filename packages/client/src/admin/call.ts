@@ -46,10 +46,10 @@ export interface ControllerCall<A extends AnyApi> {
 }
 
 export const ADMIN_TIMEOUT_MS = 30_000
-/** Added to the request timeout, so that a response sent at the end of the broker's own timeout still arrives. */
+/** Added to the client-side timeout, so that the client still receives a response that is sent when the broker-side timeout expires. */
 const RESPONSE_MARGIN_MS = 1000
 
-/** The host name of a new broker may not resolve immediately. After this time, in ms, the lookup failure is final. */
+/** How long failed DNS lookups are retried, in ms. The host name of a new broker may not resolve immediately. */
 const UNKNOWN_HOST_MS_MAX = 3000
 
 /**
@@ -158,7 +158,7 @@ function isBeyondQuota({ error }: Outcome): boolean {
   return error?.error === 'THROTTLING_QUOTA_EXCEEDED'
 }
 
-/** Like `errorOf`, but returns null if the error shows that an earlier attempt, whose response was lost, made the change. */
+/** Like `errorOf`, but returns null if the error indicates that an earlier attempt succeeded and only its response was lost. */
 export function errorUnlessDone(
   { lost }: RetryState,
   done: ErrorName,

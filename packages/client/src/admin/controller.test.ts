@@ -25,7 +25,7 @@ async function fixture(controllerId: number) {
   return { time, client, brokers }
 }
 
-test('retries a controller request on the actual controller if the first broker rejects it', async () => {
+test('retries a controller request on the active controller if the first broker is not the controller', async () => {
   const { time, client } = await fixture(2)
   const [created] = await settled(time, createTopics(client, [{ name: 'n' }]), 1000)
   assert.equal(created?.error, null)

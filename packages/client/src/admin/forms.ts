@@ -25,7 +25,7 @@ const FORMS = {
   listOffsets: "listOffsets([{ topic: 'TOPIC', partition: 0, at: 'end' }])",
 } as const
 
-/** Throws TypeError if a function that takes a list is given something else. */
+/** Throws TypeError with a usage example if the argument is not a list. */
 export function checkList(of: keyof typeof FORMS, given: unknown): void {
   if (!Array.isArray(given)) throw new TypeError(`${of} takes a list: ${FORMS[of]}`)
 }

@@ -9,7 +9,7 @@ import { encodeAssignment } from '../consumer/group/consumer-protocol.ts'
 import { fakeCluster, settled } from '../testing/fake-broker.ts'
 import { deleteGroups, describeGroups, removeMembers } from './groups.ts'
 
-/** What happens to the first attempt. With `lost`, the request is executed, and the connection closes before the response. */
+/** The outcome of the first attempt. With `lost`, the request is executed, and the connection closes before the response. */
 type First = 'answered' | 'lost' | ErrorName
 
 /** The coordinator of group `g` with the members `a` and `b`, each of which can be removed once. */
@@ -53,15 +53,15 @@ function errorsOf(outcomes: Awaited<ReturnType<typeof deleteGroups>>) {
   return outcomes.map(({ error }) => error?.error ?? null)
 }
 
-test('a group is treated as deleted if the response was lost and the group is gone', async () => {
+test('deleting a group succeeds if the response is lost and the retry finds the group already deleted', async () => {
   assert.deepEqual(await (await fixture('lost')).remove('g'), [null])
 })
 
-test('members are treated as removed if the response was lost and they are gone', async () => {
+test('removing members succeeds if the response is lost and the retry finds them already removed', async () => {
   assert.deepEqual(await (await fixture('lost')).expel('a', 'b'), [null, null])
 })
 
-test('a group that never existed is reported as unknown, also after a retry', async () => {
+test('a nonexistent group is reported as not found, even if the request was retried', async () => {
   for (const first of ['answered', 'COORDINATOR_LOAD_IN_PROGRESS'] as const) {
     assert.deepEqual(await (await fixture(first)).remove('x'), ['GROUP_ID_NOT_FOUND'], first)
     assert.deepEqual(await (await fixture(first)).expel('a', 'x'), [null, 'UNKNOWN_MEMBER_ID'], first)

@@ -99,7 +99,7 @@ export async function describeGroups(
       const coordinator = new Coordinator(client, groupId)
       const found =
         (await describeNewer(coordinator, 'consumer', options)) ?? (await describeClassic(coordinator, options))
-      // Share and streams groups are rare. Trying them last saves a request for the other types.
+      // Try share and streams groups last, because they are rare. This saves a request for the common group types.
       if (found.error?.error !== 'GROUP_ID_NOT_FOUND') return found
       const newer =
         (await describeNewer(coordinator, 'share', options)) ??
@@ -168,7 +168,7 @@ export async function removeMembers(
   })
 }
 
-/** Returns null if the group is of another type, or if the broker does not support this type. */
+/** Describes a group of the given type. Returns null if the group has a different type, or if the broker does not support the type. */
 async function describeNewer(
   coordinator: Coordinator,
   type: 'consumer' | 'share',

@@ -53,7 +53,7 @@ export function missingPermission(name: string, permission: string): LinkDiffere
   return { name, status: 'unknown', reason, remedy: 'Grant it there', lag: 0 }
 }
 
-/** Rejects if the source is unavailable. */
+/** Determines which resources the link's principal can access in the source cluster. Rejects if that cluster is unavailable. */
 export async function surveySource(
   source: Client,
   patterns: LinkPatterns,
@@ -121,7 +121,7 @@ async function visibilityOf(source: Client, options: AdminOptions): Promise<Visi
   }
 }
 
-/** DescribeLogDirs lists all topics, regardless of their ACLs. Returns null if the source does not serve the request. */
+/** Lists all topics through DescribeLogDirs, which ignores topic ACLs. Returns null if the source does not serve the request. */
 async function storedTopics(source: Client, options: AdminOptions): Promise<string[] | null> {
   const directories = await describeLogDirs(source, options).catch(() => [])
   if (directories.length === 0) return null
@@ -129,7 +129,7 @@ async function storedTopics(source: Client, options: AdminOptions): Promise<stri
   return [...names].filter((name) => !/^__(consumer_offsets|transaction_state|share_group_state)$/.test(name))
 }
 
-/** Returns a name to probe for each pattern that has no match in a possibly incomplete listing. */
+/** Returns dummy resource names for probing permissions, one for each pattern that matches nothing in a possibly incomplete listing. */
 function probes(patterns: readonly string[], names: readonly string[], isComplete: boolean): string[] {
   if (isComplete) return []
   const unmatched = patterns.filter((pattern) => !names.some((name) => matchesWildcards(pattern, name)))
@@ -156,7 +156,7 @@ async function undescribedTopics(source: Client, names: string[], options: Admin
   return denied.map(({ name }) => undescribed('topic', name))
 }
 
-/** A broker checks ACLs first, so the request can go to any broker, whether or not it leads the partition. */
+/** Finds the topics that the user may not read. Any broker can be queried, because ACLs are checked before partition leadership. */
 async function unreadableTopics(source: Client, topics: readonly TopicDescription[], options: AdminOptions) {
   if (topics.length === 0) return []
   const partitions = [{ partition: 0, fetchOffset: Number.MAX_SAFE_INTEGER, partitionMaxBytes: 0 }]
@@ -168,7 +168,7 @@ async function unreadableTopics(source: Client, topics: readonly TopicDescriptio
     .map(({ topic }) => missingPermission(`records:${topic}`, 'Read on this topic'))
 }
 
-/** The request can go to any broker, because a broker checks ACLs first. */
+/** Finds the groups that the user may not describe. Any broker can be queried, because ACLs are checked first. */
 async function undescribedGroups(source: Client, groups: string[], options: AdminOptions): Promise<LinkDifference[]> {
   if (groups.length === 0) return []
   const response = await adminRequest(source, { api: DescribeGroups, request: { groups }, reads: true }, options)

@@ -45,7 +45,7 @@ const RESPONSE_TIMEOUT_MS = 300_000
 export async function verifyLink(client: Client, link: string, options: VerifyOptions = {}): Promise<LinkComparison> {
   const { topics = null, records = false, timeoutMs = REQUEST_TIMEOUT_MS } = options
   await client.metadata.refresh(abortOf(options))
-  // The request goes to the controller, which runs the link and so can immediately mirror anything that is missing.
+  // Send the request to the controller, because it runs the link and can immediately mirror any missing data.
   const { controllerId } = client.metadata
   const broker = client.connections.brokers.has(controllerId) ? { nodeId: controllerId } : {}
   const send = async (resumeFrom: readonly { topic: string; partition: number; offset: number }[]) => {

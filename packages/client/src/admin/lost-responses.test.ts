@@ -59,7 +59,7 @@ async function fixture(firstAttempt: (typeof FATES)[number]) {
 }
 
 for (const firstAttempt of FATES) {
-  test(`creating a topic and adding partitions succeed if the first request was ${firstAttempt} without a response`, async () => {
+  test(`creating a topic and adding partitions succeed if the connection closes before the response (request ${firstAttempt})`, async () => {
     const { client, time } = await fixture(firstAttempt)
     const creating = createTopics(client, [{ name: 'new', partitions: 3, replicationFactor: 1 }])
     const [created] = await settled(time, creating, 2000)

@@ -34,7 +34,7 @@ async function fixture() {
 const NAMES = ['a', 'b', 'c']
 const IN_TURN = [['a at 0', 'b at 0', 'c at 0'], ['b at 5000', 'c at 5000'], ['c at 10000']]
 
-test('topics that exceed the mutation quota are created, expanded and deleted after the throttle time', async () => {
+test('retries CreateTopics, CreatePartitions and DeleteTopics after the throttle time if the mutation quota is exceeded', async () => {
   const calls = [
     (client: Parameters<typeof createTopics>[0]) =>
       createTopics(

@@ -10,7 +10,7 @@ export interface RemoteLogDescription {
   readonly localBytes: number
   /** Bytes in the object store, or −1 until the leader has determined the size. */
   readonly remoteBytes: number
-  /** Bytes in closed segments that are not uploaded yet. */
+  /** The total size in bytes of the closed segments that have not been uploaded yet. */
   readonly waitingBytes: number
   /** The error of the last upload or deletion, if it failed. */
   readonly error: string | null

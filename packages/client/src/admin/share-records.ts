@@ -12,7 +12,7 @@ export interface ShareRecords extends GroupPartition {
   readonly locked: number
   /** Records that were released and await redelivery. */
   readonly waiting: number
-  /** Records that are not due yet. */
+  /** Records whose delivery delay has not elapsed yet. */
   readonly delayed: number
   /** Records that were rejected or reached the delivery limit since the group started reading from this leader. */
   readonly archived: number

@@ -15,7 +15,7 @@ export interface TaskFailure {
   readonly durationMs: number
 }
 
-/** Skips brokers that do not respond, do not support the request, or deny it. */
+/** Lists the failing background tasks. Skips brokers that do not respond, do not support the request, or deny it. */
 export async function listTaskFailures(
   client: Client,
   { nodeIds = [...client.connections.brokers.keys()], ...options }: AdminOptions & { nodeIds?: readonly number[] } = {},

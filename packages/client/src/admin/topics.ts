@@ -106,7 +106,7 @@ async function create(client: Client, topics: readonly NewTopic[], options: Admi
   return { outcomes: settled, throttleTimeMs: answer.throttleTimeMs }
 }
 
-/** Determines which topics were created by an attempt whose response was lost. */
+/** After a lost response, determines which topics the earlier attempt has created. */
 async function asCreated(
   client: Client,
   { topics, outcomes }: { topics: readonly NewTopic[]; outcomes: readonly CreatedTopic[] },

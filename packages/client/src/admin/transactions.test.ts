@@ -20,7 +20,7 @@ test('listing transactions waits for a coordinator that is still loading', async
   assert.deepEqual(found, [{ transactionalId: 'a', coordinatorId: 1, producerId: 3, state: 'Ongoing' }])
 })
 
-test('a filter that an older broker does not support is an error, rather than being ignored', async () => {
+test('listing transactions fails if an older broker does not support the requested filter', async () => {
   const { broker, open, time } = await fakeCluster()
   broker.on(ListTransactions, () => EMPTY_LIST, [0, 0])
   const client = await open()

@@ -101,7 +101,7 @@ test('starts at the end if the offset is −1, which listOffsets returns if all 
   await consumer[Symbol.asyncDispose]()
 })
 
-test('reads all records from the beginning to the end once and in order, and then stops', async () => {
+test('reads each record exactly once and in order, and stops at the end offset', async () => {
   const { read } = await fixture(log)
   const { all } = await read({})
   assert.deepEqual(await all(), ['0:a', '1:b', '2:c', '3:d', '4:e', '5:f'])
@@ -112,7 +112,7 @@ test('omits records before the start offset, and records at or after the until o
   assert.deepEqual(await (await read({ from: 1, until: 5 })).all(), ['1:b', '2:c', '3:d', '4:e'])
 })
 
-test('an empty range ends immediately', async () => {
+test('reading an empty offset range completes immediately', async () => {
   const { read, broker } = await fixture(log)
   assert.deepEqual(await (await read({ from: 'end' })).all(), [])
   assert.equal(broker.count(Fetch), 0)
@@ -200,7 +200,7 @@ test('reconnects after a lost connection without skipping or duplicating records
   assert.equal((await settled(time, gather(consumer), 5000)).length, 6)
 })
 
-test('a non-retriable error ends reading', async () => {
+test('stops reading on a non-retriable error', async () => {
   const { read, script } = await fixture(log)
   script.respond = () => ({ errorCode: errorCode('TOPIC_AUTHORIZATION_FAILED' satisfies ErrorName) })
   await assert.rejects((await read({})).all(), /TOPIC_AUTHORIZATION_FAILED/)
@@ -337,7 +337,7 @@ test('an aborted reader rejects before the next record, and the next reader rece
   assert.deepEqual(await all(), ['1:b', '2:c', '3:d', '4:e', '5:f'])
 })
 
-test('an idle reader does not block another reader of the same client, and no connection leaks', async () => {
+test('an idle reader does not block another reader of the same client, and no connections are leaked', async () => {
   const { time, network, read } = await fixture(log)
   const idle = (await read({ from: 'end', until: 100 })).consumer
   const waiting = assert.rejects(idle.batches().next(), /disposed/)

@@ -79,7 +79,7 @@ export class AssignedConsumer {
       for (let record = read.nextRecord(); record !== null; record = read.nextRecord()) {
         try {
           const waiting = handler(record)
-          // Await only if necessary, because an await costs as much as processing the record.
+          // Await only if necessary, because the overhead of an await is comparable to processing a record.
           if (waiting !== undefined) await waiting
         } catch (error) {
           read.takeBack(record)
@@ -149,7 +149,7 @@ export class AssignedConsumer {
     }
   }
 
-  /** Puts back the records that a reader leaves unread, for the next reader. */
+  /** Yields the batches to read. If the reader stops early, the unread records are returned to the buffer for the next reader. */
   async *#reads(options: { signal?: AbortSignal }): AsyncGenerator<BatchRead, void, void> {
     for await (const batch of this.#batches(options)) {
       const read = new BatchRead(batch, options.signal)
@@ -162,7 +162,7 @@ export class AssignedConsumer {
     }
   }
 
-  /** Runs until the consumer is disposed. If a lookup fails, the next check retries. */
+  /** Polls for new partitions and starts reading them, until the consumer is disposed. A failed lookup is retried at the next poll. */
   async #readAdded(client: Client, topics: readonly string[], isolation: Isolation): Promise<void> {
     const { signal } = this.#disposing
     while (!signal.aborted) {
@@ -206,7 +206,7 @@ class BatchRead implements RecordSource {
     this.#endOffset = batch.nextOffset
   }
 
-  /** Throws the signal's reason, RecordFormatError or DecompressionError. */
+  /** Returns the next record, or null at the end. Throws the signal's reason, RecordFormatError or DecompressionError. */
   nextRecord(): ConsumerRecord | null {
     this.#signal?.throwIfAborted()
     const record = this.#records.next()
@@ -221,7 +221,7 @@ class BatchRead implements RecordSource {
 }
 
 /**
- * Without this check, a partition with a missing or negative start position would be treated as fully read. −1 means the end, because
+ * Rejects a missing or negative start position, which would make the partition appear fully read. −1 is allowed and means the end, because
  * `listOffsets` returns it if all records are older than a timestamp.
  */
 function checkStart({ topic, partition, from }: Assignment): void {

@@ -14,10 +14,10 @@ async function run(processing: Processing): Promise<void> {
   })
 }
 
-test('transactional copying is exactly-once under random faults', async () => {
+test('a transactional consume-transform-produce loop processes each record exactly once under fault injection', async () => {
   await run('transactions')
 })
 
-test('an application that commits periodically processes every record under random faults', async () => {
+test('a consumer with periodic offset commits processes every record under fault injection', async () => {
   await run('regular commits')
 })

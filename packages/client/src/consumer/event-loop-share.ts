@@ -1,6 +1,6 @@
 /**
  * Makes a reader yield to the event loop. Prefetched records are available without waiting, so synchronous handlers would otherwise block
- * the event loop until all are processed. That may take minutes, without heartbeats, commits, other requests or signals.
+ * the event loop until all are processed. This could delay heartbeats, commits, other requests and signals for minutes.
  */
 import { type Deferred, deferred } from '@ottla/base'
 import type { Clock, Timers } from '@ottla/base/time'
@@ -26,7 +26,7 @@ export class EventLoopShare {
     this.#checkedMs = ports.clock.monotonicMs()
   }
 
-  /** Call this after each record or batch. Returns null if the reader may continue immediately. */
+  /** Called after each record or batch. Returns a promise to await if the reader must yield to the event loop, and null otherwise. */
   next(): Promise<void> | null {
     if (--this.#left > 0) return null
     const nowMs = this.#ports.clock.monotonicMs()

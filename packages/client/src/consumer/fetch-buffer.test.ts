@@ -56,7 +56,7 @@ test('serves partitions round-robin, and defers newly buffered batches to the ne
   assert.equal(buffer.bytes, 0)
 })
 
-test('leases one batch per partition at a time, and redelivers a returned batch first', () => {
+test('delivers one batch per partition at a time, and redelivers a requeued batch first', () => {
   const buffer = new FetchBuffer()
   push(buffer, [batch(0, 0), batch(0, 1), batch(1, 0), batch(1, 1)])
   const [one, other] = [buffer.shift()!, buffer.shift()!]

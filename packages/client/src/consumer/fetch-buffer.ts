@@ -7,7 +7,7 @@ import { getOrInsert } from '@ottla/base'
 import type { FetchedBatch, ReaderPosition } from './fetched-batch.ts'
 import type { PartitionPosition } from './partition-position.ts'
 
-/** The empty slots at the front of a queue are removed when there are this many. */
+/** The number of empty slots at the front of a queue that triggers compaction of the array. */
 const EMPTY_SLOTS_MAX = 1024
 /** The size limit for merged batches, before decompression. Merging larger batches has no benefit. */
 const JOINED_BYTES_MAX = 1024 * 1024
@@ -18,7 +18,7 @@ export class FetchBuffer {
   #ready: PartitionQueue[] = []
   #bytes = 0
 
-  /** The size of all batches, including those that the reader cannot take now. */
+  /** The total size of the buffered batches, including those that are not currently available to the reader. */
   get bytes(): number {
     return this.#bytes
   }
@@ -45,7 +45,7 @@ export class FetchBuffer {
   }
 
   /**
-   * Takes the next batch, and locks its partition until `release`. A partition's turn lasts until the reader has received the batches that
+   * Takes the next batch, and locks its partition until `release`. Partitions are served round-robin, and each turn covers the batches that
    * were buffered when the turn began.
    */
   shift(): FetchedBatch | undefined {
@@ -119,7 +119,7 @@ export class FetchBuffer {
     }
   }
 
-  /** Drops the batches of a partition that is still being read. */
+  /** Drops the buffered batches of a partition that remains assigned. */
   empty(position: PartitionPosition): void {
     const queue = this.#queues.get(position)
     if (queue === undefined) return
@@ -128,7 +128,7 @@ export class FetchBuffer {
     this.#withdraw(queue)
   }
 
-  /** Drops the batches of a partition that is not read any more. */
+  /** Removes a partition that is no longer assigned, and drops its buffered batches. */
   remove(position: PartitionPosition): void {
     this.empty(position)
     this.#queues.delete(position)
@@ -225,7 +225,7 @@ class PartitionQueue {
     return left
   }
 
-  /** Returns the total size of the dropped batches. */
+  /** Drops all batches and returns their total size. */
   clear(): number {
     let bytes = 0
     for (let at = this.#at; at < this.#batches.length; at++) bytes += this.#batches[at]!.sizeBytes

@@ -42,7 +42,7 @@ async function fixture() {
   return { ...cluster, batches, script, client, open }
 }
 
-/** Returns what an application reads before it receives an error, within a minute. */
+/** Consumes records for up to a minute or until an error occurs, and returns their values and the error. */
 async function readUntilError(it: Awaited<ReturnType<typeof fixture>>) {
   const consumer = await it.open()
   const values: string[] = []
@@ -57,7 +57,7 @@ async function readUntilError(it: Awaited<ReturnType<typeof fixture>>) {
   return { values, error: await settled(it.time, reading(), 60_000) }
 }
 
-test('a read error on the broker fails the reader with an error that includes the position', async () => {
+test('reports the fetch position if the broker fails to read its log', async () => {
   for (const error of ['CORRUPT_MESSAGE', 'UNKNOWN_SERVER_ERROR'] as const) {
     const it = await fixture()
     it.script.error = () => error

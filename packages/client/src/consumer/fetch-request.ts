@@ -32,7 +32,7 @@ export interface FetchedPartition {
   readonly namesLeader: boolean
 }
 
-/** The request timeout beyond the broker's maximum wait, in ms. The broker may have to read from a slow disk. */
+/** Added to the maximum fetch wait to obtain the request timeout, in ms. It allows for slow disk reads on the broker. */
 const RESPONSE_MARGIN_MS = 30_000
 /** The last version that identifies topics by name. */
 const BY_NAME_VERSION_MAX = 12
@@ -53,7 +53,7 @@ const SESSION_ERRORS: readonly ErrorName[] = [
   'FETCH_SESSION_TOPIC_ID_ERROR',
 ]
 
-/** Rejects with ProtocolError for a top-level error, or with a connection error. */
+/** Sends one Fetch request. Rejects with ProtocolError for a top-level error, or with a connection error. */
 export async function fetchFrom(
   client: Client,
   call: {
@@ -128,7 +128,7 @@ function requestedOf(client: Client, position: PartitionPosition): RequestedPart
   }
 }
 
-/** The last fetched epoch is sent once to each new leader, which reports whether its log has diverged (KIP-320). */
+/** Builds a partition's fetch parameters. The last fetched epoch is sent once to each new leader, to detect log divergence (KIP-320). */
 function rowOf(
   { position, topicId, leaderEpoch }: RequestedPartition,
   settings: FetchSettings,
@@ -191,7 +191,7 @@ function matched(
       const one = open.get(`${topic.topic === '' ? topic.topicId : topic.topic} ${row.partitionIndex}`)
       if (one === undefined) return []
       const { position, moves, topicId, leaderEpoch } = one
-      // Only a successful fetch sets the topic id. Before that, the metadata may still name a topic that was deleted.
+      // Record the topic id only after a successful fetch, because the metadata may still contain the id of a deleted topic.
       if (row.errorCode === 0) position.topicId = topicId
       const place = { topic: position.topic, topicId, partition: row.partitionIndex }
       const hint = { leader: row.currentLeader, endpoints: response.nodeEndpoints }

@@ -91,7 +91,7 @@ export class FetchSession {
   }
 }
 
-/** When topics are identified by name, removing a deleted topic would also remove a recreated topic of the same name. */
+/** Whether the partition stays in the session. Without topic ids a recreated topic must stay, because removal is by name. */
 function isStillRequested(next: SessionRow | undefined, before: SessionRow, usesIds: boolean): boolean {
   return next !== undefined && (!usesIds || next.topicId === before.topicId)
 }

@@ -17,12 +17,12 @@ import {
 } from '@ottla/protocol/records'
 
 /**
- * The maximum size of a buffer that records are copied into, unless a single record is larger. A record that the application keeps retains
- * this much memory.
+ * The maximum size of a buffer that records are copied into, unless a single record is larger. Holding on to one record can
+ * retain this much memory.
  */
 const COPY_BYTES_MAX = 64 * 1024
 /**
- * The size threshold for a large record. Smaller records allocate enough objects to trigger young-generation collections in time.
+ * The size threshold for a large record. Only large records need GC accounting, because smaller ones trigger minor GCs often enough.
  */
 const LARGE_RECORD_BYTES = 512
 
@@ -45,7 +45,7 @@ export interface ReaderPosition {
 
 export interface FetchedBatchOptions {
   readonly topic: string
-  /** Distinguishes topics that had the same name; the zero uuid if brokers have no topic ids. */
+  /** The topic id, which distinguishes a recreated topic from its predecessor. The zero UUID if the brokers do not support topic ids. */
   readonly topicId: string
   readonly partition: number
   /** The whole batch, as it was received. */
@@ -231,7 +231,7 @@ export class SingleRecords {
   /** Whether the records were decompressed into a private buffer. */
   #isDecompressed = false
   #hasLargeRecords = false
-  /** The cursor position up to which the records are already in a buffer that is safe for the application to retain. */
+  /** The cursor position up to which records are in a small buffer of their own, which the application can safely retain. */
   #copiedTo = 0
   readonly #garbage = new YoungGarbage()
 
@@ -240,7 +240,7 @@ export class SingleRecords {
     this.#batches = batches
   }
 
-  /** Returns null at the end. Throws RecordFormatError or DecompressionError. */
+  /** Returns the next record, or null at the end. Throws RecordFormatError or DecompressionError. */
   next(): ConsumerRecord | null {
     const range = this.#range
     for (;;) {

@@ -23,7 +23,7 @@ import { CorruptBatchError, type PartitionPosition } from './partition-position.
 import { ResponseMemory } from './response-memory.ts'
 import { UnreadPartitions } from './unread-partitions.ts'
 
-/** The lower bound of the per-partition fetch size, in bytes, however many partitions the reader processes. */
+/** The lower bound of the per-partition fetch size, in bytes, regardless of the number of partitions. */
 const PARTITION_BYTES_MIN = 64 * 1024
 
 export class Fetcher {
@@ -45,11 +45,11 @@ export class Fetcher {
    * application.
    */
   readonly memory = new ResponseMemory()
-  /** Yields to the event loop in the loops that deliver records. */
+  /** Used to yield to the event loop periodically while records are delivered. */
   readonly share: EventLoopShare
-  /** Yields to the event loop while responses are parsed. */
+  /** Used to yield to the event loop periodically while responses are parsed. */
   readonly #parsingShare: EventLoopShare
-  /** Notified when a waiting reader should check again. */
+  /** Wakes a waiting reader when the fetcher's state changes. */
   readonly #changes = new Notifier()
   #error: Error | null = null
   #isWaiting = false
@@ -155,7 +155,7 @@ export class Fetcher {
     return batch
   }
 
-  /** Starts any due fetches, and resolves when `poll` may return a different result. */
+  /** Sends any pending fetches, and resolves when the caller should call `poll` again. */
   changed(options: { signal?: AbortSignal }): Promise<void> {
     const changed = this.#changes.wait(options)
     this.#fetch()

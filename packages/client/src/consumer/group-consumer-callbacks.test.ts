@@ -9,7 +9,7 @@ import type { GroupConsumerOptions } from './group-consumer-options.ts'
 
 type Callback = 'onAssigned' | 'onRevoked' | 'onLost'
 
-/** Records the callbacks. The named callback then waits for the consumer to leave. */
+/** Returns rebalance callbacks that record their calls in `events`. The callback given by `name` also awaits `leave()`. */
 function leavingIn(
   name: Callback,
   events: string[],
@@ -23,7 +23,7 @@ function leavingIn(
   return { onAssigned: callback('onAssigned'), onRevoked: callback('onRevoked'), onLost: callback('onLost') }
 }
 
-test('classic: a member that leaves during a revocation is notified of each partition once', async () => {
+test('classic: rebalance callbacks report each partition only once if the member leaves during a revocation', async () => {
   const it = await classicFixture()
   const consumer: GroupConsumer = await it.join(leavingIn('onRevoked', it.events, () => consumer))
   it.happened()
@@ -53,7 +53,7 @@ test('consumer protocol: a member that leaves during a revocation commits, and s
   await settled(it.time, consumer.leave(), 100)
 })
 
-test('leave is reentrant from a rebalance callback that it triggered', async () => {
+test('leave can be called again from a rebalance callback that leave itself triggered', async () => {
   const it = await classicFixture()
   const consumer: GroupConsumer = await it.join(leavingIn('onRevoked', it.events, () => consumer))
   it.happened()

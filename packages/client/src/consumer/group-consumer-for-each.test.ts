@@ -94,7 +94,7 @@ test('forEach: does not redeliver a record that the handler committed before fai
   await settled(it.time, it.consumer.leave(), 1000)
 })
 
-test('forEach: an abort lets the current record finish, marks it as processed, and rejects the call', async () => {
+test('forEach: rejects after an abort, once the current record has been processed', async () => {
   for (const last of [1, 2, END - 1]) {
     const it = await member({ autoCommit: { everyMs: 1e6 } })
     const stop = new AbortController()
@@ -183,7 +183,7 @@ test('forEach: a failed record of a lost partition is redelivered when the parti
   await settled(it.time, it.consumer.leave(), 1000)
 })
 
-test('forEach: a processing timeout makes the member leave, and the record is not committed', async () => {
+test('forEach: the member leaves the group without committing the record if the processing timeout expires', async () => {
   const it = await member({ processingTimeoutMs: 8000 })
   const reading = it.consumer.forEach(async ({ offset }) => await it.time.sleep(offset === 1 ? 20_000 : 10))
   const ended = assert.rejects(reading, /the application requested no records in 8000 ms/)
@@ -226,7 +226,7 @@ for (const [program, workMs, expected] of [
   ['quick', 10, ['0:0-2', '0:3-5', '1:0-5', '2:0-5']],
   ['slow', 10_000, ['0:0-2', '0:3-5', '1:0-2', '1:3-5', '2:0-2', '2:3-5']],
 ] as const) {
-  test(`forEachBatch: a ${program} application receives buffered batches ${workMs < 1000 ? 'merged' : 'individually'}`, async () => {
+  test(`forEachBatch: buffered batches are ${workMs < 1000 ? 'merged' : 'not merged'} for a ${program} handler`, async () => {
     const it = await classicFixture()
     const consumer = await it.join()
     const seen: string[] = []

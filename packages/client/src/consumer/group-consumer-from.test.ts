@@ -108,7 +108,7 @@ for (const [name, open] of [
   }
 
   for (const way of ['leaves', 'gives the partition up'] as const) {
-    test(`${name}: a member that was reset to the end commits its position when it ${way}`, async () => {
+    test(`${name}: after an offset reset to the log end, a member commits its position when it ${way}`, async () => {
       const it = await open()
       rejectOutOfRange(it as Fixture)
       for (const partition of [0, 1, 2]) it.committed.set(partition, 99)
@@ -175,7 +175,7 @@ for (const [name, open] of [
     it.committed.clear()
     await settled(it.time, it.client.metadata.refresh(), 200)
     const next = records.next()
-    // The coordinator is slow to report that the other partitions are gone.
+    // Simulate a delay before the coordinator revokes the partitions that no longer exist.
     await it.time.run(2000)
     it.script.assigned = places(0)
     const { value } = await settled(it.time, next, 10_000)

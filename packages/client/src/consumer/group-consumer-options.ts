@@ -94,7 +94,7 @@ export function subscriptionOf({ topics = [], pattern }: GroupConsumerOptions): 
   return pattern === undefined ? { topics } : { pattern }
 }
 
-/** Returns `from` with its default. Other clients write `earliest` for `beginning`, and `latest` for `end`. */
+/** Returns the offset reset policy, `end` by default. Accepts `earliest` and `latest` as aliases, because other clients use them. */
 export function resetPolicyOf({ from }: GroupConsumerOptions): NonNullable<GroupConsumerOptions['from']> {
   if ((from as unknown) === 'earliest') return 'beginning'
   return from == null || (from as unknown) === 'latest' ? 'end' : from

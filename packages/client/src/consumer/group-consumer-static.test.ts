@@ -128,7 +128,7 @@ test('consumer protocol: the instance id of a live member cannot be taken over',
   assert.equal(it.state.holder, other)
 })
 
-test('a member whose instance id is taken when it rejoins loses its partitions without committing', async () => {
+test('a static member loses its partitions without committing if another member holds its instance id when it rejoins', async () => {
   const [classic, next] = [await staticFixture(), await nextFixture()]
   const consumers = [await classic.join(STATIC), await next.join(STATIC)]
   for (const it of [classic, next]) it.happened()

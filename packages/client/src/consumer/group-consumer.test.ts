@@ -97,7 +97,7 @@ test('classic: a removed member loses its partitions without a commit, and rejoi
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test('classic: a fenced instance id fails the consumer with a hint, and a moved coordinator is rediscovered', async () => {
+test('classic: the consumer rediscovers a moved coordinator, and fails with a descriptive error if its instance id is fenced', async () => {
   const it = await classicFixture()
   const consumer = await it.join()
   const found = it.broker.count(FindCoordinator)
@@ -250,7 +250,7 @@ test('a commit of lost partitions is not retried, even if they are reassigned to
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test('a member rejoins if its group was deleted during a network partition, even if a commit detects the deletion', async () => {
+test('a member rejoins if an offset commit reveals that its group was deleted during a network partition', async () => {
   const it = await classicFixture()
   const consumer = await it.join({ autoCommit: { everyMs: 500 } })
   it.script.commit = () => 'GROUP_ID_NOT_FOUND'
@@ -319,7 +319,7 @@ test('a partition that is lost during onAssigned is not consumed', async () => {
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test('aborting a reader does not affect the consumer', async () => {
+test('aborting a pending read does not make the consumer leave the group', async () => {
   const it = await classicFixture()
   it.script.assigned = places(0)
   const consumer = await it.join()
@@ -336,7 +336,7 @@ test('aborting a reader does not affect the consumer', async () => {
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test('an aborted record loop rejects before the next record, and the next reader gets the remaining records', async () => {
+test('aborting records() stops before the next record, and the next read returns the remaining records', async () => {
   const it = await classicFixture()
   it.script.assigned = places(0)
   const consumer = await it.join()
@@ -349,7 +349,7 @@ test('an aborted record loop rejects before the next record, and the next reader
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test('classic: a member also sends LeaveGroup to an old broker', async () => {
+test('classic: a member can leave the group on a broker that supports only an old LeaveGroup version', async () => {
   const it = await classicFixture()
   const left: string[] = []
   const farewell = ({ memberId }: { memberId: string }) => {

@@ -33,9 +33,9 @@ import {
 } from './group-consumer-options.ts'
 import { RecordIterator } from './record-iterator.ts'
 
-/** The same as the Java consumer's default `max.poll.records`. */
+/** The maximum number of records in a merged batch. Matches the Java consumer's default `max.poll.records`. */
 const BATCH_RECORDS_MAX = 500
-/** The target time for one batch, as a fraction of `processingTimeoutMs`. */
+/** The target processing time of a batch, as a fraction of `processingTimeoutMs`. */
 const BATCH_TIME_SHARE = 0.01
 
 export type { GroupConsumerOptions } from './group-consumer-options.ts'
@@ -354,7 +354,7 @@ export class GroupConsumer {
     }
   }
 
-  /** Tracks the loop body only if `onRevoked` may run a transaction, because tracking costs as much as processing a small record. */
+  /** Wraps the loop to track each iteration's async context. This is expensive, so it is done only if `onRevoked` may run a transaction. */
   #loop<Item>(loop: AsyncGenerator<Item, void, void>): AsyncGenerator<Item, void, void> {
     const { onRevoked, autoCommit } = this.#joining.options
     return onRevoked !== undefined && autoCommit === false ? trackLoopBody(loop, () => this.#member.deliveries) : loop

@@ -131,7 +131,7 @@ test('sticky: members with equal subscriptions keep their partitions, up to thei
   )
 })
 
-test('sticky: if nothing changes, no partition moves', () => {
+test('sticky: the assignment is unchanged if the members and topics are unchanged', () => {
   fc.assert(
     fc.property(groups, (group) => {
       const counts = countsOf(group.counts)
@@ -187,7 +187,7 @@ test('cooperative-sticky: a partition that another member still owns is assigned
   )
 })
 
-test('a partition claimed by two members goes to the higher generation, and a tie invalidates both claims', () => {
+test('if two members claim a partition, the member with the higher generation keeps it, and on a tie neither does', () => {
   const place = { topic: 'a', partition: 0 }
   const claim = (index: number, generation: number): AssignorMember => {
     return { ...fresh(index, ['a']), owned: [place], generation }

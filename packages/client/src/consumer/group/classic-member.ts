@@ -16,7 +16,7 @@ import { backoffMs, isRetriable } from '../../retry.ts'
 import { groupError, type MemberIdentity, type MembershipOptions } from './membership.ts'
 import { WakeableSleep } from './wakeable-sleep.ts'
 
-/** The JoinGroup timeout beyond the rebalance timeout, in ms. It covers the group's initial delay. */
+/** Added to the rebalance timeout to obtain the JoinGroup request timeout, in ms. It covers the group's initial rebalance delay. */
 const REBALANCE_MARGIN_MS = 10_000
 /** The interval between calls of `watch`, in ms. */
 const WATCH_INTERVAL_MS = 1_000
@@ -133,7 +133,7 @@ export class ClassicMember {
     return this.#options.client.ports.clock.monotonicMs()
   }
 
-  /** Runs one generation, from one join to the next. If it fails partway, it has already requested a rejoin. */
+  /** Runs one group generation, from one JoinGroup to the next. If a step fails, that step has already requested a rejoin. */
   async #round(): Promise<void> {
     const finishing = this.#protocol.beforeJoin()
     if (finishing !== null) await finishing
@@ -242,7 +242,7 @@ export class ClassicMember {
     }
   }
 
-  /** Returns null if the request has failed and the member will rejoin. */
+  /** Awaits a response. Returns null if the request has failed and the member will rejoin. */
   async #attempt<T>(response: Promise<T>): Promise<T | null> {
     try {
       return await response

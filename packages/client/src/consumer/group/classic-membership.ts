@@ -160,7 +160,7 @@ export class ClassicMembership implements Membership {
     return [...counts, ...racks].join('\n')
   }
 
-  /** If the lookup fails, the next check retries. */
+  /** Refreshes the topic metadata. Retriable errors are ignored, because the next check retries. */
   async #check(options: { now?: boolean; also?: readonly string[] }): Promise<void> {
     try {
       await this.#topics.refresh({ ...options, signal: this.#signal })

@@ -30,7 +30,7 @@ import {
 import { SubscribedTopics } from './subscribed-topics.ts'
 import { WakeableSleep } from './wakeable-sleep.ts'
 
-/** The topic id distinguishes topics that had the same name. */
+/** A partition with its topic id, which distinguishes a recreated topic from an earlier topic of the same name. */
 interface IdentifiedPartition extends GroupPartition {
   readonly topicId: string
 }
@@ -203,7 +203,7 @@ export class ConsumerMembership implements Membership {
     }
   }
 
-  /** Returns false if there was nothing to do. */
+  /** Performs one reconciliation step. Returns false if there was nothing to reconcile. */
   async #reconcileOnce(): Promise<boolean> {
     const { host } = this.#options
     const losses = this.#losses

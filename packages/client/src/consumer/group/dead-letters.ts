@@ -24,7 +24,7 @@ export interface Failure {
 const PREFIX = 'kafka_dlt-'
 const EXCEPTION = `${PREFIX}exception-`
 /**
- * The maximum length of each error header, in characters. An error that quotes its record must not make the dead letter too large to store.
+ * The maximum length of each error header, in characters. It keeps the dead letter within size limits if an error includes the record.
  */
 const ERROR_TEXT_LENGTH_MAX = 8192
 

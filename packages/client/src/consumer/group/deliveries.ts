@@ -21,7 +21,7 @@ export interface Caller {
   call: HandlerCall | null
   /** Whether the context belongs to this call alone. False while timers or promises of earlier calls may also run in it. */
   isExact: boolean
-  /** In a loop body: the delivery of its record or batch, until the loop requests the next one. */
+  /** The delivery that a `for await` loop body is processing. Set until the loop requests the next record or batch. */
   received?: Delivery | null
 }
 
@@ -49,7 +49,7 @@ export class Deliveries {
   readonly #timers: Timers
   /** Tracks the application's processing time while no reader is active. */
   #elsewhere = new Work()
-  /** The partition of a batch that a `for await` loop exited without finishing. */
+  /** The partition whose batch was left unfinished when a `for await` loop exited early. */
   #left: OwnedPartition | null = null
   /** The handler calls that have called `leave`. */
   readonly #leavingCalls = new Set<HandlerCall>()
@@ -109,7 +109,7 @@ export class Deliveries {
     this.#reader = NO_READER
   }
 
-  /** The handler call that the current async context belongs to. That handler may be awaiting the caller. Null outside a handler. */
+  /** The handler call of the current async context, or null outside a handler. That handler may be awaiting the current operation. */
   get ofCaller(): HandlerCall | null {
     return this.callers.value?.call ?? null
   }
@@ -125,7 +125,7 @@ export class Deliveries {
     return caller?.isExact === true && caller.call?.isRunning === true ? [caller.call] : []
   }
 
-  /** Records that the caller has called `leave`, if it is a handler or a loop body. */
+  /** Records that `leave` was called from the current handler or loop body, if there is one. */
   callerLeaves(): void {
     this.callers.value?.received?.confirm()
     this.ofCaller?.leaves()
@@ -156,7 +156,7 @@ export class Deliveries {
     delivery.hasEnded = true
     this.#current.delete(delivery)
     if (!isExhausted && !this.#reader.callsHandlers) this.#left = owned
-    // The application may still hold the output of a record that will be redelivered, so the partition is still tracked.
+    // Keep tracking the lost partition, because the application may still hold results for a record that will be redelivered.
     if (owned.progress.isLost && delivery.lease.isProcessedLate) this.#partitions.handedOver ??= owned
     const comesAgain = owned.progress.end(delivery.lease, { isExhausted })
     if (comesAgain) this.#fetcher.putBack(batch)
@@ -167,7 +167,7 @@ export class Deliveries {
     void this.#releaseAfter(pause(delivery.pauseMs, { timers: this.#timers, signal: owned.beginBackoff() }), batch)
   }
 
-  /** Returns null if the batch has nothing to deliver now. */
+  /** Starts delivering a batch. Returns null if none of its records can be delivered now. */
   #begin(batch: FetchedBatch, recordsMax: number): Delivery | null {
     const owned = this.#partitions.get(batch)
     assert(owned?.position === batch.position, 'The fetcher must return batches only for owned partitions')

@@ -24,10 +24,10 @@ export class Delivery extends Work {
   #hasLeavingCall = false
   readonly #blocked = new Notifier()
   hasEnded = false
-  /** The rest of the batch is redelivered after this time, in ms. */
+  /** The delay before the rest of the batch is redelivered, in ms. */
   pauseMs = 0
 
-  /** Returns null if the batch has nothing to deliver. */
+  /** Creates a delivery for the batch. Returns null if the batch has no records to deliver. */
   static begin(owned: OwnedPartition, batch: FetchedBatch): Delivery | null {
     const lease = batch.topicId === owned.position?.topicId ? owned.progress.begin(batch) : null
     if (lease === null) return null

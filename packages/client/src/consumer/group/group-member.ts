@@ -72,7 +72,7 @@ export class GroupMember implements CallHost {
   /** Whether a reader has received the member's fatal error. */
   #hasReportedError = false
 
-  /** Starts joining. */
+  /** Creates the member and starts joining the group. */
   constructor({ client, coordinator, options, protocol, atStart }: GroupMemberOptions) {
     this.#client = client
     this.#options = options
@@ -203,7 +203,7 @@ export class GroupMember implements CallHost {
     await this.leave()
   }
 
-  /** A stale offset must not block the commits of other partitions, because an application may pass it again with every call. */
+  /** Commits the valid offsets before throwing for stale ones, so that an offset of a lost partition does not block the others. */
   async #commitGiven(offsets: readonly NewOffset[]): Promise<void> {
     const { valid, stale } = this.partitions.classify(offsets, 'given')
     await this.#commitTracked(valid, 'given')
@@ -280,7 +280,7 @@ export class GroupMember implements CallHost {
     await this.#commits.underWay
     await this.#beforeCallbacks()
     await this.#callbacks.call(this.#options.onRevoked, () => left.filter((owned) => owned.revoke()))
-    // A transaction in the callback may have included the offsets and then aborted, which leaves the records uncommitted.
+    // Hand over the partitions again, because `onRevoked` may have aborted a transaction and left their offsets uncommitted.
     this.partitions.handOver(left.filter((owned) => this.partitions.has(owned)))
     this.partitions.remove(left)
   }

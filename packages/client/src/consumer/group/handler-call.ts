@@ -66,7 +66,7 @@ export class HandlerCall implements HandlerContext, OffsetSource {
     return this.#controller.signal
   }
 
-  /** `commit` is a getter so that it can be destructured, and so that it costs nothing for handlers that do not use it. */
+  /** A getter, so that `commit` can be destructured and its closure is allocated only for handlers that use it. */
   get commit(): () => Promise<void> {
     return async () => {
       if (this.#isRunning) this.markProcessed()

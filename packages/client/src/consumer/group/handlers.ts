@@ -7,8 +7,8 @@ import { type CallSettings, HandlerCall, type HandlerContext } from './handler-c
 import type { Retries } from './retries.ts'
 
 /**
- * The number of initial handler calls that always get their own async context. Most applications that use `consumer.commit()` have called
- * it by then.
+ * The number of initial handler calls that always get their own async context. This is enough to detect most applications that
+ * use `consumer.commit()`.
  */
 const EXCLUSIVE_CALLS_MIN = 10_000
 
@@ -50,7 +50,7 @@ export class Handlers {
       caller.isExact = true
       try {
         const waiting = handler(record, call)
-        // Await only if necessary, because an await costs as much as processing the record.
+        // Await only if necessary, because the overhead of an await is comparable to processing a record.
         if (typeof (waiting as PromiseLike<unknown> | undefined)?.then === 'function') {
           caller.isExact = !isShared
           await waiting
@@ -96,7 +96,7 @@ export class Handlers {
     return new HandlerCall(delivery, { settings: this.options, nextOffset: offset + 1, attempt })
   }
 
-  /** Enters the async context of the call, so that the code that follows is attributed to it. */
+  /** Enters the async context of the handler call, so that subsequent code is associated with that call. */
   enter(call: HandlerCall): Caller {
     const caller = { call, isExact: true }
     this.options.deliveries.callers.enter(caller)

@@ -64,7 +64,7 @@ export interface Membership {
   leave(options: { readonly signal: AbortSignal }): Promise<void>
 }
 
-/** Errors that are fatal to the member, and what to do about them. */
+/** Troubleshooting hints for the errors that are fatal to a group member. */
 const ADVICE: Partial<Record<ErrorName, string>> = {
   FENCED_INSTANCE_ID: 'another member has taken over this group.instance.id: give each member a unique id',
   UNRELEASED_INSTANCE_ID:
@@ -115,7 +115,7 @@ export function fromTopics(
   return topics.flatMap(({ topic, partitions }) => partitions.map((partition) => ({ topic, partition })))
 }
 
-/** The error for committing a partition that the member no longer owns. Null means all partitions. */
+/** Returns the error for a commit to a partition that the member no longer owns. A null `place` means all partitions. */
 export function lostError(group: string, place: GroupPartition | null): ProtocolError {
   const where = place === null ? 'its partitions' : `"${place.topic}-${place.partition}"`
   return groupError(`commit offsets of group "${group}"`, 'ILLEGAL_GENERATION', `the member has lost ${where}`)

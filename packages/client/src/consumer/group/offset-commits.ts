@@ -31,7 +31,7 @@ const REBALANCING: readonly ErrorName[] = ['REBALANCE_IN_PROGRESS', 'STALE_MEMBE
 /** These errors mean that the group has removed the member, unless the member rejoined while the request was in flight. */
 const THROWN_OUT: readonly ErrorName[] = [
   ...(['UNKNOWN_MEMBER_ID', 'ILLEGAL_GENERATION', 'FENCED_MEMBER_EPOCH'] as const),
-  // The whole group was deleted while the member had no connection.
+  // The group was deleted while the member was disconnected.
   'GROUP_ID_NOT_FOUND',
 ]
 
@@ -122,7 +122,7 @@ export class OffsetCommits {
   }
 }
 
-/** Whether a periodic commit can ignore the error, because it is transient or the membership reports it. */
+/** Whether a periodic commit can ignore the error, because it is transient or is already reported by the group membership. */
 export function isPassing(error: unknown): boolean {
   if (!(error instanceof ProtocolError)) return isRetriable(error)
   const { error: name } = error

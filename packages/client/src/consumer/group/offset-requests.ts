@@ -86,7 +86,7 @@ export async function commitOnce(
   return response.topics.flatMap(({ name, topicId, partitions }) =>
     partitions.map(({ partitionIndex: partition, errorCode }) => {
       const error = errorName(errorCode)
-      // Callers do not distinguish an unknown topic name from an unknown topic id.
+      // Normalize the error, because callers handle an unknown topic id like an unknown topic name.
       const known = error === 'UNKNOWN_TOPIC_ID' ? 'UNKNOWN_TOPIC_OR_PARTITION' : error
       return { topic: name || names.get(topicId)!, partition, error: known }
     }),
@@ -113,7 +113,7 @@ export function haveIds(offsets: readonly RequestedPartition[]): boolean {
 
 /**
  * Splits offsets into at most two requests, and omits empty ones. A request uses either topic ids or names, so offsets without a topic id
- * are sent separately, and the others keep their id check.
+ * are sent separately, so that the coordinator can still validate the topic ids of the rest.
  */
 export function splitByIdPresence(offsets: readonly NewOffset[]): NewOffset[][] {
   return [...Map.groupBy(offsets, (one) => haveIds([one])).values()]

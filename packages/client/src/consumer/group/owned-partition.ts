@@ -38,7 +38,7 @@ export class OwnedPartition implements GroupPartition {
     this.#fetcher = fetcher
   }
 
-  /** The partition's progress. Its offsets are dropped first if the fetcher has detected that the topic was recreated. */
+  /** Returns the partition's progress, after discarding its offsets if the fetcher has detected that the topic was recreated. */
   get progress(): PartitionProgress {
     const topicId = this.position?.topicId ?? ZERO_UUID
     if (topicId !== this.#topicId) {
@@ -106,7 +106,7 @@ export class OwnedPartition implements GroupPartition {
     this.#fetcher.moveTo(this.position, offset)
   }
 
-  /** Delivers no more records. The caller then removes the position from the fetcher. */
+  /** Stops delivering records. The caller then removes the position from the fetcher. */
   stop(): void {
     this.#catchUp()
     this.progress.stop()
