@@ -43,12 +43,12 @@ export function portsFor(options: StartOptions): BrokerPorts {
   return ports
 }
 
-/** A worker thread can use only the real disk. With an in-memory disk the work runs on the event loop. */
+/** Creates the worker threads. With an in-memory disk, which workers cannot access, their tasks run on the event loop instead. */
 function openThreads({ disk, clock, timers }: ThreadPorts): Threads {
   return disk instanceof NodeDisk ? new NodeThreads({ timers }) : new EventLoopThreads({ disk, clock, timers })
 }
 
-/** Loaded lazily, because most brokers have no object store. */
+/** Opens the object store. Its module is loaded lazily, because most brokers have no object store. */
 async function openObjects(place: string) {
   const { openConfiguredObjects } = await import('@ottla/config/object-store')
   return openConfiguredObjects(place)
@@ -63,7 +63,7 @@ function openDiskStore(directory: string, { clock, timers }: BrokerPorts) {
   return new StoreThread(nodeBackgroundThreads).open({ directory, clock, timers })
 }
 
-/** Loaded lazily, so that a broker without etcd does not load gRPC. Certificates are always read from the real disk. */
+/** Opens the etcd store. It is imported lazily to avoid loading gRPC on other brokers. Certificates are always read from the real disk. */
 async function openEtcd(place: EtcdPlace, { clock, timers, logger }: BrokerPorts) {
   const { openConfiguredEtcd } = await import('./cluster/configured-etcd.ts')
   return openConfiguredEtcd(place, {

@@ -33,7 +33,7 @@ test('brokers in one process form a cluster and share topic and replica metadata
   for (const connection of connections) await connection[Symbol.asyncDispose]()
 })
 
-test('a client has one mutation quota for the whole cluster, and is throttled on every broker', async () => {
+test('the controller mutation quota is cluster-wide, and throttles the client on every broker', async () => {
   await using cluster = await LocalCluster.start({ brokers: 2, storage: 'memory', port: 0 })
   const connections = await Promise.all(cluster.bootstrap.split(',').map(connect))
   const entity = [{ entityType: 'user', entityName: null }]
@@ -76,7 +76,7 @@ num.partitions=5`
   }
 })
 
-test('settings that brokers cannot share are rejected before anything starts', async () => {
+test('a local cluster rejects settings that its brokers cannot share before it starts any broker', async () => {
   const rejected = (options: Parameters<typeof LocalCluster.start>[0]) =>
     assert.rejects(LocalCluster.start({ storage: 'memory', ...options }), ConfigError)
   await rejected({ brokers: 0 })

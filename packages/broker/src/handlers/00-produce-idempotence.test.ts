@@ -55,7 +55,7 @@ test('a batch is treated as a duplicate only if both its first and its last sequ
   assert.equal(await send(3), 'NONE 3')
 })
 
-test('rejects a batch after a gap in the sequence numbers, and still accepts the missing batch', async () => {
+test('rejects a batch with an out-of-order sequence number, and then accepts the batch with the expected one', async () => {
   await using opened = await open()
   const { send } = opened
   assert.equal(await send(0), 'NONE 0')
@@ -97,7 +97,7 @@ test('sequence numbers wrap around to 0, even inside a batch, and duplicates are
   assert.equal((await fetchOne(client)).highWatermark, 5)
 })
 
-test('the response to a duplicate has the timestamp of the first append', async () => {
+test('the response to a duplicate batch has the log append time of the original batch', async () => {
   await using opened = await open({ configs: { 'message.timestamp.type': 'LogAppendTime' } })
   const { client, fixture, producerId } = opened
   const batch = batchOf({ producerId, producerEpoch: 0, baseSequence: 0 })
@@ -140,7 +140,7 @@ test('a producer expires after being idle for producer.id.expiration.ms', async 
 
 for (const isDisabled of [false, true]) {
   const validation = isDisabled ? 'is disabled meanwhile' : 'stays enabled'
-  test(`a new producer’s second batch does not overtake a first batch that fails in a registry outage, if validation ${validation}`, async () => {
+  test(`a new producer’s second batch is not appended if its first batch fails in a schema registry outage (validation ${validation})`, async () => {
     const lookup = deferred<null>()
     let isAvailable = false
     const schemaIds = { check: ({ id }: { id: unknown }) => (id === 1 || isAvailable ? null : lookup.promise) }
@@ -170,7 +170,7 @@ for (const isDisabled of [false, true]) {
   })
 }
 
-test('a new producer’s second batch does not overtake the first if the broker is reelected while it waits for the registry', async () => {
+test('a new producer’s batches are not reordered if the leader is reelected while they wait for the schema registry', async () => {
   const lookups = [deferred<null>(), deferred<null>()]
   let isAvailable = false
   const schemaIds = { check: ({ id }: { id: unknown }) => (isAvailable ? null : lookups[Number(id) - 1]!.promise) }

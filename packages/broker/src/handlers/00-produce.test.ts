@@ -37,7 +37,7 @@ async function openInternal(fixture: BrokerFixture): Promise<{ plain: RawClient;
 
 const TRANSACTIONAL = { transactional: true, producerId: 7, producerEpoch: 0, baseSequence: 0 }
 
-test('a batch is appended in every version and with every acks value, and the response has its offset', async () => {
+test('Produce appends a batch and returns its offset, for every version and acks value', async () => {
   await using opened = await open()
   const { client, topicId } = opened
   let next = 0
@@ -108,7 +108,7 @@ test('zstd batches require Produce version 7 or later', async () => {
   assert.equal(await produceError(opened.client, batch, { version: 7 }), 'NONE')
 })
 
-test('a request with several errors returns the one that Kafka checks first', async () => {
+test('a Produce request that fails several checks returns the error that Kafka checks first', async () => {
   await using opened = await open({ settings: { 'offsets.topic.num.partitions': '1' } })
   const { fixture } = opened
   const { plain } = await openInternal(fixture)
@@ -132,7 +132,7 @@ test('only Kafka’s admin client may produce to internal topics', async () => {
   assert.equal(await produceError(admin, batchOf(), { topic }), 'NONE')
 })
 
-test('one transactional batch without a transactional id fails the whole request', async () => {
+test('a Produce request without a transactional id fails entirely if it contains a transactional batch', async () => {
   await using opened = await open({ partitions: 2 })
   const { client } = opened
   const partitionData = [
@@ -151,7 +151,7 @@ test('one transactional batch without a transactional id fails the whole request
   assert.equal((await fetchOne(client)).highWatermark, 0)
 })
 
-test('rejects a batch of an unknown transaction, and delays the next request until verification has finished', async () => {
+test('rejects a batch of an unknown transaction, and holds the connection’s next request until transaction verification finishes', async () => {
   await using opened = await open()
   const request = { ...produceRequest(batchOf(TRANSACTIONAL)), transactionalId: 'x' }
   await opened.client.request(FindCoordinator, 4, { keyType: 1, coordinatorKeys: ['x'] })
@@ -192,7 +192,7 @@ test('a partition with null records fails the whole request', async () => {
   assert.equal(fixture.logger.lines.filter(({ level }) => level === 'error').length, 1)
 })
 
-test('a failed partition returns its own error, and does not affect the other partitions', async () => {
+test('an error in one partition of a Produce request does not affect the other partitions', async () => {
   await using opened = await open({ partitions: 3 })
   const partitionData = [
     { index: 0, records: batchOf() },
@@ -218,7 +218,7 @@ test('a failed partition returns its own error, and does not affect the other pa
   ])
 })
 
-test('a partition listed twice in one request receives both batches, in order', async () => {
+test('both batches are appended in order if a Produce request lists a partition twice', async () => {
   await using opened = await open()
   const partitionData = [1, 2].map((count) => ({ index: 0, records: batchOf({ records: Array(count).fill({}) }) }))
   const reply = await opened.client.request(Produce, 12, {
@@ -343,7 +343,7 @@ test('on a full disk, only the partition whose write failed returns KAFKA_STORAG
   assert.equal(await produceError(client, batchOf(), { partition: 1 }), 'NONE')
 })
 
-test('a failure to roll a new segment affects only that partition', async () => {
+test('a segment roll failure affects only its own partition', async () => {
   await using opened = await open({ partitions: 2, configs: { 'segment.bytes': '1048576' } })
   const { client, fixture } = opened
   const large = batchOf({ records: [{ value: 'v'.repeat(700_000) }] })
@@ -371,7 +371,7 @@ test('requests stay in order while a batch is validated in the worker thread', a
   assert.deepEqual([await offsets(), await offsets()], [[0, 1, 0], [2]])
 })
 
-test('a batch that is validated in the worker thread receives its log append time and a valid checksum', async () => {
+test('a batch that is validated in a worker thread is stored with the log append time and a valid checksum', async () => {
   await using opened = await open({ configs: { 'message.timestamp.type': 'LogAppendTime' } })
   const { client, fixture } = opened
   await fixture.time.run(5000)

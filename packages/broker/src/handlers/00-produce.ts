@@ -58,10 +58,10 @@ type Response = ResponseInputOf<typeof Produce>
  */
 const TIMEOUT_MS_MIN = 1000
 
-/** The state of one request until its response is sent. */
+/** The state of an in-flight Produce request. */
 interface Producing {
   readonly parts: Pick<BrokerParts, 'image' | 'partitions' | 'leaderTransactions'>
-  /** Used to defer a batch until its partition is open. Null if the batch has already been deferred once. */
+  /** Defers a batch until its partition is open. Null on the second attempt, so that a batch is deferred only once. */
   readonly coming: ComingPartitions | null
   readonly context: RequestContext
   readonly request: Request
@@ -81,7 +81,7 @@ type ReadyBatch = ProducedBatch & Pick<AppendRequest, 'inspection' | 'guard'>
 /** The response entry for a batch. If the batch has to wait, this is instead a promise for the function that appends it. */
 type Produced = Row | Promise<() => Produced>
 
-/** A batch that has to wait, and its position in the response. */
+/** A postponed batch, and the position of its entry in the response. */
 interface Postponed {
   readonly rows: Row[]
   readonly at: number
@@ -176,7 +176,7 @@ function buildResponse({ request, pending }: Producing) {
   return request.acks === 0 ? closedOnError(pending.reply) : pending.whenSafe()
 }
 
-// The code for waiting batches is in separate functions, because V8 allocates the variables that a closure captures on every call of the
+// Postponed batches are handled in separate functions, because V8 allocates the variables that a closure captures on every call of the
 // enclosing function, even if the closure is not created.
 
 function produceOnArrival(producing: Producing, requested: RequestedBatch, arrival: Promise<void>): Produced {
@@ -191,13 +191,14 @@ function produceOnArrival(producing: Producing, requested: RequestedBatch, arriv
 }
 
 /**
- * The batch continues without waiting for the other partitions of the request, so that their verifications with the transaction coordinator
- * can be sent together.
+ * Appends a batch once its validation completes. It does not wait for the request's other partitions, so that their transaction
+ * verifications can be batched into one request.
  */
 function appendWhenInspected(producing: Producing, partition: Partition, inspection: Promise<InspectedCopy>): Produced {
   const { leaderRole, rules } = partition
   const continued = inspection.then((inspected) => {
-    // If the broker was reelected while the batch waited for the registry, the new role does not know the rejected batches before it.
+    // Reject the batch if this broker was reelected during schema validation. The new leader state does not record which earlier batches
+    // were rejected, so this batch could overtake them.
     const mayOvertake = rules.schemas !== undefined && partition.leaderRole !== leaderRole
     const batch = mayOvertake ? { ...inspected, inspection: rejectBatch('NOT_LEADER_OR_FOLLOWER') } : inspected
     const produced = appendInTransaction(producing, partition, batch)

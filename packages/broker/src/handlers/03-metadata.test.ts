@@ -57,7 +57,7 @@ for (const version of VERSIONS) {
   })
 }
 
-test('an empty topic list requests all topics in version 0, and a null list does so in later versions', async () => {
+test('all topics are returned for an empty topic list in version 0, and for a null list in later versions', async () => {
   await using broker = await withTopics('a', 'b')
   assert.equal((await send(broker, 0, {})).topics.length, 2)
   assert.equal((await send(broker, 1, {})).topics.length, 0)
@@ -75,7 +75,7 @@ test('a missing topic is auto-created and returned in the same response, if the 
   assert.deepEqual(errorsOf((await send(broker, 3, { topics: names('c') })).topics), ['NONE'])
 })
 
-test('the first request for a deleted topic returns UNKNOWN_TOPIC_OR_PARTITION, and triggers auto-creation', async () => {
+test('the first Metadata request for a deleted topic returns UNKNOWN_TOPIC_OR_PARTITION, and triggers auto-creation', async () => {
   await using broker = await withTopics('a', 'b')
   const deletedTopics = new DeletedTopics()
   const handler = metadata({ ...partsOf(broker), deletedTopics })
@@ -91,7 +91,7 @@ test('the first request for a deleted topic returns UNKNOWN_TOPIC_OR_PARTITION, 
   assert.notEqual(broker.image().topicsByName.get('a')!.id, id)
 })
 
-test('an unknown topic with the name of an internal topic is flagged as internal', async () => {
+test('an internal topic that does not exist yet is still flagged as internal', async () => {
   await using broker = await controllerFixture()
   const topics = names('__consumer_offsets', '__consumer_offset')
   const reply = await send(broker, 12, { topics, allowAutoTopicCreation: false })
@@ -101,7 +101,7 @@ test('an unknown topic with the name of an internal topic is flagged as internal
   )
 })
 
-test('an unresponsive controller does not delay clients for long, and the topic is created later', async () => {
+test('Metadata does not block on auto-creation if the controller is unresponsive, and the topic is created later', async () => {
   await using broker = await withTopics()
   const made = deferred<void>()
   const createTopics = broker.client.createTopics.bind(broker.client)
@@ -121,7 +121,7 @@ test('an unresponsive controller does not delay clients for long, and the topic 
   assert.deepEqual(errorsOf((await call(handler, { version: 12, request })).topics), ['NONE'])
 })
 
-test('no topic is created by a request for all topics, or if the broker disables auto-creation', async () => {
+test('topics are not auto-created by a request for all topics, or if auto-creation is disabled', async () => {
   await using broker = await controllerFixture({ settings: { 'auto.create.topics.enable': 'false' } })
   assert.deepEqual(errorsOf((await send(broker, 12, { topics: names('a') })).topics), ['UNKNOWN_TOPIC_OR_PARTITION'])
 })
@@ -136,7 +136,7 @@ test('a topic with an invalid or colliding name is not created', async () => {
   ])
 })
 
-test('a failed auto-creation is logged with its cause once a minute, however often clients retry', async () => {
+test('a failed topic auto-creation is logged at most once a minute, with its cause', async () => {
   await using broker = await controllerFixture({ settings: { 'default.replication.factor': '3' } })
   const logger = new MemoryLogger()
   const handler = metadata(partsOf(broker, logger))
@@ -158,7 +158,7 @@ test('a failed auto-creation is logged with its cause once a minute, however oft
   )
 })
 
-test('internal topics are auto-created with their own settings', async () => {
+test('internal topics are auto-created with their dedicated topic configuration', async () => {
   await using broker = await controllerFixture({ settings: { 'offsets.topic.replication.factor': '1' } })
   const { topics } = await send(broker, 12, { topics: names('__consumer_offsets') })
   assert.deepEqual([topics[0]!.isInternal, topics[0]!.partitions.length], [true, 50])

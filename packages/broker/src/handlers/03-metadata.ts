@@ -53,7 +53,7 @@ type PartitionReply = NonNullable<TopicReply['partitions']>[number]
  * this response.
  */
 const CREATE_MS_MAX = 1000
-/** The maximum number of topics created in one batch. Creation is slow, so batching lets brokers serve other requests in between. */
+/** The maximum number of topics created in one batch. Creation is slow, so brokers serve other requests between batches. */
 const CREATED_AT_ONCE_MAX = 100
 /**
  * The minimum interval between two log lines for the same topic that cannot be created, and the maximum number of topics tracked for this
@@ -180,7 +180,7 @@ class MissingTopics {
     timer.cancel()
   }
 
-  /** Starts the creation for a client that does not wait for it. If it fails, the next request for the topics retries it. */
+  /** Starts creating the topics in the background. If the creation fails, the next request for the topics retries it. */
   start(names: readonly string[], context: RequestContext): void {
     this.create(names, context).catch(() => undefined)
   }

@@ -15,7 +15,7 @@ const partition = (partitionIndex: number, committedMetadata: string | null = nu
   committedMetadata,
 })
 
-test('offsets are committed and fetched in every version', async () => {
+test('offsets can be committed and fetched with every API version', async () => {
   await using fixture = await GroupFixture.open()
   for (let version = 2; version <= 10; version++) {
     assert.deepEqual(await fixture.commit(version, { 0: version, 3: version + 1 }), ['0: NONE', '3: NONE'])
@@ -46,7 +46,7 @@ test('a rejected partition does not prevent the offsets of other partitions from
   assert.deepEqual([await fixture.fetched(1, ''), await fixture.fetched(2, '')], [5, -1])
 })
 
-test('a group-level error applies to all existing partitions', async () => {
+test('OffsetCommit returns a group-level error for every existing partition in the request', async () => {
   await using fixture = await GroupFixture.open()
   const topics = [{ name: 't', partitions: [partition(0), partition(9), partition(1)] }]
   const request = { groupId: 'none', memberId: 'm', generationIdOrMemberEpoch: 3, topics }

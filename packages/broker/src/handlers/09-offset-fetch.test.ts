@@ -7,7 +7,7 @@ import { call, type Denied } from '../testing/admin-fixture.ts'
 import { GroupFixture, groupsIn } from '../testing/group-fixture.ts'
 import { offsetFetch } from './09-offset-fetch.ts'
 
-test('offsets are returned with epoch and metadata, and missing offsets as -1, in every version', async () => {
+test('OffsetFetch returns offsets with their leader epoch and metadata, and -1 if none is committed, in every version', async () => {
   await using fixture = await GroupFixture.open()
   await fixture.commit(6, { 1: 7 })
   for (let version = 1; version <= 10; version++) {
@@ -41,7 +41,7 @@ test('from version 2, a request without a topic list returns the offsets of all 
   }
 })
 
-test('each group of a request has its own result, and a member is validated by its id and epoch', async () => {
+test('a batched OffsetFetch returns a result per group, and validates the member id and epoch', async () => {
   await using fixture = await GroupFixture.open()
   await fixture.commit(6, { 1: 7 }, { group: 'a' })
   const topics = [{ name: 't', partitionIndexes: [1] }]
@@ -107,7 +107,7 @@ test('unknown topic ids are rejected, and deleted topics are omitted when all of
   )
 })
 
-test('an unauthorized group fails only its own entry, in the error field of the request version', async () => {
+test('a group authorization error affects only that group, and is returned in the error field of each version', async () => {
   const denied = [['describe', 'group', 'g']] as const
   const topics = [{ name: 'a', partitionIndexes: [3] }]
   const rejected = 'GROUP_AUTHORIZATION_FAILED'
@@ -134,7 +134,7 @@ test('an unauthorized group fails only its own entry, in the error field of the 
   )
 })
 
-test('a top-level failure can be encoded in every version', () => {
+test('an OffsetFetch error response can be encoded in every version', () => {
   const group = { groupId: 'g', memberId: null, memberEpoch: -1, topics: null }
   const request = {
     groupId: 'g',
@@ -148,7 +148,7 @@ test('a top-level failure can be encoded in every version', () => {
   assert.equal(failedReply(request, { code: -1, message: '', version: 8 }).groups![0]!.errorCode, -1)
 })
 
-test('a request by topic name returns the offsets of the current topic, not those of a deleted topic with the same name', async () => {
+test('OffsetFetch by topic name does not return the offsets of a deleted topic with the same name', async () => {
   const requested: unknown[] = []
   const fetchOffsets = ({ groupId, topics }: { groupId: string; topics: { name: string; topicId: string }[] }) => {
     requested.push(...topics.map(({ name, topicId }) => [name, topicId]))

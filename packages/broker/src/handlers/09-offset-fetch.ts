@@ -54,7 +54,7 @@ function shaped({ apiVersion }: Versioned, groups: GroupReply[]): Response {
   return { topics: topics.map(({ name, partitions }) => ({ name: name ?? '', partitions })), errorCode: code ?? 0 }
 }
 
-/** Returns the same error for everything in the request. */
+/** Builds an error response that reports the same error for all requested groups and partitions. */
 function failedReply(request: Request, { code, version }: Failure): Response {
   const context = { apiVersion: version }
   return shaped(
@@ -140,7 +140,7 @@ function checkTopic(
   return { topic: { ...requested, name, topicId }, error: isVisible ? null : 'TOPIC_AUTHORIZATION_FAILED' }
 }
 
-/** Below version 2, a response has only partition-level errors. */
+/** Builds the result for a group-level error. Below version 2, the error can only be reported per partition. */
 function groupError({ apiVersion }: Versioned, { groupId, topics }: RequestedGroup, error: ErrorName): GroupReply {
   if (apiVersion >= GROUP_ERROR_FROM) return { groupId, topics: [], errorCode: errorCode(error) }
   return { groupId, topics: (topics ?? []).map((topic) => topicError(topic, error)), errorCode: errorCode(error) }

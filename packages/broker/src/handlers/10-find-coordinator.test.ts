@@ -12,7 +12,7 @@ import { findCoordinator } from './10-find-coordinator.ts'
 
 const SHARE_KEY = 'group:AAAAAAAAAAAAAAAAAAAABQ:0'
 
-/** A broker whose internal topic cannot be created. */
+/** Simulates a broker that cannot create the coordinator's internal topic. */
 const NO_TOPIC = { topic: { coordinatingPartitionOf: async () => undefined } }
 const NO_GROUPS = { groups: NO_TOPIC, transactions: NO_TOPIC, shares: NO_TOPIC, image: () => emptyImage }
 
@@ -81,7 +81,7 @@ test('logs nothing if the coordinator is not available yet', async () => {
   )
 })
 
-test('a request without keys returns no coordinators', async () => {
+test('FindCoordinator with an empty key list returns no coordinators', async () => {
   assert.deepEqual((await find(4, 0, [])).coordinators, [])
 })
 
@@ -110,7 +110,7 @@ test('from version 6, returns the share coordinator for a key that consists of g
   ])
 })
 
-test('each key type requires its own permission', async () => {
+test('FindCoordinator checks the permission that corresponds to the key type', async () => {
   const rows: [keyType: number, denied: Denied, error: string][] = [
     [0, [['describe', 'group', 'x']], 'GROUP_AUTHORIZATION_FAILED'],
     [1, [['describe', 'transactionalId', 'x']], 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED'],

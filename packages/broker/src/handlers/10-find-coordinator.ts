@@ -104,7 +104,7 @@ function hasPermanentError(reply: Response): boolean {
   return errors.some((code) => code !== 0 && code !== errorCode('COORDINATOR_NOT_AVAILABLE'))
 }
 
-/** The leader's address on the client's listener. */
+/** Returns the partition leader's address on the client's listener. */
 function placeOf(image: MetadataImage, partition: PartitionImage | undefined, listener: string): Found {
   if (partition === undefined || leaderState(image, partition, listener) !== 'reachable') {
     return nowhere('COORDINATOR_NOT_AVAILABLE')

@@ -71,7 +71,7 @@ test('a pending JoinGroup blocks only later requests on the same connection', as
   assert.equal((await other.receive(ApiVersions, 0))?.errorCode, 0)
 })
 
-test('a top-level failure returns the API’s own error response', async () => {
+test('JoinGroup, SyncGroup, Heartbeat and LeaveGroup return request-level errors such as INVALID_GROUP_ID', async () => {
   await using fixture = await GroupFixture.open()
   const { client } = fixture
   const request = { ...JOIN, groupId: '', memberId: 'm', rebalanceTimeoutMs: 1, protocols: PROTOCOLS }
@@ -131,7 +131,7 @@ async function phaseOf(client: RawClient): Promise<string | undefined> {
   return (await client.request(ListGroups, 4, { statesFilter: [] })).groups[0]?.groupState
 }
 
-test('a heartbeat succeeds while the group is loading, but returns other coordinator errors', async () => {
+test('Heartbeat succeeds while the coordinator is loading, but propagates other coordinator errors', async () => {
   const member = { groupId: 'g', memberId: 'm', generationId: 1 }
   const responseTo = (error: 'COORDINATOR_LOAD_IN_PROGRESS' | 'NOT_COORDINATOR') => {
     const groups = { ask: async () => Promise.reject(new ProtocolError(error)) }

@@ -12,7 +12,7 @@ import { deleteGroups } from './42-delete-groups.ts'
 
 const OPERATIONS_OF_A_GROUP = (1 << 3) | (1 << 6) | (1 << 8) | (1 << 10) | (1 << 11)
 
-test('a group is described with its members in every version, and a missing group as Dead', async () => {
+test('DescribeGroups returns a group’s members, and the Dead state for an unknown group, in every version', async () => {
   await using fixture = await GroupFixture.open()
   const { memberId } = await fixture.member()
   for (let version = 0; version <= 6; version++) {

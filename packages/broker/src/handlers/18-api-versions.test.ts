@@ -29,7 +29,7 @@ test('every version lists the same APIs, and advertises Produce from version 0 f
   }
 })
 
-test('an unstable version is listed and served only if the operator has enabled it', async () => {
+test('an unstable API version is advertised and served only if unstable versions are enabled', async () => {
   const unstable = [...everyApi.values()].filter((api) => api.unstableLast).map((api) => api.key)
   const versionsWith = async (settings: Settings) => {
     await using opened = await open(settings)
@@ -78,7 +78,7 @@ test('lists supported and finalized features, and includes features with a minim
   }
 })
 
-test('a client that expects a different broker or cluster at this address receives REBOOTSTRAP_REQUIRED', async () => {
+test('returns REBOOTSTRAP_REQUIRED if the client expects a different broker id or cluster id', async () => {
   await using opened = await open()
   const { clusterId, brokers } = await opened.client.request(DescribeCluster, 0, {
     includeClusterAuthorizedOperations: false,

@@ -100,18 +100,18 @@ test('creating a mirror topic requires AlterConfigs on the cluster', async () =>
   const requested = [topic('salaries', { configs }), topic('own')]
   const { topics } = await send(broker, 7, requested, { denied })
   assert.deepEqual(errorsOf(topics), ['TOPIC_AUTHORIZATION_FAILED', 'NONE'])
-  // An authorized client passes the check, and fails because the link does not exist.
+  // An authorized client passes the ACL check, and then fails because the cluster link does not exist.
   assert.deepEqual(errorsOf((await send(broker, 7, requested.slice(0, 1))).topics), ['INVALID_CONFIG'])
 })
 
-test('attaching objects to a new topic requires AlterConfigs on the cluster', async () => {
+test('creating a topic with attach.objects requires AlterConfigs on the cluster', async () => {
   await using broker = await controllerFixture()
   const requested = [topic('salaries', { configs: [{ name: 'attach.objects', value: 'BBBBBBBBBBBBBBBBBBBBBA:1' }] })]
   const { topics } = await send(broker, 7, requested, { denied: [['alterConfigs', 'cluster', 'kafka-cluster']] })
   assert.deepEqual(errorsOf(topics), ['TOPIC_AUTHORIZATION_FAILED'])
 })
 
-test('validateOnly returns the same result as creation, and creates nothing', async () => {
+test('validateOnly returns the same result as a real request, but does not create the topic', async () => {
   await using broker = await controllerFixture()
   const { topics } = await send(broker, 7, [topic('a')], { validateOnly: true })
   assert.deepEqual([errorsOf(topics), topics[0]!.numPartitions, broker.image().topicsByName.size], [['NONE'], 2, 0])

@@ -47,7 +47,7 @@ for (const version of [1, 2, 3, 4, 5]) {
   })
 }
 
-test('a client that may not delete a topic cannot resolve its id to a name', async () => {
+test('DeleteTopics by id does not reveal the topic name to an unauthorized client', async () => {
   await using broker = await withTopics(['a'])
   const id = broker.image().topicsByName.get('a')!.id
   const denied = (['describe', 'delete'] as const).flatMap(
@@ -118,7 +118,7 @@ test('returns the version-appropriate error if topic deletion is disabled', asyn
   assert.deepEqual(errorsOf((await send(broker, 2, { topicNames: ['a'] })).responses), ['INVALID_REQUEST'])
 })
 
-test('deletion requires authorization, and an id does not reveal the topic’s name', async () => {
+test('topic deletion requires authorization, and a denied request by id does not reveal the topic name', async () => {
   await using broker = await withTopics(['a'])
   const topicId = broker.image().topicsByName.get('a')!.id
   const denied: Denied = [

@@ -22,8 +22,8 @@ type Parts = Pick<BrokerParts, 'controllerAs' | 'config' | 'image' | 'newestImag
 const STRICT_SINCE = 5
 
 /**
- * This error is shared, because a request may list thousands of topics, and capturing a stack trace costs more than all other work per
- * topic.
+ * A single error instance is reused, because a request may list thousands of topics, and capturing a stack trace costs more than all other
+ * work per topic.
  */
 const DENIED = errorWithoutStack('TOPIC_AUTHORIZATION_FAILED')
 const MISSING = errorWithoutStack('UNKNOWN_TOPIC_OR_PARTITION')

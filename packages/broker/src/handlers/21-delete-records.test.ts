@@ -26,7 +26,7 @@ async function open(options: { configs?: Settings; settings?: Settings } = {}) {
   return { fixture, client, [Symbol.asyncDispose]: () => fixture[Symbol.asyncDispose]() }
 }
 
-/** The new log start offset, or the error's name. */
+/** Sends DeleteRecords, and returns the new log start offset or the error name. */
 async function remove(
   client: RawClient,
   offset: number,
@@ -70,7 +70,7 @@ test('offset -1 means the high watermark, and offsets above the high watermark o
   assert.equal(await remove(client, -1, { partition: 1 }), 0)
 })
 
-test('uncommitted records cannot be deleted', async () => {
+test('records above the high watermark cannot be deleted', async () => {
   await using opened = await open()
   const { client, fixture } = opened
   fixture.disk.holdSyncs()
@@ -83,7 +83,7 @@ test('uncommitted records cannot be deleted', async () => {
   assert.equal(await remove(client, 11), 11)
 })
 
-test('unknown partitions, internal topics and compacted topics are rejected', async () => {
+test('DeleteRecords is rejected for unknown partitions, internal topics and compacted topics', async () => {
   await using opened = await open({ settings: { 'offsets.topic.num.partitions': '1' } })
   const { client, fixture } = opened
   assert.equal(await remove(client, 0, { topic: 'none' }), 'UNKNOWN_TOPIC_OR_PARTITION')
@@ -168,7 +168,7 @@ class Leader {
   }
 }
 
-test('DeleteRecords waits until followers have deleted up to the requested offset, not up to the leader’s log start offset', async () => {
+test('DeleteRecords completes when followers reach the requested offset, even if the leader’s log start offset is higher', async () => {
   const timers = new FakeTime()
   assert.equal(await deletedEverywhere(new Leader(), { offset: 40, timeoutMs: TIMEOUT_MS, timers }), 50)
   const leader = new Leader()

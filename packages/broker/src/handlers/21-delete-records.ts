@@ -16,7 +16,7 @@ import type { BrokerParts } from './request/broker-parts.ts'
 import type { RequestContext } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
-/** The polling interval. Polling is needed because the partition does not notify its waiters when an out-of-sync replica dies. */
+/** How often the low watermark is polled. Polling is needed because waiters are not notified when an out-of-sync replica fails. */
 const CHECK_AGAIN_MS = 500
 
 type Request = RequestOf<typeof DeleteRecords>

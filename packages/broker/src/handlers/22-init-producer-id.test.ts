@@ -10,7 +10,7 @@ import { initProducerId } from './22-init-producer-id.ts'
 
 const PLAIN = { transactionalId: null, transactionTimeoutMs: 1000 }
 
-test('each producer receives a unique id with epoch 0, across id blocks and restarts, in every version', async () => {
+test('InitProducerId returns unique producer ids with epoch 0 across id blocks and restarts, in every version', async () => {
   const fixture = await BrokerFixture.start()
   const seen = new Set<number>()
   const send = async (from: BrokerFixture, count: number) => {
@@ -81,7 +81,7 @@ test('authorization is checked before the request is validated', async () => {
   )
 })
 
-test('a transaction without a timeout requires an additional permission', async () => {
+test('a two-phase commit transaction, which never times out, requires an additional permission', async () => {
   const request = { transactionalId: 'x', enable2Pc: true }
   const settings = { 'transaction.two.phase.commit.enable': 'true' }
   const denied: Denied = [['twoPhaseCommit', 'transactionalId', 'x']]

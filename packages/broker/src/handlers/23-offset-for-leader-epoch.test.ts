@@ -29,7 +29,7 @@ test('returns the log end offset for the current leader epoch, in every version'
   for (let version = 2; version <= 4; version++) assert.deepEqual(await opened.query(0, { version }), ['NONE', 0, 3])
 })
 
-test('an unknown epoch returns no offset and no error', async () => {
+test('an unknown leader epoch returns an undefined end offset without an error', async () => {
   await using opened = await open()
   assert.deepEqual(await opened.query(1), ['NONE', -1, -1])
   assert.deepEqual(await opened.query(-1), ['NONE', -1, -1])

@@ -142,7 +142,7 @@ test('returns the static and read-only settings of a broker, and never returns a
   assert.equal(configs.has('group.share.enable'), false)
 })
 
-test('the cluster-wide broker default contains only dynamic values', async () => {
+test('describing the cluster-wide broker defaults returns only dynamic settings', async () => {
   await using broker = await withTopic()
   assert.deepEqual((await send(broker, [resource(4, '')])).results[0]!.configs, [])
   await set(broker, 'broker', '', ['message.max.bytes', '5'])
@@ -170,7 +170,7 @@ test('returns the configured values of groups and client metrics, and the defaul
   )
 })
 
-test("a group setting has the broker's setting for all groups as a synonym", async () => {
+test('a group setting lists the corresponding broker setting as a synonym', async () => {
   await using broker = await withTopic({ 'group.share.heartbeat.interval.ms': '6000' })
   await set(broker, 'group', 'g', ['share.delivery.count.limit', '4'])
   const names = ['share.delivery.count.limit', 'share.heartbeat.interval.ms', 'share.isolation.level']
@@ -218,7 +218,7 @@ test('an unknown resource type fails the whole request', async () => {
   ])
 })
 
-test('describing settings requires a permission on their resource', async () => {
+test('DescribeConfigs requires authorization for each resource', async () => {
   await using broker = await withTopic()
   const denied: Denied = [
     ['describeConfigs', 'topic', 'a'],

@@ -8,7 +8,7 @@ import { call } from '../testing/admin-fixture.ts'
 import { BrokerFixture } from '../testing/broker-fixture.ts'
 import { alterReplicaLogDirs } from './34-alter-replica-log-dirs.ts'
 
-test('a replica can be assigned only to its current log directory', async () => {
+test('AlterReplicaLogDirs succeeds only if the replica is already in the requested log directory', async () => {
   await using fixture = await BrokerFixture.start({ settings: { 'log.dirs': 'one,two' } })
   const client = await fixture.connect()
   await fixture.createTopic(client, 't')
@@ -36,7 +36,7 @@ test('a replica can be assigned only to its current log directory', async () => 
   )
 })
 
-test('a client that may not alter the cluster is denied', async () => {
+test('AlterReplicaLogDirs requires Alter on the cluster', async () => {
   const handler = alterReplicaLogDirs({} as Parameters<typeof alterReplicaLogDirs>[0])
   const request = { dirs: [{ path: '/one', topics: [{ name: 't', partitions: [0] }] }] }
   await assert.rejects(

@@ -62,7 +62,7 @@ class PlaceCheck {
     const known = image().topicsByName.get(topic)
     if (known === undefined) return 'UNKNOWN_TOPIC_OR_PARTITION'
     const partition = findPartition(partitions, known, index)
-    // On this error, Kafka's reassignment tool retries until the replica has been created.
+    // Return REPLICA_NOT_AVAILABLE, so that Kafka's reassignment tool retries until the replica has been created.
     if (partition === 'NOT_LEADER_OR_FOLLOWER') return 'REPLICA_NOT_AVAILABLE'
     if (typeof partition === 'string') return partition
     if (this.#heldIn(directory).has(partition)) return 'NONE'

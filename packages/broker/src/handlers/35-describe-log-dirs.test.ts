@@ -17,7 +17,7 @@ async function open(settings: { [name: string]: string } = {}) {
 
 type Topics = { topic: string; partitions: number[] }[] | null
 
-test('the directory is described with its partitions and their sizes, in every version', async () => {
+test('DescribeLogDirs returns the partitions of a log directory and their sizes, in every version', async () => {
   await using opened = await open()
   const batch = batchOf()
   await produceOne(opened.client, batch, { partition: 1 })
@@ -66,7 +66,7 @@ test('only requested partitions are described, and missing ones are omitted', as
   assert.deepEqual(await send([]), [])
 })
 
-test('each directory is described separately, by its full path as in Kafka', async () => {
+test('each log directory is described separately and identified by its absolute path, as in Kafka', async () => {
   await using opened = await open({ 'log.dirs': './one,./two' })
   const { results } = await opened.client.request(DescribeLogDirs, 4, { topics: null })
   assert.deepEqual(

@@ -47,7 +47,7 @@ test('returns a separate error for each topic, and a single error for a topic th
   assert.deepEqual(errorsOf(results), ['INVALID_REQUEST', 'UNKNOWN_TOPIC_OR_PARTITION', 'INVALID_PARTITIONS'])
 })
 
-test('validateOnly adds no partitions, and adding them requires authorization', async () => {
+test('CreatePartitions requires authorization, and adds no partitions with validateOnly', async () => {
   await using broker = await withTopic()
   const growth = { name: 'a', count: 2, assignments: null }
   assert.deepEqual(errorsOf((await send(broker, 3, [growth], { validateOnly: true })).results), ['NONE'])

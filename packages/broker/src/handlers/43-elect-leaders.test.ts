@@ -55,7 +55,7 @@ const leaders = (broker: ControllerFixture) =>
     .partitions.map(({ leader }) => leader)
 
 for (const version of [0, 1, 2]) {
-  test(`version ${version} restores the preferred leader before it responds`, async () => {
+  test(`version ${version} responds after the preferred leader has been elected`, async () => {
     await using broker = await moved()
     const requested = [
       { topic: 'a', partitions: [1, 0, 7] },
@@ -90,13 +90,13 @@ test('a request with an unknown election type or from an unauthorized client ele
   assert.deepEqual(leaders(broker), [2, 1])
 })
 
-test('no unclean election is held for a partition that has a leader', async () => {
+test('an unclean election is skipped for a partition that already has a leader', async () => {
   await using broker = await moved()
   const requested = [{ topic: 'a', partitions: [0] }]
   assert.deepEqual(await send(broker, requested, { electionType: 1 }), ['NONE', ['a', [0, 'ELECTION_NOT_NEEDED']]])
 })
 
-test('an unclean election returns a message that describes each replica’s log, whether it succeeds or fails', async () => {
+test('the result message of an unclean election describes each replica’s log, on success and on failure', async () => {
   const replicas = 'broker 1 has no records'
   const partitions = [{ topic: 'a', partitions: [0, 1] }]
   const controller = {

@@ -58,7 +58,7 @@ async function elect(
   }
 }
 
-/** After an unclean election, the message describes each replica's log, even if there is no error. */
+/** Builds a partition's result. After an unclean election, the message describes each replica's log, even on success. */
 function resultOf({ index, error, replicas }: ElectedPartition) {
   const message = error === null ? replicas : errorMessage(error) + (replicas === undefined ? '' : ` (${replicas})`)
   return { partitionId: index, errorCode: errorCode(error ?? 'NONE'), errorMessage: message ?? null }

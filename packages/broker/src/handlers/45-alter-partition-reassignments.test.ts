@@ -93,7 +93,7 @@ test('ListPartitionReassignments returns only the requested partitions that are 
   assert.deepEqual(await list(broker, []), ['NONE'])
 })
 
-test('a request may forbid a change of the replication factor', async () => {
+test('a reassignment that changes the replication factor is rejected if the request disallows such changes', async () => {
   await using broker = await cluster()
   const wanted: Wanted[] = [['a', [0, [2, 3]], [1, [3]]]]
   assert.deepEqual(await alter(broker, wanted, { factor: false }), [

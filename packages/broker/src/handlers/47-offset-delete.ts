@@ -28,7 +28,7 @@ export function offsetDelete(parts: Pick<BrokerParts, 'groups' | 'image'>): Serv
   )
 }
 
-/** With a group-level error, the response contains no partitions. */
+/** Deletes the offsets. If there is a group-level error, the response contains no partitions. */
 async function remove(
   { groups }: Pick<BrokerParts, 'groups'>,
   request: Request,

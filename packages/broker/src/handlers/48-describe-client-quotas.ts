@@ -15,7 +15,7 @@ import { type ServedApi, serve } from './request/served-api.ts'
 
 type Component = RequestOf<typeof DescribeClientQuotas>['components'][number]
 
-/** The response uses the same sort orders as Kafka, because some clients rely on them. */
+/** The sort order of entity types in the response. It matches Kafka's, because some clients rely on it. */
 const ENTITY_ORDER: readonly QuotaEntityType[] = ['ip', 'client-id', 'user']
 const VALUE_ORDER: readonly QuotaName[] = [
   'connection_creation_rate',

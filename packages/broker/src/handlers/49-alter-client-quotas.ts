@@ -36,7 +36,7 @@ export function alterClientQuotas(parts: Parts): ServedApi<typeof AlterClientQuo
   )
 }
 
-/** Host names are resolved on this broker, because the controller's planners are pure functions and cannot do I/O. */
+/** Alters the quotas. Host names are resolved on this broker, because the controller's decision logic cannot do I/O. */
 async function alter(
   { controller, addressOf }: Pick<Parts, 'addressOf'> & { readonly controller: ControllerClient },
   alterations: readonly AlterQuotas[],

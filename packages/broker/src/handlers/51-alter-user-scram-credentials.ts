@@ -55,7 +55,9 @@ async function alter(
   return { results }
 }
 
-/** A user may be listed only once. As in Kafka, an error in the first entry takes precedence over the duplicate error. */
+/**
+ * Validates a user's entries, and rejects duplicates. As in Kafka, an error in the first entry takes precedence over the duplicate error.
+ */
 function changeOfUser({ image }: Parts, entries: readonly Entry[]): ScramChange | ProtocolError {
   const first = changeOf(entries[0]!)
   if (first instanceof ProtocolError || entries.length === 1) return first
@@ -81,7 +83,7 @@ function changeOf({
   }
   if (iterations < SCRAM_ITERATIONS_MIN) return new ProtocolError('UNACCEPTABLE_CREDENTIAL', 'Too few iterations')
   if (iterations > SCRAM_ITERATIONS_MAX) return new ProtocolError('UNACCEPTABLE_CREDENTIAL', 'Too many iterations')
-  // With an empty key, anyone could compute a valid client proof.
+  // Reject an empty salted password, because anyone could compute a valid client proof for it.
   if (saltedPassword.length === 0) return new ProtocolError('UNACCEPTABLE_CREDENTIAL', 'Salted password is empty')
   const credential = scramUser({ user, mechanism }, { salted: saltedPassword, salt, iterations })
   return { user, mechanism, credential }

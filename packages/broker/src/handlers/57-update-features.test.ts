@@ -64,7 +64,7 @@ for (const version of [0, 1, 2]) {
   })
 }
 
-test('disabling a feature requires a downgrade, and removes the feature from the stored levels', async () => {
+test('disabling a feature requires a downgrade, and removes its finalized level', async () => {
   for (const type of [SAFE_DOWNGRADE, UNSAFE_DOWNGRADE]) {
     await using broker = await controllerFixture()
     assert.equal(await errorOf(broker, [['group.version', 0]]), 'INVALID_UPDATE_VERSION')
@@ -82,7 +82,7 @@ test('disabling a feature requires a downgrade, and removes the feature from the
   }
 })
 
-test('version 0 cannot downgrade, as in Kafka', async () => {
+test('UpdateFeatures version 0 rejects a downgrade, as in Kafka', async () => {
   await using broker = await controllerFixture()
   const pending = errorOf(broker, [['group.version', 0, SAFE_DOWNGRADE]], { version: 0 })
   assert.equal(await pending, 'INVALID_UPDATE_VERSION')
@@ -143,7 +143,7 @@ test('the last level wins for a feature that is listed twice', async () => {
   assert.equal(await errorOf(broker, [good!, bad!]), 'INVALID_UPDATE_VERSION')
 })
 
-test('unchanged, validate-only and unauthorized updates are not written', async () => {
+test('no-op, validate-only and unauthorized feature updates are not persisted', async () => {
   await using broker = await controllerFixture()
   const { revision } = broker.image()
   const off: readonly Level[] = [['group.version', 0, SAFE_DOWNGRADE]]

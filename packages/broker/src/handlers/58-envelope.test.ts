@@ -31,7 +31,7 @@ test('a forwarded command is accepted on the inter-broker listener, and rejected
   assert.equal(await send('INSIDE'), 'CLUSTER_AUTHORIZATION_FAILED')
 })
 
-test('a broker proves that it belongs to the cluster with a secret from the metadata store', async () => {
+test('a peer is accepted as a broker only with a valid proof based on a secret in the metadata store', async () => {
   await using one = await controllerFixture({ others: [plaintext(2), plaintext(3)] })
   const nothing = Buffer.alloc(0)
   const send = async (requestPrincipal: Buffer | null): Promise<string> => {
@@ -50,7 +50,7 @@ test('a broker proves that it belongs to the cluster with a secret from the meta
     Buffer.from('{"v":1,"broker":2,"proof":""}'),
     Buffer.from('null'),
     nothing,
-    // Any client can send a payload that takes seconds to parse.
+    // An oversized proof must be rejected, because a large payload could take seconds to parse.
     Buffer.concat([introduction(image, { from: 2, to: 1 })!, Buffer.alloc(1_000, ' ')]),
   ]
   for (const proof of rejected) assert.equal(await send(proof), 'CLUSTER_AUTHORIZATION_FAILED')
@@ -151,7 +151,7 @@ function resultOf({ errorCode, responseData }: Awaited<ReturnType<typeof forward
   return Array.isArray(result) ? result.map(nameOf) : nameOf(result)
 }
 
-test('the controller denies every command of an unauthorized client, regardless of what the forwarding broker decided', async () => {
+test('the controller denies all forwarded commands of an unauthorized client, even if the forwarding broker allowed them', async () => {
   await using fixture = await guarded()
   const { revision } = fixture.one.image()
   for (const [method, { args, told }] of Object.entries(COMMANDS)) {
@@ -163,7 +163,7 @@ test('the controller denies every command of an unauthorized client, regardless 
   assert.equal(fixture.one.image().revision, revision)
 })
 
-test('the controller executes only those commands of a request that the client is authorized for', async () => {
+test('the controller authorizes each command in a forwarded request separately', async () => {
   await using fixture = await guarded()
   const rootMay = { principal: 'User:root', address: '10.0.0.1' }
   const args = [[{ ...TOPIC, name: 'new' }], { validateOnly: false }]
@@ -171,7 +171,7 @@ test('the controller executes only those commands of a request that the client i
   assert.ok(fixture.one.image().topicsByName.has('new'))
 })
 
-test('without an authorizer or a forwarded principal, a broker can run only inter-broker commands', async () => {
+test('a broker without an authorizer can run only inter-broker commands unless it forwards a client principal', async () => {
   await using fixture = await guarded()
   const create = (from: number, names: string[]) =>
     fixture.send(from, 'createTopics', { args: [names.map((name) => ({ ...TOPIC, name })), { validateOnly: false }] })

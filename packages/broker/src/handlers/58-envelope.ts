@@ -38,7 +38,7 @@ const CHECKS: { readonly [Method in ControllerMethod]: Check<Method> } = {
   createTopics: (access, topic) => rejectionUnless(mayCreateTopic(access, topic), 'TOPIC_AUTHORIZATION_FAILED'),
   deleteTopics: (access, id) => {
     const name = access.image.topicsById.get(id)?.name
-    // An unknown topic passes this check, and the controller reports that it does not exist.
+    // Let an unknown topic pass authorization, so that the controller reports that it does not exist.
     const isAllowed = name === undefined || onCluster(access, 'delete') || access.authorize('delete', 'topic', name)
     return rejectionUnless(isAllowed, 'TOPIC_AUTHORIZATION_FAILED')
   },
@@ -54,7 +54,7 @@ const CHECKS: { readonly [Method in ControllerMethod]: Check<Method> } = {
       owner === requester || access.authorize('createTokens', 'user', owner),
       'DELEGATION_TOKEN_AUTHORIZATION_FAILED',
     ),
-  // The token's owner and its renewers may alter a token. The controller checks that when it executes the command.
+  // The controller checks that the caller is the token's owner or a renewer when it executes the command.
   alterToken: () => null,
   updateFeatures: clusterCheck('alter'),
   electLeaders: clusterCheck('alter'),

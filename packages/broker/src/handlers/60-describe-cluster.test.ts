@@ -29,7 +29,7 @@ for (const version of [0, 1, 2]) {
   })
 }
 
-test('a request for controller endpoints is rejected, and other endpoint types are unsupported', async () => {
+test('DescribeCluster rejects the controller endpoint type and unknown endpoint types', async () => {
   await using broker = await controllerFixture()
   assert.deepEqual(errorsOf([await send(broker, 1, { endpointType: 2 })]), ['MISMATCHED_ENDPOINT_TYPE'])
   assert.deepEqual(errorsOf([await send(broker, 1, { endpointType: 3 })]), ['UNSUPPORTED_ENDPOINT_TYPE'])

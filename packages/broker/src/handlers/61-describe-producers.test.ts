@@ -56,7 +56,7 @@ test('a partition error includes an error message', async () => {
   for (const { partitions } of topics) assert.match(partitions[0]!.errorMessage ?? '', /topic/i)
 })
 
-test('a client that may not read a topic does not see its producers', async () => {
+test('DescribeProducers requires Read on the topic', async () => {
   const handler = describeProducers({} as Parameters<typeof describeProducers>[0])
   const request = { topics: [{ name: 't', partitionIndexes: [0] }] }
   const reply = await call(handler, { version: 0, request, denied: [['read', 'topic', 't']] })

@@ -12,7 +12,7 @@ async function unregister(broker: ControllerFixture, brokerId: number, denied: D
   return errorName(reply.errorCode)
 }
 
-test('a dead broker is unregistered, and a request for a live or unknown broker is rejected', async () => {
+test('UnregisterBroker removes an offline broker, but rejects a live or unknown broker', async () => {
   await using broker = await controllerFixture()
   const gone = encodeBroker({ ...plaintext(2), fenced: true, epoch: null, lostData: false })
   const outcome = await broker.store.commit({ ifRevision: [], puts: [{ key: brokerKey(2), value: gone }], deletes: [] })

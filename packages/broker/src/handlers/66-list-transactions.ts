@@ -51,7 +51,7 @@ function* fitting(
   const found: Transaction[] = []
   for (const transaction of transactions) {
     if (closed.aborted) return []
-    // Authorize first, so that no time is spent matching the pattern of an unauthorized client.
+    // Check authorization first, so that an unauthorized client cannot trigger expensive pattern matching.
     const isVisible = context.authorize('describe', 'transactionalId', transaction.transactionalId)
     if (isVisible && fits(transaction)) found.push(transaction)
     yield

@@ -13,7 +13,7 @@ import { consumerGroupDescribe } from './69-consumer-group-describe.ts'
 const JOIN = { groupId: 'g', memberId: 'm', memberEpoch: 0, rebalanceTimeoutMs: 30_000, topicPartitions: [] }
 const TOPICS = { subscribedTopicNames: ['t'] }
 
-test('a member can join, receive an assignment, be described, commit offsets and leave, in both versions', async () => {
+test('a member can join, receive an assignment, be described, commit offsets and leave, in both heartbeat versions', async () => {
   await using fixture = await GroupFixture.open()
   for (const version of [0, 1]) {
     const groupId = `g${version}`
@@ -55,7 +55,7 @@ test('a rejected heartbeat returns an error code and a message', async () => {
   assert.equal((await send({ serverAssignor: 'magic' }))[0], 'UNSUPPORTED_ASSIGNOR')
 })
 
-test('a broker with the consumer protocol disabled returns an error', async () => {
+test('ConsumerGroupHeartbeat returns an error if the consumer group protocol is disabled', async () => {
   await using fixture = await GroupFixture.open({ 'group.coordinator.rebalance.protocols': 'classic' })
   const joined = await fixture.client.request(ConsumerGroupHeartbeat, 1, { ...JOIN, ...TOPICS })
   assert.equal(errorName(joined.errorCode), 'UNSUPPORTED_VERSION')
@@ -118,7 +118,7 @@ function problem(memberId: string, fields: HeartbeatFields, apiVersion = 1): str
   return found === null ? 'none' : `${found.error}: ${found.message}`
 }
 
-test('rejects an invalid heartbeat before it accesses the group', () => {
+test('an invalid heartbeat is rejected before it reaches the group', () => {
   const join = joining(['t'])
   assert.equal(problem('m', join), 'none')
   assert.equal(problem('', join), "INVALID_REQUEST: MemberId can't be empty.")

@@ -30,7 +30,7 @@ export function consumerGroupHeartbeat(parts: Pick<BrokerParts, 'groups'>): Serv
   )
 }
 
-/** A regular expression subscription is not rejected here. Unauthorized topics that match it are filtered out instead. */
+/** Authorizes and validates the request. A regex subscription is not denied; unauthorized topics that match it are filtered out instead. */
 function rejection(
   { groups }: Pick<BrokerParts, 'groups'>,
   context: RequestContext,

@@ -32,7 +32,7 @@ test('version 0 lists only client metrics subscriptions', async () => {
   assert.deepEqual(await send(one, 0), [[16, 'm']])
 })
 
-test('version 1 lists the resources of the requested types, each once', async () => {
+test('version 1 lists the resources of the requested types without duplicates', async () => {
   await using one = await broker()
   const groups = [[32, 'search']]
   assert.deepEqual(await send(one, 1, [32, 32]), groups)
@@ -40,7 +40,7 @@ test('version 1 lists the resources of the requested types, each once', async ()
   assert.deepEqual(await send(one, 1), [[2, 'orders'], ...brokers, [16, 'm'], ...groups])
 })
 
-test('unknown types and unauthorized clients are rejected', async () => {
+test('ListConfigResources rejects unknown resource types and unauthorized clients', async () => {
   await using one = await broker()
   await assert.rejects(send(one, 1, [2, 3]), new ProtocolError('UNSUPPORTED_VERSION', 'Unsupported resource type: 3'))
   const denied: Denied = [['describeConfigs', 'cluster', 'kafka-cluster']]

@@ -25,7 +25,7 @@ const send = (broker: ControllerFixture, request: object, denied: Denied = []) =
   })
 const names = (...all: string[]) => all.map((name) => ({ name }))
 
-test('an empty list returns all topics, sorted by name', async () => {
+test('an empty topic list returns all topics, sorted by name', async () => {
   await using broker = await withTopics()
   const { topics, nextCursor } = await send(broker, {})
   assert.deepEqual(
@@ -78,7 +78,7 @@ test('eligible leader replicas are returned (KIP-966)', async () => {
   assert.deepEqual(topics[0]!.partitions[0]!.eligibleLeaderReplicas, [1])
 })
 
-test('unknown, invalid and unauthorized topics return their errors', async () => {
+test('returns a topic-level error for unknown, invalid and unauthorized topics', async () => {
   await using broker = await withTopics()
   const { topics } = await send(broker, { topics: names('a', 'z', 'a a', 'b', 'b') }, [['describe', 'topic', 'b']])
   const errors = errorsOf(topics)
@@ -119,7 +119,7 @@ test('pagination of all topics continues if a topic is deleted between two pages
   )
 })
 
-test('an unknown topic with the name of an internal topic is flagged as internal', async () => {
+test('an internal topic that does not exist yet is still flagged as internal', async () => {
   await using broker = await withTopics()
   const { topics } = await send(broker, { topics: names('__consumer_offset', '__consumer_offsets') })
   assert.deepEqual(

@@ -23,7 +23,7 @@ test('two consumers of a share group acquire different records, and acknowledged
   assert.deepEqual([acknowledged, acquired, fixture.states.of(ID)!.startOffset], ['NONE', [], 10])
 })
 
-test('a new share group starts at the configured offset, which survives a leader change', async () => {
+test('a new share group starts at the configured offset, and keeps that start offset after a leader change', async () => {
   const fixture = await ShareFixture.open()
   await fixture.produce({ count: 3 })
   const consumer = fixture.consumer('a')
@@ -33,7 +33,7 @@ test('a new share group starts at the configured offset, which survives a leader
   assert.deepEqual((await consumer.fetch()).acquired, ['3-4 x1'])
 })
 
-test('a waiting share fetch is woken by new records, expired locks and consumers that leave', async () => {
+test('a pending ShareFetch completes when records are appended, a lock expires or another consumer leaves', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   const [a, b] = [fixture.consumer('a'), fixture.consumer('b')]
   const waiting = a.send({ maxWaitMs: 1000 })
@@ -51,7 +51,7 @@ test('a waiting share fetch is woken by new records, expired locks and consumers
   assert.equal(fixture.time.monotonicMs(), 30_500, 'No further time has passed')
 })
 
-test('a fetch without records returns at its timeout', async () => {
+test('ShareFetch returns an empty response after its maximum wait time if no records are available', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   const consumer = fixture.consumer('a')
   await consumer.fetch()
@@ -75,7 +75,7 @@ test('a record stays acquired by its consumer if its acknowledgement cannot be s
   assert.deepEqual((await b.fetch()).acquired, ['0-1 x2'])
 })
 
-test('acknowledgements from one event loop turn are batched into one write, with one write in flight at a time', async () => {
+test('acknowledgements in the same event loop iteration are batched into one state write, with one write in flight at a time', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   await fixture.produce({ count: 10 })
   const a = fixture.consumer('a')
@@ -116,7 +116,7 @@ test('a broker that loses leadership returns an error, and the next leader redel
   assert.equal(await a.acknowledge([0, 0, ACCEPT]), 'UNKNOWN_TOPIC_OR_PARTITION')
 })
 
-test('omits the leader hint for errors that a retry on another broker would not fix', async () => {
+test('ShareFetch returns no leader hint with UNKNOWN_TOPIC_ID', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   const a = fixture.consumer('a')
   const partitions = [{ partitionIndex: 0, acknowledgementBatches: [] }]
@@ -141,7 +141,7 @@ test('the leader reloads the share-partition state after it has been reinitializ
   assert.deepEqual((await a.fetch()).acquired, ['5-9 x1'])
 })
 
-test('a new consumer starts at the altered offset, even if a former consumer is still connected', async () => {
+test('a new consumer starts at the altered share group offset, even if a previous consumer is still connected', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   await fixture.produce({ count: 5 })
   const hanging = fixture.consumer('a')
@@ -162,7 +162,7 @@ test('a new consumer starts at the altered offset, even if a former consumer is 
   assert.equal((await c.fetch({ maxWaitMs: 500 })).error, 'NONE', 'Nothing has changed')
 })
 
-test('a consumer that leaves releases its records, and the memory is freed when the last consumer leaves', async () => {
+test('a consumer’s acquired records are released when it leaves, and memory is freed when the last consumer leaves', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   await fixture.produce({ count: 5 })
   const a = fixture.consumer('a')
@@ -181,7 +181,7 @@ test('a consumer that leaves releases its records, and the memory is freed when 
   assert.deepEqual((await fixture.consumer('b').fetch()).acquired, ['3-4 x2'])
 })
 
-test('share sessions have epochs, are limited in number, and can be closed', async () => {
+test('share sessions enforce session epochs and the session limit, and can be closed', async () => {
   const fixture = await ShareFixture.open({
     ...EARLIEST,
     settings: { 'group.share.max.share.sessions': '1', 'group.share.max.size': '1' },
@@ -242,7 +242,7 @@ test('an unauthorized client receives an error, and malformed acknowledgements a
   assert.equal((await a.fetch({ memberId: '' })).error, 'GROUP_AUTHORIZATION_FAILED')
 })
 
-test('new records are delivered if they reuse offsets lost in an unclean election', async () => {
+test('records appended at offsets that were truncated in an unclean leader election are delivered', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   await fixture.produce({ count: 5 })
   await fixture.states.initialize(ID, { stateEpoch: 4, startOffset: 2 })
@@ -254,7 +254,7 @@ test('new records are delivered if they reuse offsets lost in an unclean electio
   assert.deepEqual((await a.fetch()).acquired, ['5-9 x1'])
 })
 
-test('new records that reuse lost offsets are delivered even if the group’s state is loaded afterwards', async () => {
+test('records appended at truncated offsets are delivered even if the share-partition state is loaded after the append', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   await fixture.produce({ count: 5 })
   await fixture.states.initialize(ID, { stateEpoch: 4, startOffset: 0 })
@@ -266,7 +266,7 @@ test('new records that reuse lost offsets are delivered even if the group’s st
   assert.deepEqual((await a.fetch()).acquired, ['5-9 x1'])
 })
 
-test('a fetch that waited for memory resumes at the current log start offset', async () => {
+test('ShareFetch resumes at the new log start offset if it advances while the fetch waits for memory', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   await fixture.produce({ count: 3 }, { count: 2 })
   const { partition } = fixture.source
@@ -279,7 +279,7 @@ test('a fetch that waited for memory resumes at the current log start offset', a
   assert.deepEqual((await fixture.consumer('a').fetch()).acquired, ['3-4 x1'])
 })
 
-test('a request for very many nonexistent partitions is rejected immediately', async () => {
+test('a ShareFetch with thousands of nonexistent partitions is rejected immediately', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   const partitions = Array.from({ length: 5000 }, (_, partitionIndex) => ({
     partitionIndex,
@@ -289,7 +289,7 @@ test('a request for very many nonexistent partitions is rejected immediately', a
   assert.equal(error, 'INVALID_REQUEST')
 })
 
-test('an append wakes only as many waiting consumers as can acquire the new records', async () => {
+test('an append wakes only as many waiting consumers as are needed to acquire the new records', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   const { partition } = fixture.source
   const waiting = Array.from({ length: 100 }, (_, i) => fixture.consumer(`m${i}`).send({ maxWaitMs: 1000 }))
@@ -372,7 +372,7 @@ test('a record is not archived while the write to the dead-letter topic fails, a
   assert.deepEqual([fixture.states.of(ID)!.startOffset, fixture.letters!.partition.logEndOffset], [1, 1])
 })
 
-test('an oversized dead letter is written in its own batch or without its value, and unreadable values are omitted', async () => {
+test('an oversized dead-letter record is written in its own batch or without its value, and unreadable values are omitted', async () => {
   const own = { 'errors.deadletterqueue.topic.name': 'dlq.t', 'errors.deadletterqueue.copy.record.enable': 'true' }
   const fixture = await ShareFixture.open({ group: { ...EARLIEST.group, ...own } })
   await fixture.addLetters({ 'errors.deadletterqueue.group.enable': 'true' })
@@ -420,7 +420,7 @@ test('reads a batch only once when dead-lettering several non-consecutive record
   assert.deepEqual([read.mock.callCount(), letters.map(({ value }) => value?.length)], [1, [10, 10, 10]])
 })
 
-test('a connection that opens several share sessions in turn tracks only the latest session', async () => {
+test('a connection that opens several share sessions in sequence tracks only the latest one', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   const closed = new AbortController()
   const begin = (memberId: string) =>
@@ -434,7 +434,7 @@ test('a connection that opens several share sessions in turn tracks only the lat
   assert.equal(fixture.shares.sessions.count, 0, 'The connection has closed')
 })
 
-test('a read_committed group waits for open transactions, and never receives records of aborted ones', async () => {
+test('a read_committed share group waits for open transactions, and skips aborted records', async () => {
   const group = { ...EARLIEST.group, 'share.isolation.level': 'read_committed' }
   const fixture = await ShareFixture.open({ group })
   const { partition } = fixture.source

@@ -33,7 +33,7 @@ type Request = RequestOf<typeof ShareFetch>
 type Response = ResponseInputOf<typeof ShareFetch>
 type Row = Draft<Response['responses'][number]['partitions'][number]>
 
-/** The `shareAcquireMode` that never returns more than `maxRecords`. */
+/** The `shareAcquireMode` value that makes `maxRecords` a strict limit. */
 const RECORD_LIMIT = 1
 
 export function shareFetch(parts: Parts): ServedApi<typeof ShareFetch> {
@@ -82,7 +82,7 @@ function fetch(parts: Parts, context: RequestContext, request: Request): Handled
   const { isRenewAck = false } = request
   const acknowledging = acknowledgeAll(parts, { context, groupId, memberId, isRenewAck }, acknowledged)
   const fetchesNothing = epoch === FINAL_EPOCH || isRenewAck || request.maxRecords <= 0 || request.maxBytes <= 0
-  // A consumer that is not ready for records yet can send this request to initialize the start offsets of a new group.
+  // With no records and no wait requested, a new session only initializes the group's start offsets.
   const onlyLoads = epoch === 0 && request.maxRecords === 0 && request.maxWaitMs > 0
   const targets = fetchesNothing && !onlyLoads ? { failed: [], found: [] } : targetsOf(parts, context, session)
   if (epoch === 0) for (const one of targets.found) void one.compareWithStored()

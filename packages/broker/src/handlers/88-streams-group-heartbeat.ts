@@ -21,9 +21,9 @@ import { callerOf, rejectWith } from './request/group-requests.ts'
 import { quotaEntityOf } from './request/quota-entity.ts'
 import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
 
-/** The maximum number of topics created in one batch. Creation is slow, so batching lets brokers serve other requests in between. */
+/** The maximum number of topics created in one batch. Creation is slow, so brokers serve other requests between batches. */
 const CREATED_AT_ONCE_MAX = 100
-/** The maximum number of cached failures. */
+/** The maximum number of cached topic creation failures. */
 const FAILURES_MAX = 1000
 const LISTED_FAILURES_MAX = 3
 

@@ -105,7 +105,7 @@ test('an ACL takes effect as soon as CreateAcls responds, and persists across a 
   assert.equal(await produceError(await again.connect(), batchOf()), 'TOPIC_AUTHORIZATION_FAILED')
 })
 
-test('a denied fetch is logged with its topic, although other fetch errors are not logged', async () => {
+test('a fetch authorization failure is logged with its topic, although other fetch errors are not logged', async () => {
   await using one = await guarded()
   const before = one.fixture.logger.lines.length
   await fetchOne(one.admin, { topic: 'none' })
@@ -130,7 +130,7 @@ test('filters match ACLs as in Kafka', async () => {
   assert.deepEqual(await shown(admin, { ...named, operation: 99 }), [])
 })
 
-test('invalid ACLs are rejected individually, and an ACL with the UNKNOWN code (0) closes the connection', async () => {
+test('invalid ACLs are rejected individually, and an ACL field with the value UNKNOWN closes the connection', async () => {
   await using one = await guarded()
   const wrong = [
     { resourceType: CLUSTER, resourceName: 'mine' },

@@ -54,7 +54,7 @@ async function described(
   ])
 }
 
-test('entities and quotas are returned in Kafka’s order', async () => {
+test('DescribeClientQuotas returns entities and quotas in the same order as Kafka', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   const limits = { producer_byte_rate: 1, consumer_byte_rate: 2, request_percentage: 3 }
@@ -94,7 +94,7 @@ test('a producer over its quota gets an immediate response, and its connection i
   assert.notEqual(slow.takeFrame(), null)
 })
 
-test('pipelined produce requests are throttled too, even while the first one waits for the disk', async () => {
+test('pipelined Produce requests are throttled even while the first request is waiting for disk I/O', async () => {
   await using fixture = await BrokerFixture.start()
   const [slow, other] = [await fixture.connect({ clientId: 'slow' }), await fixture.connect({ clientId: 'other' })]
   await fixture.createTopic(other, 't')
@@ -108,7 +108,7 @@ test('pipelined produce requests are throttled too, even while the first one wai
   assert.equal(await stored(), 2)
 })
 
-test('the throttle time is capped at the field’s maximum value for a producer far over its quota', async () => {
+test('the throttle time does not overflow throttle_time_ms if a producer greatly exceeds its quota', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   await fixture.createTopic(client, 't', { partitions: 4 })
@@ -119,7 +119,7 @@ test('the throttle time is capped at the field’s maximum value for a producer 
   assert.equal((await client.request(Produce, 12, request)).throttleTimeMs, 2 ** 31 - 1)
 })
 
-test('a fetch that was pending when the first quota was set is not charged for its wait time', async () => {
+test('the wait time of a pending fetch is not charged to a quota that is set during the wait', async () => {
   await using fixture = await BrokerFixture.start()
   const [admin, reader] = [await fixture.connect(), await fixture.connect()]
   await fixture.createTopic(admin, 't')
@@ -143,7 +143,7 @@ test('with acks=0 there is no response, but the producer is still throttled', as
   assert.notEqual(client.takeFrame(), null)
 })
 
-test('a consumer over its quota receives a response bounded by the quota, and is then throttled', async () => {
+test('a fetch response is limited to the consumer’s quota, and the consumer is then throttled', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   await fixture.createTopic(client, 't')
@@ -175,7 +175,7 @@ test('DescribeClientQuotas supports exact, default, any-name and strict filters'
   assert.deepEqual(await described(client, [['user', 0, 'a/"ü']], true), [])
 })
 
-test('quotas survive a restart of the broker, including the largest value', async () => {
+test('quotas survive a broker restart, including a quota with the maximum value', async () => {
   await using fixture = await BrokerFixture.start()
   const limits = { consumer_byte_rate: 7, producer_byte_rate: 2 ** 63 }
   assert.deepEqual(await alter(await fixture.connect(), [{ user: 'a' }, limits]), ['ok'])
@@ -243,7 +243,7 @@ test('the controller rejects a non-finite quota value, and does not treat it as 
   for (const outcome of arrived) assert.ok(outcome instanceof ProtocolError, JSON.stringify(outcome))
 })
 
-test('an invalid quota is rejected with the reason, and the other quotas in the request are set', async () => {
+test('an invalid quota is rejected with an error message, and the other quotas in the request are applied', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   for (const [entity, limits, message] of REJECTED) {

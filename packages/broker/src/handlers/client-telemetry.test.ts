@@ -26,7 +26,7 @@ interface Value {
   readonly name: string
   readonly value: number
   readonly labels?: { readonly [name: string]: string }
-  /** Set for a counter. Otherwise the metric is a gauge. */
+  /** The aggregation temporality of a counter. Omitted for a gauge. */
   readonly sum?: 'whole' | 'delta'
 }
 
@@ -135,7 +135,7 @@ test('a client receives the union of all subscriptions that match it', async () 
   )
 })
 
-test('pushed metrics are exposed with their client’s labels, regardless of the names that the client uses', async () => {
+test('pushed metrics are exposed with labels that identify the client, and their metric and label names are sanitized', async () => {
   const fixture = new Fixture()
   fixture.subscribe({ all: { metrics: '*', 'interval.ms': String(INTERVAL_MS) } })
   const { subscriptionId } = await fixture.getSubscription()
@@ -180,7 +180,7 @@ test('delta counters accumulate, and gauges are removed when they are no longer 
   assert.equal(fixture.telemetry.pushed.count, 1)
 })
 
-test('a push is validated for its timing, subscription id, size and format', async () => {
+test('PushTelemetry validates the push interval, subscription id, payload size and format', async () => {
   const fixture = new Fixture()
   fixture.subscribe({ all: { metrics: '*', 'interval.ms': String(INTERVAL_MS) } })
   const { subscriptionId: id } = await fixture.getSubscription()

@@ -9,13 +9,13 @@ const GROUP = { 'share.auto.offset.reset': 'earliest' }
 const ID = { groupId: 'g', topicId: TOPIC, partition: 0 }
 const DAY_MS = 86_400_000
 
-/** A batch with one record per delivery time; null for a record without the header. */
+/** Builds a batch with one record per delivery time. A null time produces a record without the header. */
 function batchOf(times: readonly (number | string | null)[], fields: TestBatch = {}): TestBatch {
   const headers = times.map((at) => (at === null ? [] : [{ key: 'ottla-deliver-at', value: String(at) }]))
   return { count: times.length, headers, ...fields }
 }
 
-test('a delayed record is delivered when it is due, and blocks no other record', async () => {
+test('a delayed record is delivered at its delivery time, and does not block other records', async () => {
   for (const codec of ['none', 'lz4'] as const) {
     const fixture = await ShareFixture.open({ group: GROUP })
     const nowMs = fixture.time.wallMs()
@@ -52,7 +52,7 @@ test('a released record that was removed by compaction does not block delivery o
   assert.equal(fixture.states.of(ID)!.startOffset, 1)
 })
 
-test('a delivery-time header with an invalid value causes no delay', async () => {
+test('a record with an invalid delivery time header is delivered without delay', async () => {
   const fixture = await ShareFixture.open({ group: GROUP })
   const nowMs = fixture.time.wallMs()
   const wrong = ['', 'soon', '-5', '1e15', `${nowMs + 5000},5`, `${(nowMs + 5000) * 1000}`, `${2 ** 70}`]
@@ -78,7 +78,7 @@ test('a topic-level delay applies to records without their own delivery time, an
   assert.deepEqual((await a.fetch()).acquired, ['1-1 x1'])
 })
 
-test('100,000 delayed records do not block later records that are due, even after a leader change', async () => {
+test('100,000 delayed records do not block the delivery of later records, even after a leader change', async () => {
   const image = { ...LEADER, replicas: [1, 2], isr: [1], leaderEpoch: 1 }
   const fixture = await ShareFixture.open({ group: GROUP, image })
   const dueMs = fixture.time.wallMs() + DAY_MS
@@ -93,7 +93,7 @@ test('100,000 delayed records do not block later records that are due, even afte
   }
   const { startOffset, batches } = fixture.states.of(ID)!
   assert.deepEqual([startOffset, batches.length <= 5000], [0, true])
-  // Another broker has been the leader in the meantime.
+  // Bump the leader epoch, as if another broker had been the leader in the meantime.
   await fixture.publish({ ...image, leaderEpoch: 4 })
   await fixture.produce({ count: 1 })
   const b = fixture.consumer('b')
@@ -105,7 +105,7 @@ test('100,000 delayed records do not block later records that are due, even afte
   assert.deepEqual((await b.fetch()).acquired, ['1-999 x1'])
 })
 
-test('detects a clock change, and does not delay a released record again', async () => {
+test('a delayed record is delivered after the clock jumps past its delivery time, and is redelivered immediately if released', async () => {
   const fixture = await ShareFixture.open({ group: GROUP })
   const { time } = fixture
   await fixture.produce(batchOf([time.wallMs() + DAY_MS]))

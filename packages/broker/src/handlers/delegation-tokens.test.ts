@@ -47,7 +47,7 @@ interface Token {
   readonly hmac: Buffer
 }
 
-/** Returns null if the broker rejects the token. */
+/** Authenticates with a delegation token. Returns null if the broker rejects the token. */
 async function logInBy(fixture: BrokerFixture, token: Token, mechanism: ScramMechanism = 'SCRAM-SHA-256') {
   const client = await fixture.connect()
   const credentials = { username: token.tokenId, password: token.hmac.toString('base64'), nonce: 'n', tokenauth: true }
@@ -139,7 +139,7 @@ test('an expired token cannot be renewed, and the controller removes it', async 
   assert.deepEqual(await renew(ann, token), ['DELEGATION_TOKEN_EXPIRED', 0])
   assert.deepEqual(await expire(ann, token, 5), ['DELEGATION_TOKEN_EXPIRED', 0])
   assert.deepEqual(await describe(ann), [token.tokenId])
-  // As in Kafka, the token still authenticates, but its session has expired.
+  // As in Kafka, authentication with an expired token succeeds, but the resulting session is already expired.
   const expired = (await logInBy(fixture, token))!
   assert.equal(expired.sessionMs, 0)
   await fixture.time.run(1)
@@ -172,7 +172,7 @@ test('ACLs determine who can create and describe the tokens of other users', asy
   assert.equal(errorName(wrong.errorCode), 'INVALID_PRINCIPAL_TYPE')
 })
 
-test('tokens require a secret key and an authenticated client', async () => {
+test('delegation token requests require a configured secret key and an authenticated client', async () => {
   await using fixture = await startFixture({ 'delegation.token.secret.key': '' })
   const ann = await connect(fixture, 'ann')
   const { errorCode, issueTimestampMs } = await create(ann)
@@ -187,7 +187,7 @@ test('tokens require a secret key and an authenticated client', async () => {
   ])
 })
 
-test('describes thousands of tokens over several event loop turns, and looks up each principal once', async () => {
+test('describing thousands of tokens yields to the event loop, and looks up each principal only once', async () => {
   const time = new FakeTime()
   let [nowMs, turns] = [0, 0]
   const tokens = Array.from({ length: 1_000 }, (_, i): [string, TokenImage] => {

@@ -68,7 +68,7 @@ test('Produce by topic name does not reveal to an unauthorized client whether th
   }
 })
 
-test('an unknown topic id is reported before authorization is checked', async () => {
+test('Produce and Fetch return UNKNOWN_TOPIC_ID for an unknown topic id, even to an unauthorized client', async () => {
   const denied: Denied = [
     ['write', 'topic', 't'],
     ['read', 'topic', 't'],
@@ -98,7 +98,7 @@ test('Fetch by topic name does not reveal to an unauthorized client whether the 
   }
 })
 
-test('a follower needs only the ClusterAction permission', async () => {
+test('a follower fetch requires only the ClusterAction permission', async () => {
   const read: Denied = [['read', 'topic', 't']]
   const follow: Denied = [['clusterAction', 'cluster', 'kafka-cluster']]
   for (const version of [12, 18]) {

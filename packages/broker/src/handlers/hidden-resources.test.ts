@@ -56,7 +56,7 @@ function textOf(value: unknown): string {
 async function replyTo(fixture: BrokerFixture, api: AnyApi, version: number, request: RequestInputOf<AnyApi>) {
   using client = await fixture.connect({ host: CLIENT_HOST })
   client.send(api, version, request)
-  // An error response may be delayed, like the response to a failed authentication.
+  // Advance the clock, because some error responses are delayed, for example after a failed authentication.
   await fixture.time.run(200)
   return client.ended ? null : await client.receive(api, version)
 }

@@ -34,7 +34,7 @@ function producing(fixture: FetchFixture) {
 
 const ELSEWHERE = { error: 'NOT_LEADER_OR_FOLLOWER', hinted: -1, endpoints: 0 }
 
-test('a leader without a session keeps committing records while its in-sync followers keep fetching', async () => {
+test('a leader whose broker session has expired keeps committing records while its in-sync followers keep fetching', async () => {
   const fixture = await open()
   fixture.hasSession = false
   const waiting = producing(fixture)
@@ -45,7 +45,7 @@ test('a leader without a session keeps committing records while its in-sync foll
   assert.equal(fixture.partition.highWatermark, 1)
 })
 
-test('a leader without a session returns the end offset only after its followers have confirmed its leadership', async () => {
+test('a leader whose broker session has expired returns the end offset only after its followers confirm its leadership', async () => {
   const fixture = await open()
   const request = { replicaId: -1, topics: [{ name: 't', partitions: [{ partitionIndex: 0, timestamp: -1 }] }] }
   const listEnd = async () => {
@@ -67,7 +67,7 @@ test('a leader without a session returns the end offset only after its followers
   assert.equal(await confirmed, 'NONE')
 })
 
-test('a leader without a session rejects writes if it is the only in-sync replica, because the records could be lost', async () => {
+test('a leader whose broker session has expired rejects writes if it is the only in-sync replica', async () => {
   const fixture = await open({ ...REPLICATED, isr: [1] })
   const waiting = producing(fixture)
   assert.equal((await fixture.log.finished(waiting)).error, 'NONE')
@@ -75,7 +75,7 @@ test('a leader without a session rejects writes if it is the only in-sync replic
   assert.deepEqual(await fixture.log.finished(producing(fixture)), ELSEWHERE)
 })
 
-test('a sole in-sync replica commits records received without a session once its session is restored', async () => {
+test('the only in-sync replica commits its pending records once its broker session is restored', async () => {
   const fixture = await open({ ...REPLICATED, isr: [1] })
   await fixture.append(10)
   assert.equal(fixture.partition.highWatermark, 1)
@@ -87,7 +87,7 @@ test('a sole in-sync replica commits records received without a session once its
   assert.equal(fixture.partition.highWatermark, 2)
 })
 
-test('producers receive NOT_LEADER_OR_FOLLOWER when the followers of a leader without a session stop fetching', async () => {
+test('a leader whose broker session has expired returns NOT_LEADER_OR_FOLLOWER to producers once its followers stop fetching', async () => {
   const fixture = await open()
   const waiting = producing(fixture)
   await fixture.abandon()
@@ -107,7 +107,7 @@ test('a leader serves requests normally again once its broker has a new session'
   assert.equal((await fixture.log.finished(waiting)).error, 'NONE')
 })
 
-test('the leader rejects no produce request while its session is valid', async () => {
+test('a leader accepts all produce requests while its broker session is valid', async () => {
   const fixture = await open()
   const waiting = producing(fixture)
   await fixture.log.time.settle()
@@ -117,7 +117,7 @@ test('the leader rejects no produce request while its session is valid', async (
   assert.equal((await fixture.log.finished(waiting)).error, 'NONE')
 })
 
-test('a leader without a session serves committed records to a consumer, and then redirects it to another leader', async () => {
+test('a leader whose broker session has expired serves committed records, and then redirects the consumer to another broker', async () => {
   const fixture = await open()
   await fixture.append(10)
   await fixture.fetch({ version: 18, follower: 2, offset: 1 })
@@ -135,7 +135,7 @@ test('a leader without a session serves committed records to a consumer, and the
   assert.equal(await fixture.errorOf({ version: 18, follower: 2, offset: 1 }), 'NONE', 'a follower can still fetch')
 })
 
-test('a leader without a session returns NOT_LEADER_OR_FOLLOWER, not OFFSET_OUT_OF_RANGE, for an offset beyond its log', async () => {
+test('a leader whose broker session has expired returns NOT_LEADER_OR_FOLLOWER, not OFFSET_OUT_OF_RANGE, beyond its log end', async () => {
   const fixture = await open()
   assert.equal(await fixture.errorOf({ offset: 1 }), 'OFFSET_OUT_OF_RANGE')
   fixture.hasSession = false
@@ -144,7 +144,7 @@ test('a leader without a session returns NOT_LEADER_OR_FOLLOWER, not OFFSET_OUT_
   assert.equal(await fixture.errorOf({ offset: 1, lastFetchedEpoch: 7 }), 'NOT_LEADER_OR_FOLLOWER')
 })
 
-test('a leader without a session still serves a partition that has no followers', async () => {
+test('a leader whose broker session has expired still serves a partition that has no followers', async () => {
   const fixture = await open(LEADER)
   fixture.hasSession = false
   const waiting = producing(fixture)
@@ -154,7 +154,7 @@ test('a leader without a session still serves a partition that has no followers'
   assert.deepEqual(await leadersOf(fixture), [1])
 })
 
-test('a leader without a session reports the next in-sync replica as the leader once its followers stop fetching', async () => {
+test('a leader whose broker session has expired advertises the next in-sync replica as leader once its followers stop fetching', async () => {
   const fixture = await open({ ...REPLICATED, replicas: [1, 3, 2] })
   fixture.hasSession = false
   await fixture.log.time.run(900)

@@ -46,7 +46,7 @@ function about(ms: number, expectedMs: number): void {
   assert.ok(Math.abs(ms - expectedMs) <= 50, `${ms} ms, expected about ${expectedMs}`)
 }
 
-test('topics beyond the quota are rejected individually, and the client is throttled', async () => {
+test('topics that exceed the controller mutation quota are rejected individually, and the client is throttled', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await limited(fixture)
   const { errors, throttleTimeMs } = await create(client, [
@@ -71,7 +71,7 @@ test('topics beyond the quota are rejected individually, and the client is throt
   assert.deepEqual((await create(client, [['b', 1]])).errors, ['NONE'])
 })
 
-test('with an older request version, the topics are created and the client is throttled afterwards', async () => {
+test('older CreateTopics versions create topics beyond the mutation quota, and throttle the client afterwards', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await limited(fixture)
   assert.deepEqual(await create(client, [['a', 11]], { version: 5 }), { errors: ['NONE'], throttleTimeMs: 0 })
@@ -87,7 +87,7 @@ test('a validate-only request is also charged to the quota', async () => {
   assert.deepEqual((await create(client, [['a', 1]])).errors, [REJECTED])
 })
 
-test('deleted and added partitions are charged, and requests rejected for other reasons are not', async () => {
+test('partition deletions and additions count toward the mutation quota, but otherwise invalid requests do not', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await limited(fixture)
   const admin = await fixture.connect({ clientId: 'admin' })

@@ -37,7 +37,7 @@ async function described(client: RawClient, ...users: string[]) {
   ])
 }
 
-test('a credential without a key is rejected, because anyone could authenticate with it', async () => {
+test('a SCRAM credential with an empty salted password is rejected', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   const outcomes = await alter(client, [{ ...upsertion('ann'), saltedPassword: Buffer.alloc(0) }])
@@ -67,7 +67,7 @@ test('returns a separate result for each user in a request', async () => {
   assert.deepEqual(await described(client), [['bob NONE', '2/16384']])
 })
 
-test('users authenticate with the password that was set last, even after a restart', async () => {
+test('a user authenticates with the most recently set password, even after a restart', async () => {
   const settings = {
     'listener.security.protocol.map': 'PLAINTEXT:SASL_PLAINTEXT',
     'sasl.enabled.mechanisms': 'SCRAM-SHA-256,PLAIN',

@@ -66,7 +66,7 @@ test('share group state can be initialized, written, read and deleted, and survi
   assert.equal(result!.error, 'INVALID_REQUEST')
 })
 
-test('an empty group id returns no results', async () => {
+test('a share group state request with an empty group id returns no results', async () => {
   const { fixture, client, topicId } = await started()
   await using _ = fixture
   const topics = [{ topicId, partitions: [{ partition: 0 }] }]

@@ -53,7 +53,7 @@ async function alter(client: RawClient, startOffset: number) {
   return [errorName(reply.errorCode), ...errors]
 }
 
-test('a member receives its partitions with its second heartbeat, and the group remains visible after it leaves', async () => {
+test('a share group member gets its assignment on the second heartbeat, and the group is still listed after it leaves', async () => {
   const { fixture, client, topicId } = await started()
   await using _ = fixture
   assert.deepEqual((await beat(client, 0, ['t'])).assignment?.topicPartitions, [])
@@ -99,7 +99,7 @@ test('an operator alters, describes and deletes the offsets of an empty group', 
   assert.deepEqual(await offsets(client), [])
 })
 
-test('a deleted group leaves no state behind', async () => {
+test('deleting a share group removes all of its state', async () => {
   const { fixture, client, topicId } = await started()
   await using _ = fixture
   await alter(client, 1)

@@ -35,7 +35,7 @@ async function beat(client: RawClient, text: Beat) {
   return { ...reply, error: errorName(reply.errorCode) }
 }
 
-test('the internal topics of an application are created, and then its tasks are assigned', async () => {
+test('a streams group’s internal topics are created before its tasks are assigned', async () => {
   const { fixture, client } = await started()
   await using _ = fixture
   const joined = await beat(client, JOIN)
@@ -63,7 +63,7 @@ test('the internal topics of an application are created, and then its tasks are 
   )
 })
 
-test('a group that does not exist has no assignor', async () => {
+test('describing a nonexistent streams group returns a null assignor name', async () => {
   const { fixture, client } = await started()
   await using _ = fixture
   const { groups } = await client.request(StreamsGroupDescribe, 1, {

@@ -46,7 +46,7 @@ test('the stored descriptor of an empty topic is updated when its partitions, it
   assert.deepEqual(await shape(), [['t', 'removed', 3, '5000', '-1']])
 })
 
-test('the topic descriptor records whether the default cleanup policy allows retention to delete records', async () => {
+test('the topic descriptor in the object store records whether the default cleanup policy allows deletion by retention', async () => {
   await using opened = await openTieredBroker()
   for (const [policy, stored] of Object.entries({ compact: '', 'compact,delete': 'delete', '': '' })) {
     assert.equal(await alterBrokers(opened.client, { 'log.cleanup.policy': policy }), '')
@@ -79,7 +79,7 @@ test('a deleted topic is marked as removed in the object store even if its objec
   assert.deepEqual(Object.fromEntries(states), { [old!.topicId]: 'removed', [topicId]: 'active' })
 })
 
-test('rewrites the topic descriptor after an outage or if it is lost, but not if it is unchanged', async (t) => {
+test('the topic descriptor is uploaded again after an object store outage or if it is missing, but not if it is unchanged', async (t) => {
   await using opened = await openTieredBroker({ settings: { 'remote.log.manager.task.interval.ms': '30000' } })
   const { fixture, client } = opened
   await fixture.time.run(3000)

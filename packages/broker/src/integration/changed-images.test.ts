@@ -18,7 +18,7 @@ import { PartitionsFixture } from '../testing/partitions-fixture.ts'
 
 const IMAGES = 600
 
-/** Passes about every second image to `look`, together with the previous image that it received. */
+/** Calls `check` for a random half of the metadata images, together with the image from the previous call. */
 function forImages(
   seed: string,
   check: (image: MetadataImage, before: MetadataImage, metadata: ChangingMetadata) => void,
@@ -44,7 +44,7 @@ function isMap(value: unknown): value is ReadonlyMap<unknown, unknown> {
   return typeof value === 'object' && value !== null && 'entries' in value && 'size' in value
 }
 
-test('an incrementally updated image equals one built from the documents', () => {
+test('an incrementally updated metadata image equals one rebuilt from the stored documents', () => {
   forImages('images', (image, _before, metadata) => assert.deepEqual(plain(image), plain(metadata.rebuilt)))
 })
 
@@ -115,7 +115,7 @@ test('quotas after incremental image updates match those of a freshly started br
     }
     knownRates.publish(image.quotas)
     rates.publish(quotas)
-    // Usage that was recorded earlier no longer applies.
+    // Advance the clock, so that previously recorded quota usage expires.
     nowMs += 1_000_000
     for (const address of ['10.0.0.1', '10.0.0.2', '10.0.0.3']) {
       const waits = (some: ConnectionRates): number[] =>

@@ -55,7 +55,7 @@ async function deleteShared({ objects }: BrokerFixture): Promise<void> {
   await objects.delete((await objects.list('diskless/')).map(({ key }) => key))
 }
 
-test('stores records in the object store and only references in the log, transparently to clients', async () => {
+test('a diskless topic stores its records in the object store and only references in the log, and clients read them normally', async () => {
   await using opened = await open()
   const { fixture } = opened
   await produce(opened, ['a'.repeat(5000), 'b'])
@@ -92,7 +92,7 @@ test('diskless records are eventually merged into ordinary tiered segments, and 
   assert.deepEqual(await readAll(opened), [...values, 'last'])
 })
 
-test('corruption of the broker’s disk cache does not corrupt the records', async () => {
+test('diskless records are read correctly even if the broker’s disk cache is corrupt', async () => {
   await using opened = await open()
   const { disk, time, broker } = opened.fixture
   await produce(opened, ['a'.repeat(5000)])
@@ -106,7 +106,7 @@ test('corruption of the broker’s disk cache does not corrupt the records', asy
   assert.deepEqual(await readAll(opened), ['a'.repeat(5000)])
 })
 
-test('deletes unreferenced shared objects, after a quarantine period if they were written before a restart', async () => {
+test('unreferenced diskless objects are deleted, but only after a grace period if they were written before a restart', async () => {
   const opened = await open({ 'retention.ms': '-1' })
   await produce(opened, ['a'])
   await using fixture = await opened.fixture.restart()
@@ -124,7 +124,7 @@ test('deletes unreferenced shared objects, after a quarantine period if they wer
 })
 
 test('records are read from tiered storage if the log references deleted diskless objects', async () => {
-  // Simulates a newly elected follower whose previous leader uploaded everything.
+  // Simulate a follower that becomes leader after the previous leader has uploaded all records.
   const opened = await open({}, { 'log.retention.check.interval.ms': '100000000' })
   await produce(opened, ['a', 'b'])
   await produce(opened, ['c'])
@@ -148,7 +148,7 @@ test('reading records that are missing from the object store returns an error in
   assert.equal(errorName(reply.errorCode), 'REPLICA_NOT_AVAILABLE')
 })
 
-test('a consumer without a cache makes progress even if one fetch cannot load all the objects in time', async () => {
+test('a consumer makes progress without a cache even if loading all objects takes longer than one fetch', async () => {
   const opened = await open({}, { 'diskless.cache.bytes': '0' })
   const values = Array.from({ length: 100 }, (_, at) => `${at}`)
   for (const value of values) await produce(opened, [value])
@@ -170,7 +170,7 @@ test('a consumer without a cache makes progress even if one fetch cannot load al
   assert.deepEqual(read, values)
 })
 
-test('a partition whose records span many objects is merged after a restart, even if reads are slow', async () => {
+test('diskless records spread over many objects are merged into segments after a restart, even if reads are slow', async () => {
   const opened = await open()
   const values = Array.from({ length: 100 }, (_, at) => `${at}`)
   for (const value of values) await produce(opened, [value])
@@ -219,7 +219,7 @@ test('the log of a diskless partition passes `ottla log verify`', async () => {
   assert.deepEqual([found, verified.batches], [[], 2])
 })
 
-test('a produced batch with the reference flag set is treated as an ordinary batch', async () => {
+test('a client batch with the diskless reference flag set is treated as an ordinary batch', async () => {
   for (const isDiskless of ['true', 'false']) {
     await using opened = await open({ 'diskless.enable': isDiskless })
     const { fixture, client } = opened
@@ -267,7 +267,7 @@ test('the tiered storage copy quota is charged for the size of the records, not 
   assert.ok(timesMs.at(-1)! - timesMs[0]! > 10_000, `they were copied within ${timesMs.at(-1)! - timesMs[0]!} ms`)
 })
 
-test('a broker logs the cause at startup if the object store fails the probe', async () => {
+test('a broker logs the cause if its startup check of the object store fails', async () => {
   const opened = await open()
   const error = new ObjectStoreError('its store ignores If-Match', 'denied')
   opened.fixture.objects.probe = () => Promise.reject(error)

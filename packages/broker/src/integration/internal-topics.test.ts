@@ -21,7 +21,7 @@ import type { RawClient } from '../testing/raw-client.ts'
 const SEEDS = 6
 const STEPS = 25
 const TRIES_MAX = 100
-/** This duration exceeds the retention and compaction intervals. */
+/** A duration that exceeds the retention check and compaction intervals. */
 const CHECK_MS = 310_000
 const GROUPS = ['a', 'b', 'c', 'd', 'e']
 const TOPICS = ['t', '__consumer_offsets', '__transaction_state']
@@ -66,7 +66,7 @@ class Run {
     const fixture = await BrokerFixture.start({ settings: SETTINGS })
     const client = await fixture.connect()
     await fixture.createTopic(client, 't')
-    // This creates the internal topics.
+    // FindCoordinator triggers the creation of the internal topics.
     for (const keyType of [0, 1]) await client.request(FindCoordinator, 4, { keyType, coordinatorKeys: ['a'] })
     const run = new Run(seed, fixture, client)
     await run.#commit()
@@ -90,7 +90,7 @@ class Run {
     if (this.#random.below(3) === 0) await this.#fixture.time.run(CHECK_MS)
   }
 
-  /** After a restart, the state is loaded only from the internal topics. */
+  /** Restarts the broker, so that the state is loaded from the internal topics, and then verifies it. */
   async check(): Promise<void> {
     await this.#restart()
     for (const [groupId, offset] of this.#offsets) assert.equal(await this.#committed(groupId), offset, groupId)
@@ -124,7 +124,7 @@ class Run {
     return response.topics[0]!.partitions[0]!.committedOffset
   }
 
-  /** The transactional id keeps its producer id, and receives the next epoch. */
+  /** Sends InitProducerId, and checks that the transactional id keeps its producer id and gets the next epoch. */
   async #initProducer(transactionalId: string = this.#pick(GROUPS)): Promise<void> {
     const request = { transactionalId, transactionTimeoutMs: 60_000, producerId: -1, producerEpoch: -1 }
     const reply = await this.#retried(() => this.#client.request(InitProducerId, 4, request))
@@ -136,7 +136,7 @@ class Run {
     this.#producers.set(transactionalId, [reply.producerId, reply.producerEpoch])
   }
 
-  /** Clients must retry while the coordinator loads its partitions. */
+  /** Retries the request while the coordinator is loading, as clients do. */
   async #retried<R extends { readonly errorCode: number }>(send: () => Promise<R>): Promise<R> {
     for (let tries = 1; ; tries++) {
       const reply = await send()
@@ -160,7 +160,7 @@ class Run {
     await this.#client.request(IncrementalAlterConfigs, 1, { resources, validateOnly: false })
   }
 
-  /** AlterConfigs replaces all settings of a topic, so the topic inherits the broker's cleanup policy. */
+  /** Sends AlterConfigs, which replaces all settings of a topic, so that the topic inherits the broker's cleanup policy. */
   async #replaceConfigs(): Promise<void> {
     const configs = this.#pick([[], [{ name: 'retention.ms', value: '1000' }]])
     const resources = TOPICS.map((resourceName) => ({ resourceType: RESOURCE.topic, resourceName, configs }))

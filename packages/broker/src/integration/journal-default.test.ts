@@ -40,14 +40,14 @@ class Machine {
     const { value, source } = described!.entries.find(({ name }) => name === 'log.journal')!
     await createTopics(client, [{ name: 't', partitions: 1 }])
     await using producer = new Producer(client)
-    // The first record of a segment is always fsynced directly in the segment file.
+    // Send two records, because the first record of a segment is fsynced in the segment file and bypasses the journal.
     for (const record of ['first', 'second']) await producer.send('t', { value: record })
     const isJournaled = this.#disk.list('/data').some(({ name }) => name.startsWith('.ottla_journal_'))
     return { value, source, isJournaled }
   }
 }
 
-test('a new cluster uses journals unless log.journal=false', async () => {
+test('the journal is enabled in a new cluster unless log.journal=false', async () => {
   const machine = new Machine()
   {
     await using broker = await machine.start()
@@ -57,13 +57,13 @@ test('a new cluster uses journals unless log.journal=false', async () => {
   assert.deepEqual(await machine.journalOf(broker), { value: 'false', source: 'static-broker', isJournaled: false })
 })
 
-test('a cluster compatible with earlier versions uses journals if log.journal=true', async () => {
+test('log.journal=true enables the journal in a cluster at an earlier feature level', async () => {
   const machine = new Machine(EARLIER)
   await using broker = await machine.start({ 'log.journal': 'true' })
   assert.deepEqual(await machine.journalOf(broker), { value: 'true', source: 'static-broker', isJournaled: true })
 })
 
-test('a cluster compatible with earlier versions enables journals by default only after a feature upgrade and a restart', async () => {
+test('a cluster at an earlier feature level enables the journal by default only after a feature upgrade and a restart', async () => {
   const machine = new Machine(EARLIER)
   const none = { value: 'false', source: 'default', isJournaled: false }
   {

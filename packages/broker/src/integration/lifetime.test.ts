@@ -77,14 +77,14 @@ class Machine {
     return this.network.join('broker').listen({ host: '127.0.0.1', port, accept: () => {} })
   }
 
-  /** Asserts that nothing is running, and that nothing prevents a broker from starting. */
+  /** Asserts that the broker has released all resources, so that a new broker could start. */
   assertFree(): void {
     assert.deepEqual([this.time.pendingTimers, this.network.openEnds], [0, 0])
     this.disk.lockDirectory('/data').release()
   }
 }
 
-test('startup on an address in use fails and leaves nothing running', async () => {
+test('startup fails and releases all resources if the listener address is in use', async () => {
   const machine = new Machine()
   const other = await machine.occupy(9092)
   await assert.rejects(machine.start(), { name: 'NetworkError', code: 'EADDRINUSE' })
@@ -115,13 +115,13 @@ test('startup on a locked directory fails with an actionable error', async () =>
   machine.assertFree()
 })
 
-test('rejects an invalid configuration before any side effect', async () => {
+test('an invalid configuration is rejected before startup has any side effects', async () => {
   const machine = new Machine()
   await assert.rejects(machine.start({ 'num.partitions': 'many' }), { name: 'ConfigError' })
   assert.deepEqual([machine.disk.operations, machine.time.pendingTimers], [0, 0])
 })
 
-test('a failed startup or an unopened log leaves no clean shutdown marker, so the next startup recovers all logs', async () => {
+test('the clean shutdown marker is not written after a failed startup or while a log is unopened, so all logs are recovered', async () => {
   const machine = new Machine()
   const first = await machine.start()
   using client = await machine.connect()
@@ -132,7 +132,7 @@ test('a failed startup or an unopened log leaves no clean shutdown marker, so th
   const list = machine.disk.list.bind(machine.disk)
   let lists = 0
   machine.disk.list = (path) => {
-    // The first directory listing looks for a journal. Nothing on the disk has been modified before it.
+    // Fail the second directory listing. The first one only looks for a journal, before anything on disk is modified.
     if (path === '/data' && ++lists === 2) throw new DiskError(`Cannot list "${path}"`, 'EIO')
     return list(path)
   }
@@ -283,7 +283,7 @@ test('a disk failure in one partition does not affect the others', async () => {
   await machine.stop(again)
 })
 
-test('a broker can shut down after a disk failure at any disk operation', async () => {
+test('a broker can shut down regardless of which disk operation fails', async () => {
   for (let operation = 1; operation <= 40; operation += 8) {
     const machine = new Machine()
     const broker = await machine.start()
@@ -417,7 +417,7 @@ async function namesOf(client: RawClient) {
   return { names: topics.map(({ name }) => name), clusterId }
 }
 
-test('an embedded broker that has stopped leaves no socket, no timer and no file', async () => {
+test('an embedded broker leaks no sockets, timers or files after shutdown', async () => {
   const held = () => process.getActiveResourcesInfo().filter((name) => !/Pipe|TTY|Immediate|TickObject/.test(name))
   const before = held()
   for (let run = 0; run < 2; run++) {

@@ -20,10 +20,10 @@ const CODECS: readonly Codec[] = ['none', 'gzip', 'snappy', 'lz4', 'zstd']
 const PARTITIONS = 12
 const FROM_START: readonly number[] = Array.from({ length: PARTITIONS }, () => 0)
 const PRODUCERS = 3
-/** The kernel buffers a few megabytes of an unread response. The rest stays in the broker. */
+/** The topic size. It exceeds the few megabytes that the kernel buffers, so that part of an unread response stays in the broker. */
 const TOPIC_BYTES = 12_000_000
 const FETCH_BYTES_MAX = 50_000_000
-/** The leader sets the base offset and leader epoch before this position. The rest of the batch is unchanged from the producer. */
+/** The start of the batch bytes that the leader leaves unchanged. It overwrites only the base offset and leader epoch before them. */
 const OWN_BYTES_AT = 16
 
 /** Generates random batches, and indexes them by checksum. */
@@ -41,7 +41,7 @@ class Load {
     return this.#random.below(below)
   }
 
-  /** Every fourth batch is large and uncompressed. */
+  /** Generates the next batch. Every fourth batch is large and uncompressed. */
   batch(): Buffer {
     const isLarge = this.below(4) === 0
     const valueBytes = isLarge ? 300_000 + this.below(600_000) : 2 ** this.below(15) + this.below(100)
@@ -51,7 +51,7 @@ class Load {
     return batch
   }
 
-  /** Compares every byte, and returns the next offset of each partition that returned records. */
+  /** Verifies the fetched batches byte for byte, and returns the next offset of each partition that returned records. */
   check({ responses }: ResponseOf<typeof Fetch>): Map<number, number> {
     const next = new Map<number, number>()
     for (const { partitionIndex, errorCode, records } of responses[0]!.partitions) {
@@ -125,7 +125,7 @@ async function beginSlowly(port: number, topic: string): Promise<RawClient[]> {
     client.send(Fetch, 12, fetchRequest(topic, FROM_START))
     clients.push(client)
   }
-  // This response arrives after the broker has read the records for the other clients.
+  // Wait for another client's response, to ensure that the broker has read the records for the slow clients.
   using other = await RawClient.connect(port)
   await other.request(Fetch, 12, fetchRequest(topic, [0]))
   clients.pop()![Symbol.dispose]()
@@ -136,7 +136,7 @@ for (const [place, tailBytes] of [
   ['memory', 24 * 1024 * 1024],
   ['files', 2 * 1024 * 1024],
 ] as const) {
-  test(`slow consumers receive intact records from ${place}, even if the topic is deleted while other topics are written`, async () => {
+  test(`slow consumers receive uncorrupted records from ${place}, even if the topic is deleted during writes to other topics`, async () => {
     const load = new Load(tailBytes)
     const tail = new TailBudget(tailBytes)
     const ports = { openTail: () => tail }

@@ -20,13 +20,13 @@ async function connect(fixture: BrokerFixture, count: number): Promise<RawClient
   return clients
 }
 
-test('many concurrent large producers all make progress, although only two fit in the request budget', async () => {
+test('concurrent large Produce requests all complete, even if only two fit in the request memory budget', async () => {
   const settings = { 'socket.request.max.bytes': '200000', 'queued.max.request.bytes': '524288' }
   await using fixture = await BrokerFixture.start({ settings })
   const clients = await connect(fixture, 40)
   await fixture.createTopic(clients[0]!, 't')
   const request = requestBytes(Produce, 12, produceRequest(LARGE))
-  // Each producer sends a partial request that stays in the broker's memory, so they could deadlock.
+  // Each producer first sends a partial request, which holds broker memory and could cause a deadlock.
   for (const client of clients) client.write(request.subarray(0, 60_000))
   await fixture.time.settle()
   for (const client of clients) client.write(request.subarray(60_000))
@@ -41,7 +41,7 @@ test('many concurrent large producers all make progress, although only two fit i
   )
 })
 
-test('a producer that stalls in the middle of a request stops blocking others once it disconnects', async () => {
+test('the memory held by a partial request is released to other producers when its client disconnects', async () => {
   const settings = { 'socket.request.max.bytes': '200000', 'queued.max.request.bytes': '200000' }
   await using fixture = await BrokerFixture.start({ settings })
   const [stuck, next] = await connect(fixture, 2)

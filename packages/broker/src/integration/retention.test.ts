@@ -27,7 +27,7 @@ const EARLIEST = -2
 const RESOURCE = { topic: 2, broker: 4 } as const
 
 async function open(configs: Settings = {}, settings: Settings = {}) {
-  // In these tests, the client is idle for days.
+  // Raise the idle timeout, because the client is idle for days in these tests.
   const fixture = await BrokerFixture.start({ settings: { 'connections.max.idle.ms': '-1', ...settings } })
   const client = await fixture.connect()
   await fixture.createTopic(client, 't', { configs })
@@ -65,7 +65,7 @@ test('fetching offsets that retention has deleted returns OFFSET_OUT_OF_RANGE, a
   const { fixture, client } = opened
   const producer = { producerId: 7, producerEpoch: 0 }
   for (let i = 0; i < 3; i++) await produceOne(client, aged(2 * HOUR_MS, { ...producer, baseSequence: i }))
-  // This fetch waits for more data, at an offset that is deleted meanwhile.
+  // Start a long poll at an offset that retention deletes while the fetch is waiting.
   const waiting = await fixture.connect()
   waiting.send(Fetch, 12, fetchRequest({ offset: 1, maxWaitMs: 60_000, minBytes: 100_000 }))
   await fixture.time.run(FIRST_CHECK_MS)
@@ -125,7 +125,7 @@ test('dynamic retention settings apply at the next check, and topic settings ove
   assert.equal(await earliest(client), 1, 'a compacted topic keeps its keys')
 })
 
-test('a deleted topic frees its disk space after the delay, and its name can be reused meanwhile', async () => {
+test('a deleted topic’s files are removed after the deletion delay, and its name can be reused during the delay', async () => {
   await using opened = await open({}, { 'log.segment.delete.delay.ms': '5000', 'log.journal': 'false' })
   const { fixture, client } = opened
   const usable = () => fixture.disk.space('./data').usableBytes

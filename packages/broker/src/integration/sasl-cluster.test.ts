@@ -14,7 +14,7 @@ import { RawClient } from '../testing/raw-client.ts'
 const own = selfSigned('broker')
 const PLAIN = 'PlainLoginModule required username="peer" password="p1" user_peer="p1";'
 
-/** Clients use the unauthenticated listener, where they are super users. The inter-broker user has no ACLs. */
+/** Clients connect as super users on the unauthenticated listener. The inter-broker user has no ACLs. */
 const settings = {
   listeners: 'PLAINTEXT://127.0.0.1:0,SASL_SSL://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0',
   'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',

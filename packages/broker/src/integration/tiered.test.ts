@@ -28,7 +28,7 @@ function open(configs: Settings = {}, settings: Settings = {}): Promise<TieredBr
   return openTieredBroker({ configs: { ...TIERED, ...configs }, settings })
 }
 
-/** Each record fills more than half of a segment. */
+/** Produces records that each fill more than half of a segment. */
 async function produce(client: RawClient, count: number): Promise<void> {
   for (let index = 0; index < count; index++) {
     const reply = await produceOne(client, batchOf({ records: [{ value: `${index}`.padEnd(600, '.') }] }))
@@ -118,7 +118,7 @@ async function deleteRecords(
   return one!.lowWatermark
 }
 
-test('after a restart the partition keeps its start offset, and uploads continue', async () => {
+test('a tiered partition keeps its log start offset and resumes uploads after a restart', async () => {
   const opened = await open()
   await produce(opened.client, 4)
   await opened.fixture.time.run(10_000)
@@ -148,7 +148,7 @@ test('deleted records are removed from the object store, and do not reappear aft
   assert.equal((await offsets(await again.connect()))['-2'], 3)
 })
 
-test('retention.ms applies to both tiers, until the partition is empty', async () => {
+test('retention.ms deletes both local and remote segments, until the partition is empty', async () => {
   await using opened = await open({ 'retention.ms': '100000' })
   const { fixture, client } = opened
   await produce(client, 6)
@@ -159,7 +159,7 @@ test('retention.ms applies to both tiers, until the partition is empty', async (
   assert.deepEqual(await segments(fixture), [])
 })
 
-test('retention.bytes counts the bytes of both tiers', async () => {
+test('retention.bytes applies to the combined size of local and remote segments', async () => {
   await using opened = await open({ 'retention.bytes': '2500' })
   const { fixture, client } = opened
   await produce(client, 8)
@@ -185,7 +185,7 @@ test('an empty cleanup.policy keeps all records in the object store', async () =
   assert.deepEqual(await readAll(client), [0, 1, 2])
 })
 
-test('during an object store outage, remote records are neither lost nor reported as lost', async () => {
+test('a broker restarted without an object store neither loses remote records nor reports them as deleted', async () => {
   const opened = await open()
   await produce(opened.client, 4)
   await opened.fixture.time.run(10_000)
@@ -202,7 +202,7 @@ test('during an object store outage, remote records are neither lost nor reporte
   assert.deepEqual(await readAll(await again.connect()), [0, 1, 2, 3])
 })
 
-test('disabling tiering deletes the remote-only records, and enabling it again deletes nothing', async () => {
+test('disabling tiered storage deletes records that exist only remotely, and re-enabling it deletes nothing', async () => {
   await using opened = await open({ 'local.retention.bytes': '1500' })
   const { fixture, client } = opened
   await produce(client, 6)
@@ -236,7 +236,7 @@ test('with remote.log.copy.disable, remote segments stay readable and no more ar
   assert.deepEqual(await readAll(client), [0, 1, 2, 3, 4, 5, 6, 7])
 })
 
-test('the objects of a deleted topic are deleted', async () => {
+test('deleting a tiered topic deletes its objects from the object store', async () => {
   await using opened = await open()
   const { fixture, client } = opened
   await produce(client, 4)
@@ -248,7 +248,7 @@ test('the objects of a deleted topic are deleted', async () => {
   assert.deepEqual(folders, ['leases'])
 })
 
-test('timestamp lookups work in both tiers', async () => {
+test('timestamp lookups find records in both local and remote segments', async () => {
   await using opened = await open()
   const { fixture, client } = opened
   for (let index = 0; index < 6; index++) {
@@ -347,7 +347,7 @@ test('a future timestamp does not block uploads under remote.copy.lag.ms', async
   assert.equal((await offsets(client))['-5'], 1)
 })
 
-test('a broker restarted without its object store retains up to retention.bytes locally, and logs the missing data', async () => {
+test('a broker restarted without an object store applies retention.bytes to tiered topics locally, and logs the missing store', async () => {
   const opened = await open({ 'retention.bytes': '3500' })
   await produce(opened.client, 4)
   await opened.fixture.time.run(10_000)
@@ -380,7 +380,7 @@ test('a broker restarted without its object store retains up to retention.bytes 
   )
 })
 
-test('local.retention.ms counts from the segment roll for records with future timestamps', async () => {
+test('local.retention.ms is measured from the segment roll time if records have future timestamps', async () => {
   await using opened = await open({ 'local.retention.bytes': '-2', 'local.retention.ms': '20000' })
   const { fixture, client } = opened
   const timestampMs = NOW_MS + 1_800_000

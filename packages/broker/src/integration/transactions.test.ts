@@ -161,7 +161,7 @@ test('a client of the older transaction protocol adds partitions explicitly, and
   assert.equal(await end(client, identity, false, 4), 'INVALID_TXN_STATE')
 })
 
-test('a producer keeps its sequence numbers across transactions in one epoch, even if partitions are added implicitly', async () => {
+test('sequence numbers continue across transactions with the same epoch, even if the broker adds the partitions implicitly', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   await fixture.createTopic(client, 't')
@@ -335,7 +335,7 @@ test('a batch with a stale producer epoch is rejected, and does not join the tra
   assert.equal(transactionStates[0]!.transactionState, 'Empty')
 })
 
-test('a commit marker from a later epoch aborts an earlier open transaction whose marker was lost', async () => {
+test('an open transaction whose marker was lost is aborted by a commit marker with a later producer epoch', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   await fixture.createTopic(client, 't')
@@ -351,13 +351,13 @@ test('a commit marker from a later epoch aborts an earlier open transaction whos
   assert.equal(errorName(markers[0]!.topics[0]!.partitions[0]!.errorCode), 'INVALID_PRODUCER_EPOCH')
 })
 
-test('a transaction that has lost its marker is aborted before the next one begins, and an error is logged', async () => {
+test('a hanging transaction whose marker was lost is aborted when the next transaction begins, and an error is logged', async () => {
   await using fixture = await BrokerFixture.start({
     settings: { 'transaction.partition.verification.enable': 'false' },
   })
   const client = await fixture.connect()
   await fixture.createTopic(client, 't')
-  // Without verification a batch opens a transaction that no coordinator ends.
+  // With verification disabled, a batch can open a hanging transaction that no coordinator ends.
   const first = await init(fixture, client)
   assert.equal(await write(client, first, { version: 11 }), 'NONE')
   const identity = await init(fixture, client)
@@ -370,7 +370,7 @@ test('a transaction that has lost its marker is aborted before the next one begi
 
 test('with write.caching, a transaction marker is fsynced before the next transaction begins', async () => {
   const time = new FakeTime({ wallMs: NOW_MS })
-  // With this seed the disk loses the marker if it is not synced.
+  // With this random seed, the simulated disk loses the marker unless it is fsynced.
   const fixture = await BrokerFixture.start({ time, disk: new MemoryDisk({ random: seededRandom(3), clock: time }) })
   const client = await fixture.connect()
   await fixture.createTopic(client, 't', { configs: { 'write.caching': 'true' } })
@@ -402,7 +402,7 @@ test('the transaction coordinator ignores log.write.caching, so a transaction is
   assert.deepEqual([high, await fixture.time.until(written)], [0, 'NONE'])
 })
 
-test('a transaction of one record waits for four fsyncs: begin, record, decision and marker', async () => {
+test('a single-record transaction waits for four fsyncs: the Ongoing state, the record, the commit decision and the marker', async () => {
   const time = new FakeTime({ wallMs: NOW_MS })
   let syncMs = 0
   const syncDelay = { timers: time, delayMs: () => syncMs }
@@ -428,7 +428,7 @@ test('a transaction of one record waits for four fsyncs: begin, record, decision
   syncMs = 0
 })
 
-/** A producer has committed one transaction and begun the next. Then the broker restarts. */
+/** Commits one transaction, begins the next, and then restarts the broker. */
 async function startedAgain(): Promise<{ fixture: BrokerFixture; client: RawClient; identity: Identity }> {
   const first = await BrokerFixture.start()
   const before = await first.connect()

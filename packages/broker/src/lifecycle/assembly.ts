@@ -51,7 +51,7 @@ import type { BrokerStorage } from './open-storage.ts'
 
 /** The fraction of the process's file descriptors that segments may use. The rest is for connections, the store and one-off reads. */
 const OPEN_FILES_SHARE = 1 / 2
-/** The fraction of the response memory that caches records from an object store. */
+/** The fraction of the response memory that is used to cache records from the object store. */
 const OBJECTS_SHARE = 1 / 3
 
 /** The dependencies that any component may need. */
@@ -62,7 +62,7 @@ interface Basis {
   readonly storage: BrokerStorage
   readonly current: CurrentImage
   readonly brokerId: number
-  /** Identifies this process in the metadata. */
+  /** The unique id of this broker process in the cluster metadata. */
   readonly incarnation: string
   readonly config: () => CurrentImage['config']
   readonly image: () => CurrentImage['image']
@@ -109,13 +109,13 @@ export interface Assembly extends Basis, Handling, Logs {
    * requests.
    */
   readonly afterClients: AsyncDisposableStack
-  /** The components that receive every metadata image from the start. */
+  /** The components that receive metadata images from the beginning of startup. */
   readonly withoutLogs: readonly ImageReceiver[]
   /** The components that start to receive metadata images once the log directories are known to belong to this broker. */
   readonly withLogs: readonly ImageReceiver[]
 }
 
-/** Rejects with StoreUnavailable, StoreBroken, DocumentError or UnsupportedFeatureError. */
+/** Creates the broker's components. Rejects with StoreUnavailable, StoreBroken, DocumentError or UnsupportedFeatureError. */
 export async function assemble(
   storage: BrokerStorage,
   { ports, life, schemaIds }: Pick<Basis, 'ports' | 'life' | 'schemaIds'>,

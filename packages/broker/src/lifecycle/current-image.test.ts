@@ -11,7 +11,7 @@ function levelsAfter(before: MetadataImage, image: MetadataImage): string[] {
   return logger.lines.map(({ level }) => level)
 }
 
-test('logs a warning for a failed broker, but not for a clean shutdown', () => {
+test('logs a warning when another broker fails, but not when it shuts down cleanly', () => {
   const [before, after] = [clusterImage([{}]), clusterImage([{}], { fenced: [2] })]
   assert.deepEqual(levelsAfter(before, after), ['info'])
   assert.deepEqual(levelsAfter({ ...before, sessions: after.sessions }, after), ['warn'])
@@ -22,7 +22,7 @@ type Published = { readonly protection?: ReadonlyMap<string, string>; readonly c
 
 const users = (text: string): Published => ({ protection: new Map([['super.users', text]]) })
 
-/** Broker 1 is the local broker. */
+/** Builds a metadata image in which broker 1 is the local broker. */
 function imageOf(published: readonly Published[], options: { fenced?: number[] } = {}): MetadataImage {
   const image = clusterImage([{}], options)
   const supports = published.map((one, i) => {
@@ -40,7 +40,7 @@ function loggedAfter(...images: readonly MetadataImage[]): unknown[] {
   return logger.lines.map(({ fields: { event: _, ...fields } }) => fields)
 }
 
-test('logs a security settings mismatch between brokers once, even across a restart, until the mismatch changes', () => {
+test('a security settings mismatch with another broker is logged once, and again only if it changes, not on a restart', () => {
   const [a, b] = [users('User:a'), users('User:b')]
   const settings = 'super.users: here User:a, there User:b'
   const unequal = imageOf([a, b])
@@ -52,7 +52,7 @@ test('logs a security settings mismatch between brokers once, even across a rest
   ])
 })
 
-test('the security settings check compares only the authorizer with brokers of an earlier version', () => {
+test('for brokers of an earlier version, the security settings check compares only whether an authorizer is set', () => {
   const own = { ...users('User:a'), controlsAccess: true }
   assert.deepEqual(loggedAfter(imageOf([own, { controlsAccess: true }])), [])
   assert.deepEqual(loggedAfter(imageOf([own, {}])), [

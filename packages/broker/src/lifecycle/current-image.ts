@@ -38,7 +38,7 @@ export class CurrentImage {
   readonly #unequalProtection: UnequalProtection
   #image: MetadataImage = emptyImage
   #config: BrokerConfig
-  /** The dynamic settings in `#config`. */
+  /** The dynamic overrides that are currently applied to `#config`. */
   #overrides = NO_OVERRIDES
   #receivers: readonly ImageReceiver[] = []
 

@@ -38,7 +38,7 @@ export async function register(parts: Assembly): Promise<Registration> {
     sessionMs: config().int('broker.session.timeout.ms'),
     newClusterId: () => newUuid(random),
     session,
-    // A leader that is the only ISR member cannot commit without a session. This update lets it commit the pending records.
+    // When the session starts, update all partitions, so that a leader that is the only ISR member commits its pending records.
     onSession: () => {
       for (const partition of partitions.all()) partition.update(partition.image)
     },
@@ -142,7 +142,7 @@ export async function openLogs({
   cleaner.start()
 }
 
-/** Starts publishing the data generation. From now on, the cluster detects if the broker restarts with older data than it has now. */
+/** Starts publishing the data generation number, which lets the cluster detect a later restart with stale data. */
 export async function beginGeneration(parts: Assembly): Promise<void> {
   const { ports, life, storage, brokerId, session, watcher, partitions } = parts
   const { store, directories } = storage
@@ -163,7 +163,7 @@ interface ReturnedData {
   readonly missing: readonly string[]
   /** The paths of the log directories with stale data. */
   readonly outdated: readonly string[]
-  /** The number of logs in the remaining directories whose replicas are still candidates for leadership. */
+  /** The number of logs in the remaining directories that are still eligible for leader election. */
   readonly intactLogs: number
 }
 

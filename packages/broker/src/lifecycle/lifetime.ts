@@ -11,7 +11,7 @@ export class BrokerLifetime {
    * implies, a nested stack reserves its position.
    */
   readonly parts = new AsyncDisposableStack()
-  /** The background tasks that are failing while the broker continues. */
+  /** Tracks background tasks that are failing without stopping the broker. */
   readonly health: TaskHealth
   readonly #logger: Logger
   readonly #failed: Deferred<never> = deferred()

@@ -21,7 +21,7 @@ import type { SaslMechanism } from '../security/sasl/mechanism.ts'
 import type { SaslOptions } from '../security/sasl/mechanisms.ts'
 import type { BrokerPorts, StartOptions } from '../start-options.ts'
 
-/** The HTTP endpoint takes its TLS settings as if it were a listener with this name. */
+/** The pseudo listener name under which the HTTP endpoint's TLS settings are configured. */
 const HTTP = 'HTTP'
 const FRAME_POOL_BYTES_MAX = 32 * 1_048_576
 /** The buffer pool is limited to a fraction of the request budget, because pooled buffers are not charged to that budget. */
@@ -31,7 +31,7 @@ interface Options {
   readonly ports: BrokerPorts
   readonly limits: ConnectionLimits
   readonly authorizer: Authorizer
-  /** Whether this is the cluster's only broker, in which case no other broker connects. */
+  /** Whether this is a single-broker cluster, which has no inter-broker connections. */
   readonly isAlone: boolean
   readonly config: () => BrokerConfig
   readonly image: () => MetadataImage
@@ -44,7 +44,7 @@ export class BrokerListeners implements AsyncDisposable {
   /** The certificates of the TLS listeners, by listener name. */
   readonly #certificates = new Map<string, ListenerTls>()
   #idleTimer: Timer | null = null
-  /** The configuration for which the host names in the connection limits were last resolved. */
+  /** The configuration that was current when the host names in the connection limits were last resolved. */
   #learned: BrokerConfig | null = null
 
   constructor(options: Options) {
@@ -148,7 +148,7 @@ export class BrokerListeners implements AsyncDisposable {
     return () => certificates.settings
   }
 
-  /** Frees idle buffers at the same interval at which idle logs release their memory. */
+  /** Schedules the release of idle buffers, at the same interval at which idle logs release their memory. */
   #freeIdleLater(pool: FramePool): void {
     this.#idleTimer = this.#options.ports.timers.after(IDLE_MS, () => {
       pool.freeIdle()

@@ -13,13 +13,13 @@ function sharesOf(processMebibytes: number, settings: { readonly [name: string]:
   )
 }
 
-test('client memory pools are capped at half of a small container’s memory, and keep their defaults in a large container', () => {
+test('memory pools total at most half of a low container memory limit, and keep their default sizes with a high limit', () => {
   assert.deepEqual(sharesOf(512), [64, 64, 64, 64])
   assert.deepEqual(sharesOf(1024), [128, 96, 128, 128])
   assert.deepEqual(sharesOf(65_536), [128, 96, 128, 128])
 })
 
-test('explicit settings still apply in a small container', () => {
+test('explicitly configured pool sizes apply even with a low container memory limit', () => {
   const given = {
     'queued.max.request.bytes': String(200 * MEBIBYTE),
     'log.cleaner.dedupe.buffer.size': String(100 * MEBIBYTE),

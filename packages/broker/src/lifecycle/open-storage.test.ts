@@ -18,7 +18,7 @@ const claim = (store: MemoryStore, name: string): Promise<number> => {
   return claimNodeId({ store, random: seededRandom(name) })
 }
 
-test('new brokers get unique ids starting at 1, even if they claim them concurrently', async () => {
+test('new brokers that start concurrently are assigned unique ids starting at 1', async () => {
   const store = new MemoryStore()
   assert.equal(await claim(store, 'first'), 1)
   const together = await Promise.all(['second', 'third', 'fourth'].map((name) => claim(store, name)))
@@ -42,7 +42,7 @@ test('a current or former broker id is not reused', async () => {
 })
 
 for (const fault of ['unknown, applied', 'unknown, lost'] as const) {
-  test(`a broker id claim with an unknown outcome (${fault}) consumes only one id`, async () => {
+  test(`a broker id allocation whose commit outcome is unknown (${fault}) consumes only one id`, async () => {
     const faults: MemoryFaults = { nextCommit: fault }
     const store = new MemoryStore({ faults })
     assert.equal(await claim(store, 'first'), 1)

@@ -20,7 +20,7 @@ import { LogDirectory } from '../partition/storage/log-directories.ts'
 import type { BrokerPorts } from '../start-options.ts'
 import type { BrokerLifetime } from './lifetime.ts'
 
-/** The maximum number of attempts to claim a broker id. In each attempt, one of the competing brokers succeeds. */
+/** The maximum number of attempts to claim a broker id. An attempt fails if a concurrently starting broker wins the id. */
 const CLAIMS_MAX = 100
 
 export interface BrokerStorage {
@@ -94,7 +94,7 @@ export async function claimNodeId({ store, random }: { store: MetadataStore; ran
   for (let round = 0; round < CLAIMS_MAX; round++) {
     const image = imageOf(await store.read(''))
     const ours = [...image.brokers.values()].find((broker) => broker.incarnation === incarnation)
-    // An earlier claim with an unknown outcome has in fact succeeded.
+    // An earlier attempt whose outcome was unknown has succeeded, so use its id.
     if (ours !== undefined) return ours.id
     const id = nextNodeId(image)
     const key = brokerKey(id)

@@ -32,7 +32,7 @@ async function start(faults: MemoryFaults = {}) {
 }
 
 for (const nextCommit of [undefined, 'unknown, applied', 'unknown, lost'] as const) {
-  test(`an initial user exists from the first start, and is not changed later (first commit: ${nextCommit})`, async () => {
+  test(`an initial SCRAM user is created at the first startup, and later startups do not change it (first commit: ${nextCommit})`, async () => {
     await using cluster = await start(nextCommit === undefined ? {} : { nextCommit })
     for (const salt of ['first', 'second']) {
       await cluster.add(salt)

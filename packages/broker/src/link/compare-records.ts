@@ -14,7 +14,7 @@ export interface SharedTopic {
   /** False if the topic was promoted or created in this cluster. */
   readonly isMirror: boolean
   readonly isCompacted: boolean
-  /** Whether the topic's leader epochs show that it was copied from another cluster. If false, the topic may still have been copied. */
+  /** Whether the topic's leader epochs prove that it was mirrored from another cluster. False is inconclusive. */
   readonly wasCopied: boolean
   /** The mirror state of each partition. */
   readonly mirrors: ReadonlyMap<number, MirrorDescription>
@@ -114,7 +114,7 @@ async function ofMirror(
   }
   if (ours.start === theirs.start) return null
   const reason = `${place} starts at offset ${ours.start} in this cluster and at ${theirs.start} in the source`
-  // Checked last, so that an operator who accepts this difference still gets the mirror's last records.
+  // Check the start offset last, so that this difference cannot hide a mirror that still lacks the source's last records.
   if (ours.start > theirs.start && ours.start > (await sourceStart(clusters, log))) {
     return { status: 'different', reason: `${reason}: records were deleted in this cluster`, remedy: COPY_AGAIN }
   }
@@ -136,14 +136,14 @@ async function ofWritable(clusters: ComparedClusters, log: ComparedLog, topic: S
     if (topic.wasCopied) return { status: 'note', reason, remedy: NO_ACTION }
     return { status: 'unknown', reason, remedy: `If the topic was not promoted: ${COPY_AGAIN.toLowerCase()}` }
   }
-  // The control record that ends mirroring takes one offset.
+  // A promoted log is longer than the source's, because the control record that ends mirroring takes one offset.
   if (ours.end > theirs.end && !(await haveDiverged(clusters, log))) return null
   const reason = `The source has records of ${log.topic}-${log.partition} that are missing in this cluster, where the topic is not a mirror`
   const remedy = `If it was promoted, stop its source producers and resend their last records. Otherwise, ${COPY_AGAIN.toLowerCase()}`
   return { status: 'different', reason, remedy }
 }
 
-/** Whether the logs have diverged, judging by the last batch that both of them contain. */
+/** Whether the logs have diverged, based on the last batch that both contain. */
 async function haveDiverged({ source, own, bounds }: ComparedClusters, log: ComparedLog): Promise<boolean> {
   const { topic, partition, theirs, ours, isCompacted } = log
   const offset = Math.min(theirs.end, ours.end) - 1

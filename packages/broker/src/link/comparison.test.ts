@@ -70,7 +70,7 @@ test('a mirror starts at the source’s log start offset, even if that offset is
   assert.deepEqual(await differences(clusters, true), [])
 })
 
-test('does not append the records of a recreated topic to the old mirror if the source has no topic ids', async () => {
+test('a mirror does not append records from a recreated source topic, even if the source has no topic ids', async () => {
   await using clusters = await withOrders(['a', 'b'])
   await linkWithoutIds(clusters)
   await clusters.reach(isCaughtUp(2))
@@ -92,7 +92,7 @@ test('verification detects a recreated source topic with the same end offset, an
   assert.match(all.at(-1)!.reason, /^The batch at offset 0 of orders-0 differs/)
 })
 
-test('consumers see the mirror’s end record as an empty batch, and then wait for new records', async () => {
+test('consumers receive the end-of-mirroring control record as an empty batch, and a fetch at its offset waits for new records', async () => {
   await using clusters = await withOrders(['a'])
   await clusters.link('orders')
   await clusters.reach(isCaughtUp(1))
@@ -126,7 +126,7 @@ test('a promoted topic is reported as equal to its source until another record i
   assert.deepEqual(await differences(clusters), ['records:orders different'])
 })
 
-test('syncs the offsets of a locally active group only for topics that its local members do not consume', async () => {
+test('for a group that is active in this cluster, offsets are synced only for topics that it does not consume here', async () => {
   await using clusters = await withOrders(['a', 'b', 'c'])
   const { there, here, time } = clusters
   await clusters.until(createTopics(there, [{ name: 'bills' }]))
@@ -135,7 +135,7 @@ test('syncs the offsets of a locally active group only for topics that its local
   await commit(there, 'orders', 1)
   await clusters.link('*')
   await time.run(3000)
-  // Version 0 of a subscription to "bills", without user data.
+  // An encoded version 0 consumer subscription to the topic "bills", without user data.
   const metadata = Buffer.from(`0000000000010005${Buffer.from('bills').toString('hex')}ffffffff`, 'hex')
   const join = { groupId: 'both', memberId: '', sessionTimeoutMs: 60_000, rebalanceTimeoutMs: 60_000 }
   const protocols = [{ name: 'range', metadata }]
@@ -151,7 +151,7 @@ test('syncs the offsets of a locally active group only for topics that its local
   assert.deepEqual(await differences(clusters), ['group:both pending'])
 })
 
-test('a local topic that collides with a source topic is reported as a difference and a link failure until it is deleted', async () => {
+test('a local topic with the same name as a source topic is reported as a difference and a link failure until it is deleted', async () => {
   await using clusters = await withOrders(['a'])
   const { here, time } = clusters
   await clusters.until(createTopics(here, [{ name: 'orders' }]))
@@ -164,7 +164,7 @@ test('a local topic that collides with a source topic is reported as a differenc
   assert.deepEqual([await differences(clusters), await failing()], [[], []])
 })
 
-test('an open transaction is reported, but does not prevent promotion', async () => {
+test('an open transaction is reported by link verification, but does not prevent mirror promotion', async () => {
   await using clusters = await withOrders([])
   const producer = new Producer(clusters.there, { transactionalId: 'slow' })
   const ending = deferred<void>()
@@ -180,7 +180,7 @@ test('an open transaction is reported, but does not prevent promotion', async ()
   await clusters.until(producer[Symbol.asyncDispose]())
 })
 
-test('reports the comparison result as unknown, not as equal, if the source is unavailable', async () => {
+test('link verification reports an unknown result if the source cluster is unavailable', async () => {
   await using clusters = await withOrders(['a'])
   await clusters.link('orders')
   await clusters.reach(isCaughtUp(1))

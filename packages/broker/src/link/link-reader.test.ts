@@ -22,7 +22,7 @@ const EMPTY = {
   log: { isUsable: true },
 }
 
-/** An empty mirror that this broker leads. `steps` records each copied batch, and each time that mirroring ends. */
+/** Creates an empty mirror partition that this broker leads. `steps` records each appended batch and the end of mirroring. */
 function ledMirror(fields: object): { partition: Partition; steps: string[] } {
   const steps: string[] = []
   const log = {
@@ -109,7 +109,7 @@ test('a mirror that is stopped while it looks up the source’s start offset doe
   assert.deepEqual([[...reader.mirrors][0]!.state, steps], ['ended', ['end']])
 })
 
-test('a new leader distinguishes the mirror’s own end record from one replicated from the source', async () => {
+test('a new leader distinguishes its mirror’s end-of-mirroring record from one that was copied from the source', async () => {
   for (const [topicId, ends] of [
     ['this topic', 0],
     ['the topic in the source', 1],
@@ -127,7 +127,7 @@ test('a new leader distinguishes the mirror’s own end record from one replicat
   }
 })
 
-test('a fetch position obtained during a log reset is stale after the reset', () => {
+test('a mirror’s fetch position is stale if it was set while the log was being truncated', () => {
   const log = { truncations: 1, isUsable: false }
   const { partition } = ledMirror({ log })
   const mirror = new Mirror(partition, { sourceId: 'id', clock: new FakeTime() })

@@ -42,7 +42,7 @@ export interface LinkReaderOptions {
 
 /** Interval between checks of the partitions' progress. */
 const CHECK_INTERVAL_MS = 500
-/** Timeout for fetching the source's end offsets during a promotion. A request that times out is retried. */
+/** Timeout for fetching the source's end offsets during a promotion. The request is retried after a timeout. */
 const ENDS_TIMEOUT_MS = 5000
 /** Backoff after a retriable error. */
 const RETRY_MS = 10_000
@@ -189,7 +189,7 @@ export class LinkReader implements AsyncDisposable {
   #take(batch: FetchedBatch): Promise<void> | null {
     const mirror = this.#mirrorOf(batch)
     if (mirror !== null && batchLastOffset(batch.bytes, 0) >= mirror.verifiedOffset) {
-      // The fetcher holds back this partition until the batch is released, and continues with the others.
+      // The fetcher pauses this partition until the batch is released, and continues to fetch the other partitions.
       this.#verify(mirror, batch).catch((error: unknown) => this.#fail(error))
       return null
     }
@@ -253,7 +253,7 @@ export class LinkReader implements AsyncDisposable {
   #onRejected(mirror: Mirror, rejection: BatchRejection): void {
     if (rejection.error === 'CORRUPT_MESSAGE' && !mirror.isPositionStale)
       mirror.fail(`The source sent a batch that overlaps the mirror's log: ${COPY_AGAIN}`, null)
-    // Wait for the new metadata image or the reopened log that follows such a rejection.
+    // Retry after the next metadata update or when the log is reopened, which resolves these errors.
     else if (rejection.error !== 'KAFKA_STORAGE_ERROR') mirror.state = 'waiting'
     else mirror.fail('The log of this mirror has failed', RETRY_MS)
   }
@@ -266,7 +266,7 @@ export class LinkReader implements AsyncDisposable {
     return log.whenSynced().catch(() => undefined)
   }
 
-  /** Called if the source lacks the next record, no longer has the topic, or rejects this client. */
+  /** Handles a partition whose fetch has stopped, because its offset is out of range, the topic is gone, or the source denied access. */
   async #stopped(position: PartitionPosition, error: Error): Promise<void> {
     const mirror = this.#copied.get(placeOf(position))
     if (mirror?.position !== position) return
@@ -300,7 +300,7 @@ export class LinkReader implements AsyncDisposable {
     }
   }
 
-  /** Skips to `beginning`, below which the source has deleted all records. The source's first batch may start below that offset. */
+  /** Skips to the source's log start offset, `beginning`. The source's first batch may start below that offset. */
   #skipTo(mirror: Mirror, { beginning, end }: { beginning: number; end: number }): void {
     if (beginning < end || this.#appendAll(mirror, mirror.gapBefore(beginning))) this.#copy(mirror, beginning)
   }

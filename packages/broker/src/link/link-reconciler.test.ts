@@ -57,7 +57,7 @@ test('a topic or group that cannot be copied is logged once, and does not block 
   await clusters.reach((mirrors) => mirrors.length === 0)
 })
 
-test('a former controller does not mistake the new controller’s offset commits for commits of a local consumer', async () => {
+test('a former controller does not treat offsets synced by the new controller as commits of a local consumer', async () => {
   await using clusters = await LinkedClusters.start()
   const { there, here } = clusters
   await clusters.until(createTopics(there, [{ name: 'orders' }]))
@@ -122,7 +122,7 @@ test('looks up each group’s coordinator only once, and lists the local groups 
   assert.deepEqual([broker.count(OffsetFetch), broker.count(FindCoordinator), lookups], [12, 4, 3])
 })
 
-test('reports a mirror as failed while it retries a deleted source topic', async () => {
+test('a mirror whose source topic was deleted is reported as failed during retries', async () => {
   await using clusters = await LinkedClusters.start()
   const { there } = clusters
   await clusters.until(createTopics(there, [{ name: 'orders' }]))

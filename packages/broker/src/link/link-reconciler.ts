@@ -38,7 +38,7 @@ export interface LinkReconcilerOptions {
 
 /** Interval between comparisons of a topic's settings. A cluster may have thousands of topics. */
 const COMPARE_MS = 30_000
-/** Interval between checks of pending promotions. It is short because producers are waiting. */
+/** Interval between checks of pending promotions. It is short because producers are blocked until the promotion completes. */
 const PROMOTING_MS = 200
 const TIMEOUT_MS = 30_000
 
@@ -47,7 +47,7 @@ export class LinkReconciler implements AsyncDisposable {
   readonly #stop = new AbortController()
   readonly #running: Promise<unknown>
   readonly #offsets: MirroredOffsets
-  /** When the settings of a topic were last compared. */
+  /** The time at which each topic's settings were last compared with the source. */
   readonly #comparedMs = new Map<string, number>()
   readonly #failures: LinkFailures
   readonly #wakeUps = new Notifier()

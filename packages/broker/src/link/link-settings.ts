@@ -49,7 +49,7 @@ export class OwnGroups {
   }
 }
 
-/** Whether the settings change requires reopening the link. */
+/** Whether a change of the settings requires the link to be reopened. */
 export function isChanged(before: Values, after: Values): boolean {
   const names = new Set([...before.keys(), ...after.keys()])
   names.delete(OWN_GROUPS)

@@ -24,7 +24,7 @@ import { aclKey, encodeAcl } from '@ottla/metadata'
 import { BrokerFixture, batchOf, NOW_MS, produceError } from '../testing/broker-fixture.ts'
 import { isCaughtUp, LINK, LinkedClusters, produce } from '../testing/linked-clusters.ts'
 
-test('a mirror has the settings of its source, and byte-identical batches at the same offsets', async () => {
+test('a mirror topic has the same settings as its source, and byte-identical batches at the same offsets', async () => {
   await using clusters = await LinkedClusters.start()
   const { there, here, source, own } = clusters
   const configs = { 'retention.ms': '-1' }
@@ -71,7 +71,7 @@ test('a mirror rejects writes until promotion, and then accepts producer ids iss
   assert.equal(await produceError(ours, idempotent, { topic: 'orders' }), 'POLICY_VIOLATION')
   await clusters.set({ type: 'topic', name: 'orders' }, { 'mirror.promote': 'caught-up' })
   await clusters.reach((mirrors) => mirrors.length === 0)
-  // Records 0 and 1, the abort marker of the open transaction, and the mirror's end record.
+  // The log has four offsets: two records, the abort marker of the open transaction, and the end-of-mirroring record.
   assert.equal(own.broker.partitions().find(({ topicName }) => topicName === 'orders')!.lastStableOffset, 4)
   assert.equal(await produceError(ours, idempotent, { topic: 'orders' }), 'NONE')
   const partition = own.broker.partitions().find(({ topicName }) => topicName === 'orders')!
@@ -179,7 +179,7 @@ test('a restart resumes active mirrors, but not stopped ones', async () => {
   assert.equal(await clusters.bytesOf(clusters.own, 'orders'), await clusters.bytesOf(clusters.source, 'orders'))
 })
 
-test('if the source is lost, mirrors can be promoted with the records copied so far, even after a restart', async () => {
+test('if the source cluster is lost, mirrors can be promoted with the records copied so far, even after a restart', async () => {
   await using clusters = await LinkedClusters.start()
   const { there, source, network } = clusters
   await clusters.time.until(createTopics(there, [{ name: 'orders', partitions: 2 }]))
@@ -251,7 +251,7 @@ test('copies application ACLs and quotas if enabled, but not the cluster adminis
   } as const
   const ofTopic = { ...entry, resourceType: 'topic', resourceName: 'orders' } as const
   const ofCluster = { ...entry, resourceType: 'cluster', resourceName: 'kafka-cluster', operation: 'alter' } as const
-  // Kafka and earlier versions allow such ACLs. No client has a Group principal, so this cluster rejects them.
+  // Add an ACL with a Group principal. Kafka and earlier versions allow it, but this cluster rejects it because no client can match it.
   const { content } = clusters.source
   const revision = ++content.revision
   const ofGroup = { key: aclKey({ ...ofTopic, principal: 'Group:readers' }), value: encodeAcl(), revision }

@@ -71,7 +71,7 @@ export class Links implements AsyncDisposable {
   readonly #stop = new AbortController()
   #image: MetadataImage
   #timer: Timer | null = null
-  /** The last queued change. Changes to the open links are serialized through this promise. */
+  /** The tail of the promise chain that serializes changes to the open links. */
   #changing: Promise<void> = Promise.resolve()
   #isOver = false
 

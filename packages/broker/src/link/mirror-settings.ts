@@ -51,7 +51,7 @@ function nearestValid(key: ConfigKey, value: string): string | null {
   if (violation(key, value) === null) return canonical(key, value)
   const { min = Number.NEGATIVE_INFINITY, max = Number.POSITIVE_INFINITY } = key.valid
   const number = Number(value)
-  // Kafka treats any negative retention as unlimited, and −1 is the minimum of such a setting.
+  // Clamp to the minimum. For retention settings this preserves the meaning, because Kafka treats any negative value like −1 (unlimited).
   if (number < min) return String(min)
   return number > max ? String(max) : null
 }
@@ -71,7 +71,7 @@ export function isSameTopic({ configs }: TopicImage, { topicId }: TopicDescripti
 }
 
 /**
- * A new topic in this cluster gets this setting along with the default replication factor. Without it, a machine failure could lose
+ * This cluster sets `min.insync.replicas` on new topics that use the default replication factor. Without it, a machine failure could lose
  * acknowledged records.
  */
 const MIN_IN_SYNC = 'min.insync.replicas'

@@ -22,7 +22,7 @@ import type { Partition } from '../partition/partition.ts'
 export type Promotion = 'caught-up' | 'now' | null
 
 const LAST_BATCH_BYTES_MAX = 1
-/** The source is considered unresponsive after this time. Even without new records, it responds every half second. */
+/** The time without a response after which the source is considered unresponsive. A healthy source responds at least every 500 ms. */
 const UNRESPONSIVE_MS = 15_000
 
 export class Mirror {
@@ -40,11 +40,11 @@ export class Mirror {
   lastOffset: number | null = null
   /** Whether the mirror is skipping offsets that the source has deleted. The next fetched batch determines where the gap ends. */
   isSkipping = false
-  /** Batches fetched below this offset have been verified to come from the same source log, and not from a recreated topic. */
+  /** The offset up to which fetched batches are verified to come from the original source topic, and not from a recreated one. */
   verifiedOffset = 0
   /** The value of `Log.truncations` at the last `begin`, or −1 if a truncation was in progress. */
   #truncations = 0
-  /** The time since which the mirror has been lagging. Null if it is caught up. */
+  /** The time at which the mirror started lagging, or null if it is caught up. */
   #laggingSinceMs: number | null = null
   #sourceOffset = -1
   #responseCount = 0

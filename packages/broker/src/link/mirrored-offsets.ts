@@ -49,7 +49,10 @@ const TIMEOUT_MS = 5000
 export class MirroredOffsets {
   readonly #options: MirroredOffsetsOptions
   readonly #groups = new Map<string, FollowedGroup>()
-  /** Rounds are serialized: concurrent rounds would mistake each other's commits for commits by local consumers. */
+  /**
+   * The current sync round. Rounds are serialized, because concurrent rounds would mistake each other's commits for those of local
+   * consumers.
+   */
   #round: Promise<unknown> = Promise.resolve()
 
   constructor(options: MirroredOffsetsOptions) {
@@ -135,7 +138,7 @@ export class MirroredOffsets {
       return present !== undefined && own !== undefined && present !== own && present !== row.offset
     }
     if (wanted.some(isForeign)) return await this.#mark('append', OwnGroups.item(groupId, topic))
-    // An offset that equals the source's is treated as committed by the link. This is how a new controller identifies the link's offsets.
+    // Treat an offset that equals the source's as committed by the link, so that a new controller can recognize previously synced offsets.
     for (const row of wanted) if (ours.get(placeOf(row)) === row.offset) committed.set(placeOf(row), row.offset)
     const offsets = wanted.filter((row) => {
       const present = ours.get(placeOf(row)) ?? -1
@@ -146,7 +149,7 @@ export class MirroredOffsets {
     if (hasOffsets) await this.#mark('append', OwnGroups.item(groupId, topic))
   }
 
-  /** Returns false if a member in this cluster subscribes to the topic. */
+  /** Commits the group's offsets in this cluster. Returns false if a local member subscribes to the topic. */
   async #commit({ groupId, here, committed }: FollowedGroup, rows: readonly CommittedOffset[]): Promise<boolean> {
     // Forget the previous offsets first, because the outcome of the commit is unknown if the response is lost.
     for (const row of rows) committed.delete(placeOf(row))

@@ -32,7 +32,7 @@ test('promoting a mirror whose records have all expired preserves its offsets', 
   assert.equal((await clusters.until(listGroupOffsets(here, 'bills')))[0]?.offset, 4)
 })
 
-test('copies all records of a source topic that is a promoted mirror', async () => {
+test('mirrors all records of a source topic that was itself promoted from a mirror', async () => {
   await using clusters = await LinkedClusters.start()
   const { there, here } = clusters
   await clusters.until(createTopics(here, [{ name: 'orders' }]))

@@ -28,7 +28,7 @@ test('retries a fetch if the source throttles it or returns no records below the
   await assert.rejects(read(0), /Cannot read "t-0" at 0/)
 })
 
-test('reports groups as unknown while a partition of __consumer_offsets has no leader', async () => {
+test('link verification reports groups as unknown while a partition of __consumer_offsets has no leader', async () => {
   const { broker, open, time } = await fakeCluster()
   const cluster = metadataResponse({ names: ['t'], partitions: 1 })
   const [topic] = cluster.topics

@@ -113,7 +113,7 @@ test('counts authentications, refused connections and throttled requests', async
   assert.equal(samples.get('ottla_throttled_requests_total{api="Produce"}'), 1)
 })
 
-test('counts TLS clients with and without a certificate as authentications', async () => {
+test('TLS connections count toward the authentication metrics, with or without a client certificate', async () => {
   const own = selfSigned('client')
   await using opened = await open({
     'listener.security.protocol.map': 'PLAINTEXT:SSL',
@@ -185,7 +185,7 @@ test('the event loop delay is exposed as a histogram with cumulative buckets', a
   assert.ok(samples.has('ottla_event_loop_delay_since_start_milliseconds{quantile="0.99"}'))
 })
 
-test('the longest event loop turn is measured since the last scrape', async () => {
+test('the longest event loop iteration metric is reset on each scrape', async () => {
   await using opened = await open()
   const name = 'ottla_event_loop_turn_max_milliseconds'
   for (let reading = 0; reading < 2; reading++) {

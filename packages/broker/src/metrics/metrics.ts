@@ -229,7 +229,7 @@ function deletions({ retention, removalCount }: Partitions): string {
   ].join('')
 }
 
-/** Kafka's byte-rate of kafka.server:type=LeaderReplication and FollowerReplication. */
+/** The replication throttling metrics, which correspond to byte-rate in kafka.server:type=LeaderReplication and FollowerReplication. */
 function throttled({ quotas }: Partitions): string {
   return metric('ottla_throttled_replication_bytes_total', [
     [{ role: 'leader' }, quotas.leader.throttledBytes.value],

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { Counter } from '@ottla/base'
 import { disklessMetrics } from './remote-metrics.ts'
 
-test('objects of diskless topics are counted by outcome, only on brokers that have such topics', () => {
+test('diskless object metrics are reported by outcome, and only on brokers with diskless topics', () => {
   const traffic = { objects: new Counter(), failedObjects: new Counter(), bytes: new Counter() }
   traffic.objects.add(3)
   traffic.failedObjects.add()

@@ -10,13 +10,13 @@ type StatName = keyof RemoteMetrics
 
 type SharedObjects = ObjectRemoteStorage['sharedObjects']
 
-/** Returns an empty string on a broker without an object store. */
+/** Formats the object store lease metrics. Returns an empty string if the broker has no object store. */
 export function leaseMetrics(storage: Pick<ObjectRemoteStorage, 'holdsLease'> | null): string {
   if (storage === null) return ''
   return metric('ottla_remote_lease_held', storage.holdsLease ? 1 : 0)
 }
 
-/** Returns an empty string on a broker without an object store. */
+/** Formats the metrics of diskless topics. Returns an empty string if the broker has no object store. */
 export function disklessMetrics(objects: SharedObjects | null): string {
   if (objects === null) return ''
   const { quarantinedObjects, quarantinedBytes, blockingPartitions } = objects.sweep
@@ -28,7 +28,7 @@ export function disklessMetrics(objects: SharedObjects | null): string {
   ].join('')
 }
 
-/** Returns an empty string on a broker without diskless partitions. */
+/** Formats the metrics of diskless writes. Returns an empty string if the broker has no diskless partitions. */
 function writerMetrics(writer: SharedObjects['writer']): string {
   if (writer === null) return ''
   const { traffic, heldBytes } = writer
@@ -42,7 +42,7 @@ function writerMetrics(writer: SharedObjects['writer']): string {
   ].join('')
 }
 
-/** Returns an empty string on a broker without tiered topics. */
+/** Formats the tiered storage metrics. Returns an empty string if the broker has no tiered topics. */
 export function remoteMetrics(partitions: Iterable<Partition>): string {
   const topics = new Map<string, RemoteMetrics[]>()
   for (const { topicName, remote } of partitions) {

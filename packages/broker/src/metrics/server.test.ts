@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { SlicedTexts } from './server.ts'
 
-test('concurrent scrapes share one time slice per event loop turn, and all of them complete', async () => {
+test('concurrent scrapes share one time budget per event loop iteration, and all complete', async () => {
   const time = new FakeTime()
   let nowMs = 0
   let made = 0

@@ -145,7 +145,7 @@ export class SlicedTexts {
     yield text
   }
 
-  /** Resolves with the time when the next slice begins. */
+  /** Waits for the next time slice, and resolves with its start time. */
   async #slice(): Promise<number> {
     const { promise, resolve } = deferred<void>()
     this.#slices.add(resolve)

@@ -12,7 +12,7 @@ const BOUNDS_MS = Array.from({ length: 16 }, (_, exponent) => 2 ** exponent)
 const BOUNDS_RECORDS = Array.from({ length: 13 }, (_, exponent) => 2 ** exponent)
 const BOUNDS_SHARE = [1 / 8, 1 / 4, 1 / 2, 1]
 
-/** `delivery` is null until the broker receives its first request from a share consumer. */
+/** Formats the share group metrics. `delivery` is null until the broker receives its first request from a share consumer. */
 export function shareMetrics(delivery: ShareDelivery | null, byPartition: boolean): string {
   if (delivery === null) return ''
   const { acknowledged, lockTimeouts, deadLetters, loadMs, readMs, acquireMs } = delivery.counters
@@ -73,7 +73,7 @@ function batchesOf(delivery: ShareDelivery, byPartition: boolean): Sample[] {
 type Labels = Sample[0]
 type Counts = Readonly<Record<string, number>>
 
-/** Sums the counts of a topic's partitions, unless each partition has its own series. */
+/** Aggregates the counts per topic, or per partition if partition-level metrics are enabled. */
 function sumsOf(
   { partitions }: ShareDelivery,
   byPartition: boolean,

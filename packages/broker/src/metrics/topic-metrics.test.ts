@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LagAges } from './topic-metrics.ts'
 
-test('estimates a record’s age from the last scrape before it was appended', () => {
+test('time lag is estimated from the last scrape before the oldest uncommitted record was appended', () => {
   const ages = new LagAges()
   const place = {}
   for (const [atMs, offset] of [

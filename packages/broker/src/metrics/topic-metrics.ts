@@ -52,7 +52,7 @@ export class TopicMetrics {
     this.#options = options
   }
 
-  /** Yields the metrics text in chunks that are each quick to generate. */
+  /** Yields the metrics text in small chunks, so that generating it does not block the event loop. */
   *parts(): Generator<string, void, void> {
     const held = Map.groupBy(this.#options.partitions.all(), ({ topicName }) => topicName)
     yield ''
@@ -181,7 +181,7 @@ export class LagAges<Place extends object> {
   }
 }
 
-/** Selects the sample to evict: the one whose removal leaves the smallest gap relative to its age. */
+/** Selects the sample to evict, by minimizing the resulting time gap relative to the sample's age. */
 function leastMissed(ends: readonly End[], nowMs: number): number {
   const gaps = ends.slice(1, -1).map(({ atMs }, i) => (ends[i + 2]!.atMs - ends[i]!.atMs) / (nowMs - atMs))
   return gaps.indexOf(Math.min(...gaps)) + 1

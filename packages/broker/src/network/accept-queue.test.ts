@@ -17,7 +17,7 @@ function fakeSocket() {
   return { done, socket: socket as unknown as Socket }
 }
 
-test('a queued connection is read only once admitted, and never if it is scheduled for a delayed close', async () => {
+test('a queued connection stays paused until it is admitted, and is never resumed if it is scheduled to be closed', async () => {
   const time = new FakeTime()
   const [good, bad] = [fakeSocket(), fakeSocket()]
   using queue = new AcceptQueue({

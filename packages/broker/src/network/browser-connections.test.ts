@@ -49,7 +49,7 @@ test('serves HTTP even if the request size is unlimited', async () => {
   assert.equal((await httpGet(broker.port, '/')).body, 'GET at PLAINTEXT')
 })
 
-test('ignores HTTP on a connection that started with the Kafka protocol', async () => {
+test('does not switch to HTTP on a connection that started with the Kafka protocol', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0, services: serviceWith(echo) })
   const apiVersions = Buffer.from([0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 255, 255])
   const received = await talk(broker.port, [apiVersions, 'GET / HTTP/1.0\r\n\r\n'])
@@ -57,7 +57,7 @@ test('ignores HTTP on a connection that started with the Kafka protocol', async 
   assert.doesNotMatch(received, /HTTP/)
 })
 
-test('without a console, the HTTP response explains what the port is for', async () => {
+test('without a web console, an HTTP request to the Kafka port receives an explanatory message', async () => {
   await using embedded = await Broker.start({ storage: 'memory', port: 0 })
   const { status, body } = await httpGet(embedded.port, '/')
   assert.deepEqual([status, body.slice(0, 30)], [404, 'This port is for Kafka clients'])

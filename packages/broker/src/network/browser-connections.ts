@@ -33,7 +33,7 @@ export class BrowserConnections implements Disposable {
   readonly #open = new Set<Socket>()
   #http: Promise<HttpConnections> | null = null
 
-  /** A string `handler` is sent as a fixed response body, which explains why HTTP is not served. */
+  /** If `handler` is a string, it is sent as a fixed response body that explains why HTTP is not served. */
   constructor(handler: HttpHandler | string) {
     this.#handler = handler
   }

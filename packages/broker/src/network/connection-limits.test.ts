@@ -27,7 +27,7 @@ test('a listener can have its own connection limit', () => {
   assert.throws(() => brokerConfig(closed), /no client could connect there/)
 })
 
-test('a per-IP limit applies to every notation of the address', () => {
+test('a per-IP connection limit applies to all textual representations of the address', () => {
   for (const written of ['::1', '[::1]', '0:0:0:0:0:0:0:1', '2001:DB8::0:7', '::FFFF:10.0.0.1']) {
     const address = written.startsWith('2') ? '2001:db8::7' : '::1'
     const client = written.startsWith('::FFFF') ? '10.0.0.1' : address
@@ -87,7 +87,7 @@ test('a dynamic connection limit of 0 is applied if the static configuration has
   assert.match(limits.admit('10.0.0.2', config, 'PLAINTEXT')!, /max\.connections\.per\.ip=0 reached/)
 })
 
-test('a per-IP override can name a host', async () => {
+test('a per-IP connection limit override accepts a host name', async () => {
   const config = brokerConfig({
     'max.connections.per.ip': '1',
     'max.connections.per.ip.overrides': 'app.example:2,gone.example:9',
@@ -107,7 +107,7 @@ test('a per-IP override can name a host', async () => {
   assert.match(limits.admit('10.0.0.2', config, 'PLAINTEXT')!, /max\.connections\.per\.ip=1 reached/)
 })
 
-test('resolves host overrides again after a configuration change', async () => {
+test('host names in connection limit overrides are resolved again after a configuration change', async () => {
   const config = brokerConfig({ 'max.connections.per.ip': '9', 'max.connections.per.ip.overrides': 'app.example:0' })
   const limits = new ConnectionLimits()
   await limits.learnHosts(config, async () => '10.0.0.1')

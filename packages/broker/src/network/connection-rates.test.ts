@@ -22,7 +22,7 @@ function burst(rates: ConnectionRates, count: number, settings: { [name: string]
   return Array.from({ length: count }, () => rates.waitMs({ listener, config, nowMs: 0 }))
 }
 
-test('allows a burst of ten times the per-second connection rate, then throttles for at most one window', () => {
+test('allows a burst of ten times the connection rate limit, and then throttles for at most one quota window', () => {
   const waits = burst(new ConnectionLimits().rates, 40, { [RATE]: '2' })
   assert.deepEqual(waits.slice(18, 24), [0, 0, 500, 1000, 1000, 1000])
 })
@@ -61,7 +61,7 @@ async function served(fixture: BrokerFixture, host: string, count: number): Prom
   return sum
 }
 
-test('connections above the rate are delayed in order, and refused when the queue is full', async () => {
+test('connections above the rate limit are queued in arrival order, and refused when the queue is full', async () => {
   await using fixture = await BrokerFixture.start({ settings: { [RATE]: '2', 'socket.listen.backlog.size': '2' } })
   assert.equal(await served(fixture, 'a', 20), 20)
   const delayed: RawClient[] = []

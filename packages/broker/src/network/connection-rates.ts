@@ -118,7 +118,7 @@ function lower(one: number | undefined, other: number): number {
   return one === undefined ? other : Math.min(one, other)
 }
 
-/** As in Kafka, the throttle time is capped at one quota window. */
+/** Records a connection and returns its throttle time. As in Kafka, the throttle time is capped at one quota window. */
 function count(rate: SampledRate, perSecond: number, { config, nowMs }: Pick<Arrival, 'config' | 'nowMs'>): number {
   const windows = config.clientQuotaWindows
   rate.record(1, windows, nowMs)

@@ -54,7 +54,7 @@ class Fixture {
   readonly share = new ByteBudget('frames', 10_000_000)
   readonly turn = new TurnBudget({ clock: this.time, timers: this.time })
   readonly calls: Call[] = []
-  /** How the next requests are handled. By default their responses are deferred. */
+  /** The handler for subsequent requests. By default, the response is deferred until the test resolves it. */
   handle: (call: Call) => Handled<Reply> = ({ reply }) => reply.promise
   client!: RawClient
   connection!: ClientConnection
@@ -238,7 +238,7 @@ test('serves a request queued after a long poll even if the client has disconnec
   assert.deepEqual([fixture.calls.length, fixture.closed, fixture.share.usedBytes], [2, 1, 0])
 })
 
-test('a handler can delay the next pipelined request, even if its own request has no response', async () => {
+test('a handler can delay the next pipelined request, even if the current request expects no response', async () => {
   const fixture = await Fixture.open()
   const holds = [deferred<void>(), deferred<void>(), deferred<void>()]
   fixture.handle = ({ reply, context }) => {
@@ -255,7 +255,7 @@ test('a handler can delay the next pipelined request, even if its own request ha
   assert.deepEqual([fixture.calls.length, fixture.arrived()], [3, []])
 })
 
-test('a request without a response does not block later responses', async () => {
+test('a request that expects no response does not block later responses', async () => {
   const fixture = await Fixture.open()
   fixture.handle = () => (fixture.calls.length === 2 ? null : EMPTY_REPLY)
   await fixture.send(1, 2, 3)
@@ -284,7 +284,7 @@ test('stops reading from the socket when the limit of in-flight requests is reac
   assert.equal(fixture.share.usedBytes, 0)
 })
 
-test('mutes a connection at the limit of unread responses, and unmutes it when the client reads', async () => {
+test('mutes a connection when its unread response bytes reach the limit, and unmutes it when the client reads them', async () => {
   const fixture = await Fixture.open()
   const replyBytes = UNREAD_REPLY_BYTES_MAX / 8
   fixture.handle = () => replyOf(replyBytes)
@@ -309,7 +309,7 @@ test('mutes a connection at the limit of unread responses, and unmutes it when t
   assert.equal(fixture.share.usedBytes, 0)
 })
 
-test('responses completed in the same event loop turn all count toward the limit of unread responses', async () => {
+test('responses that complete in the same event loop iteration all count toward the limit on unread response bytes', async () => {
   const fixture = await Fixture.open()
   fixture.handle = () => replyOf(UNREAD_REPLY_BYTES_MAX / 2)
   const bytes = ids(50).map((correlationId) =>
@@ -324,7 +324,7 @@ test('responses completed in the same event loop turn all count toward the limit
   assert.equal(fixture.calls.length, 50)
 })
 
-test('releases the unsent responses of a closed connection exactly once, whenever they complete', async () => {
+test('unsent responses are released exactly once, whether they complete before or after the connection closes', async () => {
   const fixture = await Fixture.open()
   await fixture.send(1, 2, 3)
   fixture.calls[0]!.reply.resolve(replyOf(10))
@@ -417,7 +417,7 @@ test('a malformed frame closes the connection after the earlier responses, and i
   assert.match(fixture.logger.lines[0]!.message, /invalid request size of -1 bytes/)
 })
 
-test('a draining connection completes the requests in flight, accepts no more and closes', async () => {
+test('a draining connection completes its in-flight requests, accepts no new requests, and then closes', async () => {
   const fixture = await Fixture.open()
   await fixture.send(1, 2)
   fixture.connection.finish()
@@ -452,7 +452,7 @@ test('serves requests that arrive in chunks of any length', async () => {
   assert.deepEqual(fixture.arrived(), ids(20))
 })
 
-test('a connection that exceeds its time budget resumes in the next event loop turn, preserving request order', async () => {
+test('a connection that exceeds its time budget resumes in the next event loop iteration, preserving request order', async () => {
   const fixture = await Fixture.open()
   assert.equal(fixture.turn.isSpent(), false)
   fixture.time.stall(TURN_MS_MAX)
@@ -468,7 +468,7 @@ test('a connection that exceeds its time budget resumes in the next event loop t
   assert.equal(fixture.turn.isSpent(), false, 'No connection is waiting')
 })
 
-test('already received requests are delayed until all overlapping throttle periods have ended', async () => {
+test('buffered requests are not processed until all overlapping throttle periods have ended', async () => {
   const fixture = await Fixture.open()
   fixture.handle = () => {
     if (fixture.calls.length === 2) for (const ms of [100, 1000, 500]) fixture.identity.pause?.(ms)

@@ -65,10 +65,10 @@ export interface ClientConnectionOptions {
 const TRANSFER_MS = 0.03
 const TRANSFER_BYTE_MS = 0.3 / 1_000_000
 
-/** The fraction of its unread responses that a client must read between two calls of `isUnread`. */
+/** The minimum fraction of its pending response bytes that a client must read between two stall checks (`isUnread`). */
 const PROGRESS_MIN = 0.01
 
-/** Placeholder for a response that the client expects but that will never be sent. */
+/** Placeholder for a dropped response, which the client expects but will never receive. */
 const NEVER = 'never'
 
 /** An entry in the ordered response queue. `reply` is undefined while the response is pending, and null if the request has no response. */
@@ -100,7 +100,7 @@ export class ClientConnection {
   #pipelinedKey: number | null = null
   /** Whether a handler has called `holdNext`, and its promise has not settled. */
   #isHeld = false
-  /** Whether the connection is waiting for a later event loop turn. */
+  /** Whether the connection has yielded, and resumes in a later event loop iteration. */
   #isResting = false
   /** Set while the client is throttled by a quota. */
   #pause: { readonly endMs: number; readonly timer: Timer } | null = null
@@ -137,8 +137,8 @@ export class ClientConnection {
       frame: (buffer, start, end) => this.#handle(buffer, start, end),
       stalled: (stalled) => this.#setPaused(stalled),
       ...(options.waits && { waits: options.waits }),
-      // All requests except Produce are urgent. Produce requests must not delay the requests of followers and group members, because the
-      // producers themselves wait for the followers. Requests of unauthenticated clients are not urgent either.
+      // All requests except Produce have high priority. Produce requests must not delay the requests of followers and group members,
+      // because the producers themselves wait for the followers. Requests of unauthenticated clients do not have high priority either.
       isUrgent: (apiKey) => apiKey !== Produce.key && this.#authenticator?.isOpen !== true,
       http: (begin) => this.#leaveToHttp(begin),
       rejected: (reason) => this.#reject(reason),
@@ -455,7 +455,7 @@ export class ClientConnection {
     else this.#socket.resume()
   }
 
-  /** A connection is treated as HTTP only if its first bytes are an HTTP request. */
+  /** Hands the connection over to the HTTP handler, but only if the HTTP request is the first data on the connection. */
   #leaveToHttp(begin: Buffer): boolean {
     const { http, client } = this.#options
     if (http === undefined || this.#receivedBytes !== begin.length || this.#ending) return false

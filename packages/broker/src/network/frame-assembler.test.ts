@@ -49,7 +49,7 @@ class Fixture {
     if (options.ready ?? true) this.assembler.ready()
   }
 
-  /** Overwrites the bytes after the call, as a socket that reuses its buffer does. */
+  /** Pushes the bytes and then overwrites them, to simulate a socket that reuses its read buffer. */
   push(bytes: Buffer): void {
     const read = Buffer.from(bytes)
     this.assembler.push(read)
@@ -70,7 +70,7 @@ function sizeOnly(size: number): Buffer {
   return prefix
 }
 
-test('a frame blocked by its API key reserves no memory for its body, regardless of how the reads are split', () => {
+test('a frame whose API cannot start yet reserves no memory for its body, regardless of how the reads are split', () => {
   const texts = ['first', `no${'x'.repeat(300)}`, 'last']
   const bytes = Buffer.concat(texts.map(frameOf))
   const keyEnd = frameOf('first').length + 6
@@ -188,7 +188,7 @@ test('frees buffered input once its frames are delivered', () => {
   assert.equal(fixture.memory.length, 0)
 })
 
-test('a busy connection gets the next frame only when it is ready again', () => {
+test('the next frame is not delivered until a busy connection becomes ready', () => {
   const fixture = new Fixture()
   fixture.taken = 2
   fixture.push(Buffer.concat(['a', 'b', 'c', 'd'].map(frameOf)))
@@ -217,7 +217,7 @@ test('pauses reading a frame’s body while the memory budget is exhausted, and 
   assert.deepEqual([fixture.frames[0]?.length, share.usedBytes], [3000, 0])
 })
 
-test('a frame waiting for memory is not admitted merely because its connection becomes ready', () => {
+test('a frame keeps waiting for memory when its connection becomes ready while the budget is exhausted', () => {
   const share = new ByteBudget('frames', 8192)
   const fixture = new Fixture({ share, ready: false })
   fixture.push(frameOf('w'.repeat(3000)).subarray(0, 1000))
@@ -248,7 +248,7 @@ test('when the memory budget is exhausted, the next frame is admitted only after
   assert.deepEqual([share.usedBytes, share.waiting, share.peakBytes <= share.bytesMax], [0, 0, true])
 })
 
-test('waiting frames make progress even if their buffered bytes fill the budget', () => {
+test('frames waiting for memory do not deadlock if their buffered bytes fill the budget', () => {
   const share = new ByteBudget('frames', 2 * 4096)
   const fixtures = Array.from({ length: 20 }, () => new Fixture({ share }))
   const bytes = frameOf('y'.repeat(4000))
@@ -262,7 +262,7 @@ test('waiting frames make progress even if their buffered bytes fill the budget'
   assert.deepEqual([share.usedBytes, share.waiting], [0, 0])
 })
 
-test('urgent frames can exceed the memory budget by 25 %', () => {
+test('high-priority frames may exceed the memory budget by 25%', () => {
   const share = new ByteBudget('frames', 4 * 4096)
   assert.equal(share.tryTake(4 * 4096), true)
   const waiting = new Fixture({ share })
@@ -282,7 +282,7 @@ test('urgent frames can exceed the memory budget by 25 %', () => {
   assert.equal(share.usedBytes, 4 * 4096)
 })
 
-test('detects a frame that arrives too slowly, but does not flag a frame whose connection is paused', () => {
+test('detects a client that sends a frame too slowly, unless the broker has paused the connection', () => {
   const share = new ByteBudget('frames', 8192)
   const [holder, waiter] = [new Fixture({ share }), new Fixture({ share })]
   const check = () => [holder, waiter].map(({ assembler }) => assembler.isTooSlow())

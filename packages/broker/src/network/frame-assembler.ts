@@ -3,8 +3,8 @@
  *
  * A frame that is complete in one read is delivered in place, without a copy. Any other frame must reserve memory from the budget before
  * its body is read, and is assembled in a pooled buffer. While the frame waits for memory, or the connection cannot accept the next frame,
- * the assembler stalls. It then buffers at most one read, and the connection pauses its socket. Small urgent frames, which other requests
- * may depend on, do not wait when the budget is exhausted. Delivered frames are views of the buffer, and are valid only during the
+ * the assembler stalls. It then buffers at most one read, and the connection pauses its socket. Small high-priority frames, which other
+ * requests may depend on, do not wait when the budget is exhausted. Delivered frames are views of the buffer, and are valid only during the
  * callback.
  */
 import { assert, freeBuffer } from '@ottla/base'
@@ -12,13 +12,13 @@ import type { FramePool } from './frame-pool.ts'
 import type { FrameShare } from './request-memory.ts'
 
 const SIZE_BYTES = 4
-/** A request starts with its API key. */
+/** The size of the API key, which is the first field of a request. */
 const KEY_BYTES = 2
 /** Placeholder for the API key of a frame that is too short to contain one. */
 const NO_KEY = -1
-/** The size of the largest urgent frame that may exceed the budget. It is enough for a follower fetch of 3,000 partitions. */
+/** The maximum size of a high-priority frame that may exceed the budget. It is enough for a follower fetch of 3,000 partitions. */
 const URGENT_BYTES_MAX = 128 * 1024
-/** Urgent frames may use up to this multiple of the budget. */
+/** High-priority frames may use up to this multiple of the memory budget. */
 const URGENT_SHARE = 5 / 4
 
 export interface FrameAssemblerOptions {
@@ -47,7 +47,7 @@ export interface FrameAssemblerOptions {
   readonly rejected: (reason: string) => void
 }
 
-/** The fraction of a frame that must arrive between two calls of `isTooSlow`. */
+/** The minimum fraction of a frame that must arrive between two progress checks (`isTooSlow`). */
 const GROWTH_MIN = 0.01
 
 /** The first three bytes from a TLS client: a handshake record of version 1.0 or 1.2. */
@@ -63,7 +63,7 @@ const HTTP_BEGINNINGS = ['GET ', 'HEAD', 'POST', 'PUT ', 'DELE', 'OPTI', 'PATC']
   Buffer.from(text).readInt32BE(),
 )
 
-/** All TLS and HTTP prefixes exceed this value when they are read as a frame size. */
+/** A lower bound for TLS and HTTP prefixes when they are read as a frame size. */
 const OTHERS_LEAST = 0x1603_0000
 
 /**
@@ -101,7 +101,7 @@ export class FrameAssembler {
   #filledAtLastCheck = -1
   /** Cancels the wait for memory. Null unless a frame is waiting for the budget. */
   #withdraw: (() => void) | null = null
-  /** Whether the connection cannot accept a frame now. This is initially true, until the connection is ready for the first frame. */
+  /** Whether the connection cannot accept a frame now. It stays true until the connection first calls `ready`. */
   #ownerBusy = true
   #closed = false
 

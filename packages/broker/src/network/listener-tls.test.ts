@@ -119,7 +119,7 @@ test('an expired certificate is logged once, and does not replace a valid one', 
   assert.match(logger.lines.at(-1)!.message, /keeps the old ones: the new certificate has expired/)
 })
 
-test('rejects certificates that would prevent brokers from trusting each other', async () => {
+test('rejects inter-broker certificates that the other brokers would not trust', async () => {
   const trust = { 'ssl.truststore.type': 'PEM', 'ssl.truststore.certificates': chain }
   const { time, logger, disk, open } = fixture({ 'ssl.keystore.location': PATH, ...trust }, true)
   using tls = open()
@@ -158,7 +158,7 @@ for (const [purpose, clientAuth, problem] of [
   ['serverAuth', 'requested', /not valid for clients, .* lacks clientAuth/],
   ['clientAuth', 'none', /not valid for servers: .* lacks serverAuth/],
 ] as const) {
-  test(`a certificate for ${purpose} with ssl.client.auth=${clientAuth} is ${problem ? 'invalid' : 'valid'} between brokers`, () => {
+  test(`a ${purpose} certificate is ${problem ? 'invalid' : 'valid'} for inter-broker TLS with ssl.client.auth=${clientAuth}`, () => {
     const own = identityFor(purpose)
     const trust = { 'ssl.truststore.type': 'PEM', 'ssl.truststore.certificates': own.chain }
     const { disk, open } = fixture({ 'ssl.keystore.location': PATH, 'ssl.client.auth': clientAuth, ...trust }, true)

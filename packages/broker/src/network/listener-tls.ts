@@ -36,9 +36,9 @@ export interface ListenerTlsOptions {
   readonly config: () => BrokerConfig
   /** Whether clients authenticate with SASL after the handshake. If so, the principal comes from SASL and not from the certificate. */
   readonly hasSasl: boolean
-  /** Whether this is the inter-broker listener. The other brokers use the same settings on their side. */
+  /** Whether this is the inter-broker listener, for which the other brokers are assumed to use the same TLS settings. */
   readonly isBetweenBrokers: boolean
-  /** Whether the cluster has other brokers, which may connect while `inter.broker.listener.name` changes. */
+  /** Whether the cluster has other brokers. They may connect to this listener during a change of `inter.broker.listener.name`. */
   readonly hasPeers: boolean
   readonly files: Pick<Disk, 'readFile' | 'stat'>
   readonly clock: Clock
@@ -51,11 +51,11 @@ export class ListenerTls implements Disposable {
   readonly #principals: PrincipalRules
   #settings: ServerTls
   #peer: ClientTls
-  /** The cached value of `visitor`, which is created on first use. */
+  /** The cached TLS settings for in-process clients (see `visitor`), created on first use. */
   #visitor: ClientTls | null = null
-  /** The files that were read. */
+  /** The modification times of the files when they were last loaded. */
   #files: FileTimes = new Map()
-  /** The modification times seen at the last check, or null if the files had not changed. */
+  /** The modification times of a pending file change, as of the last check. Null if no change is pending. */
   #changing: FileTimes | null = null
   #isExpiryLogged = false
   #timer: Timer | null = null
@@ -98,7 +98,7 @@ export class ListenerTls implements Disposable {
     return this.#visitor
   }
 
-  /** Returns null if no rule matches the certificate subject. */
+  /** Maps a client certificate to a principal. Returns null if no mapping rule matches its subject. */
   principalOf(certificate: Buffer): string | null {
     if (this.#options.hasSasl) return ANONYMOUS
     const name = this.#principals.nameOf(subjectName(certificate))
@@ -113,7 +113,7 @@ export class ListenerTls implements Disposable {
     const setting = (wanted: string): string | null =>
       wanted === 'ssl.client.auth' ? clientAuth : config().listenerText(name, wanted)
     const sources: TlsSources = {
-      // An unused truststore need not be readable.
+      // Ignore the truststore settings if no peer certificates are verified, so that an unreadable truststore is not an error.
       setting: (wanted) =>
         wanted.startsWith('ssl.truststore.') && !hasPeers && clientAuth === 'none' ? null : setting(wanted),
       readFile: (path) => {
@@ -214,7 +214,7 @@ function trustedWithOwn(settings: ServerTls): string | null {
   return [trusted ?? '', identity!.chain].join('\n')
 }
 
-/** When the listener's own certificate expires. */
+/** Returns the expiry time of the listener's certificate. */
 function endMsOf({ identity }: ServerTls): number {
   return new X509Certificate(identity!.chain).validToDate.getTime()
 }

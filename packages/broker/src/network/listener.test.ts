@@ -28,7 +28,7 @@ async function isServed(client: RawClient): Promise<boolean> {
   return (await client.call(ApiVersions, 3, HELLO)) !== null
 }
 
-test('refuses connections above the limit until another one closes', async () => {
+test('refuses new connections at the connection limit until an existing connection closes', async () => {
   await using fixture = await BrokerFixture.start({ settings: { 'max.connections': '3' } })
   const clients: RawClient[] = []
   for (let i = 0; i < 3; i++) clients.push(await fixture.connect({ host: `client-${i}` }))
@@ -118,7 +118,7 @@ test('a starting broker closes new connections if other brokers are available, a
   assert.deepEqual([closed, listener.connectionCount], [['sent away'], 1])
 })
 
-test('failures to accept a connection are logged at most once per second', async () => {
+test('errors when accepting connections are logged at most once per second', async () => {
   const time = new FakeTime()
   const logger = new MemoryLogger()
   let fail: ((error: NetworkError) => void) | undefined
@@ -221,7 +221,7 @@ test('a response queued behind a long-running request does not block other clien
   assert.ok((reply!.responses[0]!.partitions[0]!.records as Buffer).length > 900_000)
 })
 
-test('a client has ten seconds to start reading its response, however short the idle timeout is', async () => {
+test('a client has ten seconds to start reading its response, even if the idle timeout is shorter', async () => {
   const settings = { 'connections.max.idle.ms': '5000' }
   await using fixture = await BrokerFixture.start({ memoryBytes: 32 * 1_048_576, settings })
   const producer = await fixture.connect()
@@ -237,7 +237,7 @@ test('a client has ten seconds to start reading its response, however short the 
   assert.equal(fixture.logger.lines.filter(({ message }) => /with unread responses/.test(message)).length, 0)
 })
 
-test('limits connections per address, with overrides', async () => {
+test('enforces the per-IP connection limit and its overrides', async () => {
   const settings = { 'max.connections.per.ip': '2', 'max.connections.per.ip.overrides': '10.0.0.9:1' }
   await using fixture = await BrokerFixture.start({ settings })
   for (const [host, allowed] of [
@@ -267,7 +267,7 @@ test('closes an idle connection, but not one that waits for a response', async (
   assert.deepEqual([idle.ended, used.ended, waiting.ended], [true, false, false])
 })
 
-test('a transfer may outlast the idle timeout as long as it makes progress', async () => {
+test('a slow transfer is not closed by the idle timeout while it makes progress', async () => {
   await using fixture = await BrokerFixture.start({ settings: { 'connections.max.idle.ms': '10000' } })
   const [sending, reading, stopped] = [await fixture.connect(), await fixture.connect(), await fixture.connect()]
   await fixture.createTopic(sending, 't')

@@ -1,6 +1,6 @@
 /**
- * The state machine of one `__share_group_state` partition, with the share-partitions that hash to it. It defines the rules for reading and
- * writing their state.
+ * The state machine of one `__share_group_state` partition, which stores the share-partitions that hash to it. It defines the rules for
+ * reading and writing their state.
  *
  * Two epochs fence stale writers. The leader of the topic partition sends its leader epoch when it reads the state; from then on, writes
  * with a lower leader epoch are rejected. The group coordinator bumps the state epoch when it reinitializes the state; the leader must then
@@ -74,7 +74,7 @@ export interface InitializeRequest {
 interface Entry {
   readonly id: SharePartitionId
   state: SharePartitionState
-  /** The highest epochs in the log. An initialization resets the state's leader epoch, but not this field. */
+  /** The highest leader epoch and state epoch in the log. Reinitialization resets `state.leaderEpoch`, but not this field. */
   leaderEpoch: number
   stateEpoch: number
   /** The number of updates since the last snapshot. */
@@ -84,7 +84,7 @@ interface Entry {
    * the first snapshot in the last complete round of slices.
    */
   snapshotOffset: number
-  /** The offset of the first snapshot in the current round of slices. */
+  /** The offset of the first snapshot in the current sequence of sliced snapshots. */
   roundOffset: number
 }
 
@@ -98,7 +98,7 @@ export class ShareMachine implements Machine {
     this.#options = options
   }
 
-  /** The number of share-partitions that have a state. */
+  /** The number of share-partitions that have stored state. */
   get size(): number {
     return this.#entries.size
   }
@@ -130,7 +130,7 @@ export class ShareMachine implements Machine {
         return
       }
       case 'update':
-        // Ignore this update: the snapshot before it has been pruned, because a later snapshot follows in the log.
+        // Ignore an update whose snapshot has been pruned. A later snapshot in the log supersedes it.
         if (known === undefined) return
         known.state = updated(known.state, decoded.update, this.#runsMax)
         known.leaderEpoch = Math.max(known.leaderEpoch, decoded.update.leaderEpoch)
@@ -138,7 +138,7 @@ export class ShareMachine implements Machine {
     }
   }
 
-  /** The share coordinator's records are never transactional. */
+  /** Does nothing, because the share coordinator's records are never transactional. */
   markerAppended(): void {}
 
   highWatermarkMoved(): void {}
@@ -177,7 +177,7 @@ export class ShareMachine implements Machine {
     const known = this.#entries.get(coordinatorKey(id))
     if (known !== undefined && stateEpoch < known.stateEpoch) return rejected(ticket, 'FENCED_STATE_EPOCH')
     if (!this.#exists(id)) return rejected(ticket, 'UNKNOWN_TOPIC_OR_PARTITION')
-    // Detect a duplicate of the request that created the state. A leader may have set the start offset since then.
+    // Treat a retried initialization as a no-op, so that it does not reset a start offset that a leader has set in the meantime.
     const isDuplicate = known !== undefined && stateEpoch === known.stateEpoch && startOffset === UNKNOWN
     if (isDuplicate) return step({ responses: [respond(ticket, null)] })
     const record = snapshotRecord(id, {
@@ -186,7 +186,7 @@ export class ShareMachine implements Machine {
       stateEpoch,
       leaderEpoch: 0,
       startOffset,
-      // If the start offset is known, the count starts at 0, because no record after it is finished yet.
+      // With a known start offset, the count starts at 0, because no record has completed delivery yet.
       deliveryCompleteCount: startOffset === UNKNOWN ? UNKNOWN : 0,
       createdMs: nowMs,
       writtenMs: nowMs,
@@ -262,8 +262,8 @@ export class ShareMachine implements Machine {
   }
 
   /**
-   * Returns the records for a write. When a snapshot is due, it is written instead of the update. If the snapshot contains only a slice,
-   * both are written, because the update may finish records in other slices.
+   * Returns the log records for a state update. When a snapshot is due, it replaces the update record. If the snapshot contains only one
+   * slice of the state, both are written, because the update may complete the delivery of records in other slices.
    */
   #records({ id, state, updates }: Entry, update: StateUpdate, nowMs: number): CoordinatorRecord[] {
     if (updates < this.#options.settings().updatesPerSnapshot) return [updateRecord(id, state.snapshotEpoch, update)]
@@ -295,12 +295,12 @@ export class ShareMachine implements Machine {
     return { key: 'cold snapshots', afterMs, fire: (nowMs) => this.#writeColdSnapshots(nowMs) }
   }
 
-  /** Rewrites cold snapshots if the log contains more obsolete records than required ones. */
+  /** Rewrites the snapshots of idle share-partitions, if the unpruned log has at least two records per share-partition. */
   #writeColdSnapshots(nowMs: number): Step {
     const records = new StepRecords()
     const hasMuchToDelete = this.#endOffset - this.#neededOffset >= 2 * this.#entries.size
     for (const { id, state } of hasMuchToDelete ? this.#entries.values() : []) {
-      // A snapshot with a future timestamp was written before the clock was set back, so use the absolute age.
+      // Use the absolute age, because a snapshot has a future timestamp if the clock was set back after it was written.
       const isOld = Math.abs(nowMs - state.writtenMs) >= this.#options.settings().coldSnapshotMs
       const snapshot = { ...state, snapshotEpoch: state.snapshotEpoch + 1, writtenMs: nowMs }
       if (isOld && !records.take(snapshotRecord(id, snapshot, this.#runsMax))) break
@@ -312,7 +312,7 @@ export class ShareMachine implements Machine {
     })
   }
 
-  /** The records before this offset are no longer needed. */
+  /** The first offset that is needed to rebuild the state. Earlier records can be pruned. */
   get #neededOffset(): number {
     const snapshots = this.#entries.values()
     return snapshots.reduce((lowest, { snapshotOffset }) => Math.min(lowest, snapshotOffset), this.#endOffset)

@@ -30,14 +30,14 @@ export function coordinatorKey({ groupId, topicId, partition }: SharePartitionId
   return `${groupId}:${topicId}:${partition}`
 }
 
-/** An unknown offset or count. */
+/** Sentinel value for an unknown offset or count. */
 export const UNKNOWN = -1
 /**
- * The maximum number of runs of finished records in a plain snapshot. They take 570 KB as state batches, which fits into a 1 MB record
- * together with the other fields.
+ * The maximum number of offset ranges of finished records in a snapshot in Kafka's format. They take 570 KB as state batches, which fits
+ * into a 1 MB record together with the other fields.
  */
 export const PLAIN_RUNS_MAX = 30_000
-/** The size limit of a slice is this number of bytes multiplied by the maximum number of runs in a plain snapshot. */
+/** The size limit of a snapshot slice, in bytes per offset range that an unsliced snapshot may contain. */
 const SLICE_BYTES_PER_RUN = 8
 
 export interface SharePartitionState extends StoredRecords {
@@ -47,18 +47,20 @@ export interface SharePartitionState extends StoredRecords {
   readonly stateEpoch: number
   /** The epoch of the leader that last read the state. */
   readonly leaderEpoch: number
-  /** The offset of the first unfinished record; UNKNOWN until a leader has initialized the share-partition start offset. */
+  /**
+   * The offset of the first record whose delivery is not complete; UNKNOWN until a leader has initialized the share-partition start offset.
+   */
   readonly startOffset: number
-  /** The number of finished records after the start offset, or UNKNOWN if the writer did not provide it. */
+  /** The number of records after the start offset whose delivery is complete, or UNKNOWN if the writer did not provide it. */
   readonly deliveryCompleteCount: number
   /**
    * The epoch of the leader that wrote the start offset. UNKNOWN if no leader has written it since the state was initialized, or in records
    * of earlier versions. A later leader uses it to check whether its log still contains the records that the earlier leader saw.
    */
   readonly writerEpoch: number
-  /** The leader's index of delayed records. */
+  /** The partition leader's serialized index of records with delayed delivery. */
   readonly dueIndex: Buffer | null
-  /** The offset at which the slice of the next snapshot begins, or UNKNOWN if a new round begins. */
+  /** The start offset of the slice that the next snapshot will contain, or UNKNOWN to start again with the first slice. */
   readonly nextSliceOffset: number
   /** Wall-clock time of the last snapshot triggered by a write or an initialization. */
   readonly createdMs: number
@@ -66,7 +68,7 @@ export interface SharePartitionState extends StoredRecords {
   readonly writtenMs: number
 }
 
-/** The response for a state that does not exist. */
+/** The placeholder that is returned for a share-partition without stored state. */
 export const NO_STATE: SharePartitionState = {
   snapshotEpoch: 0,
   stateEpoch: 0,
@@ -84,12 +86,12 @@ export const NO_STATE: SharePartitionState = {
 /** The state change that a leader writes. */
 export interface StateUpdate {
   readonly leaderEpoch: number
-  /** UNKNOWN, or an offset below the stored one, leaves the start offset unchanged. */
+  /** The new start offset. It is ignored if it is UNKNOWN or below the stored start offset. */
   readonly startOffset: number
   readonly deliveryCompleteCount: number
   readonly writerEpoch: number
   readonly batches: readonly StateBatch[]
-  /** If null or omitted, the stored index is unchanged. */
+  /** The new index of delayed records. If it is null or omitted, the stored index is unchanged. */
   readonly dueIndex?: Buffer | null
 }
 

@@ -5,7 +5,7 @@ import type { ShareCoordinator } from './share-coordinator.ts'
 import { NO_STATE, PLAIN_RUNS_MAX } from './share-partition-state.ts'
 import { readStates } from './share-requests.ts'
 
-test('the plain state batches include the last finished offset, for leaders that ignore the packed offset set', async () => {
+test('state batches include the highest completed offset, for compatibility with leaders that ignore the packed offset set', async () => {
   const finished = new OffsetSet()
   finished.add(Array.from({ length: PLAIN_RUNS_MAX + 1 }, (_, i) => ({ first: 2 * i + 1, last: 2 * i + 1 })))
   const coordinator = { ask: async () => ({ ...NO_STATE, startOffset: 0, finished }) } as unknown as ShareCoordinator

@@ -16,7 +16,7 @@ import {
 } from './share-partition-state.ts'
 import { batchesWithPacked, plainBatches } from './stored-records.ts'
 
-/** The state fields of a failed result. */
+/** The placeholder state that is returned when a read fails. */
 const NOT_READ: SharePartitionState = { ...NO_STATE, startOffset: 0 }
 
 interface StatesRequest<Asked> {
@@ -98,8 +98,8 @@ function summaryFields({ stateEpoch, leaderEpoch, startOffset, deliveryCompleteC
 }
 
 /**
- * Handles each partition of a request. As in Kafka, a request with an empty group id returns no results at all. `none` contains the fields
- * of a failed result.
+ * Handles each partition of a request. As in Kafka, a request with an empty group id returns no results at all. `none` contains the
+ * placeholder field values for a partition that fails.
  */
 async function eachPartition<Asked extends { readonly partition: number }, Fields extends object>(
   { groupId, topics }: StatesRequest<Asked>,

@@ -7,7 +7,7 @@ import { ShareStates, type ShareStatesOptions } from './share-states.ts'
 
 const ID = { groupId: 'g', topicId: 'A'.repeat(22), partition: 1 }
 
-/** Broker 1 sends the requests. `scripted` contains their outcomes, in order. */
+/** Creates a share coordinator client on broker 1. `scripted` contains the outcomes of its requests, in order. */
 function fixture(leaders: readonly (number | undefined)[], scripted: readonly (ErrorName | Error)[]) {
   const time = new FakeTime()
   const requests: string[] = []
@@ -53,7 +53,7 @@ test('a request is retried on the new coordinator after the coordinator moves', 
   assert.deepEqual(requests, ['DeleteShareGroupState 2', 'DeleteShareGroupState 3', 'here'])
 })
 
-test('batches a group’s operations from one event loop turn into one request, and returns a result for each partition', async () => {
+test('operations of one group in the same event loop iteration are batched into one request, with a result per partition', async () => {
   const time = new FakeTime()
   const requests: string[] = []
   const lines = {

@@ -46,7 +46,7 @@ const PAUSE_MS_MAX = 1000
 const ATTEMPTS_MAX = 20
 /** The maximum number of partitions per request. */
 const GATHERED_MAX = 200
-/** The delay for the simulator's `share-write-delayed` branch. */
+/** How long the simulator delays a write when it injects the `share-write-delayed` fault. */
 const DELAYED_WRITE_MS = 300
 
 const RETRIABLE_ERRORS: ReadonlySet<string> = new Set([
@@ -77,7 +77,7 @@ export class ShareStates implements Disposable {
     this.#options = options
   }
 
-  /** For the group coordinator: creates or reinitializes the state. */
+  /** Creates or reinitializes the share-partition state. Called by the group coordinator. */
   async initialize(
     id: SharePartitionId,
     start: Pick<SharePartitionState, 'stateEpoch' | 'startOffset'>,
@@ -85,7 +85,7 @@ export class ShareStates implements Disposable {
     await this.#request({ api: InitializeShareGroupState, answer: initializeStates }, id, start)
   }
 
-  /** For the partition leader: reads the state, and fences the writes of earlier leaders. */
+  /** Reads the share-partition state, and fences the writes of earlier leaders. Called by the partition leader. */
   async read(
     id: SharePartitionId,
     leaderEpoch: number,
@@ -99,7 +99,7 @@ export class ShareStates implements Disposable {
     return { stateEpoch, startOffset, writerEpoch, batches, finished, dueIndex }
   }
 
-  /** For the partition leader: writes changes to the state. */
+  /** Writes changes to the share-partition state. Called by the partition leader. */
   async write(id: SharePartitionId, changes: Omit<WriteRequest, 'id'>): Promise<void> {
     const { batches: stateBatches, ...fields } = changes
     const { probes, timers } = this.#options
@@ -113,7 +113,7 @@ export class ShareStates implements Disposable {
     await this.#request({ api: DeleteShareGroupState, answer: deleteStates }, id, {})
   }
 
-  /** Reads a summary without changing the state. The start offset and the count are -1 while unknown. */
+  /** Reads the state summary without side effects. The start offset and the delivery complete count are -1 if unknown. */
   summary(
     id: SharePartitionId,
   ): Promise<Pick<SharePartitionState, 'stateEpoch' | 'leaderEpoch' | 'startOffset' | 'deliveryCompleteCount'>> {

@@ -10,7 +10,7 @@ function batch(firstOffset: number, lastOffset: number, deliveryState = 0, deliv
   return { firstOffset, lastOffset, deliveryState, deliveryCount }
 }
 
-test('a stale write does not revert a finished record', () => {
+test('a stale write does not make an acknowledged or archived record available again', () => {
   const known = [batch(0, 9, 2, 1)]
   assert.deepEqual(mergedBatches(known, [batch(3, 12, 0, 1)], 0), [batch(0, 9, 2, 1), batch(10, 12, 0, 1)])
 })
@@ -29,11 +29,11 @@ test('records below the start offset are dropped, and adjacent batches with the 
   assert.deepEqual(mergedBatches(known, [], 10), [])
 })
 
-test('a batch that ends before its first offset is ignored', () => {
+test('a state batch whose last offset is below its first offset is ignored', () => {
   assert.deepEqual(mergedBatches([], [batch(5, 4)], -1), [])
 })
 
-test('merging keeps the highest-precedence state written for each offset', async () => {
+test('merging state batches keeps the state with the highest precedence for each offset', async () => {
   await eachSeed({ file: import.meta.url, count: 300 }, (seed) => {
     const random = seededRandom(seed)
     const some = (): StateBatch[] =>

@@ -39,7 +39,7 @@ function inOrder(batches: readonly StateBatch[]): readonly StateBatch[] {
   return overlaid(inOrder(batches.slice(0, middle)), inOrder(batches.slice(middle)))
 }
 
-/** Merges two sorted lists. */
+/** Merges two sorted lists of state batches. */
 function overlaid(lefts: readonly StateBatch[], rights: readonly StateBatch[]): StateBatch[] {
   const merged: StateBatch[] = []
   let [l, r] = [0, 0]
@@ -52,7 +52,7 @@ function overlaid(lefts: readonly StateBatch[], rights: readonly StateBatch[]): 
       append(merged, right)
       right = rights[++r]
     } else {
-      // The batches overlap. The part before the overlap belongs to only one of them.
+      // The batches overlap. Handle the offsets before the overlap first, which only one batch covers.
       const firstOffset = Math.max(left.firstOffset, right.firstOffset)
       const lastOffset = Math.min(left.lastOffset, right.lastOffset)
       const earlier = left.firstOffset < right.firstOffset ? left : right

@@ -10,9 +10,9 @@ import { OffsetSet } from '@ottla/base'
 import { mergedBatches, type StateBatch } from './state-batches.ts'
 
 export interface StoredRecords {
-  /** In ascending order. No batch overlaps `finished`. */
+  /** The state batches, sorted by offset. No batch overlaps `finished`. */
   readonly batches: readonly StateBatch[]
-  /** Never mutated: an update makes a copy. */
+  /** The offsets whose delivery is complete. The set is copied on write. */
   readonly finished: OffsetSet
 }
 
@@ -55,14 +55,14 @@ export function withSlice(
   return { batches: batches.flatMap((batch) => outside(finished, batch)), finished }
 }
 
-/** Returns a copy of the set that also contains the finished records of these sorted batches. */
+/** Returns a copy of the offset set with the acknowledged and archived offsets of these sorted batches added. */
 function packedWith(set: OffsetSet, batches: readonly StateBatch[]): OffsetSet {
   const packed = set.clone()
   packed.add(batches.filter(isFinal).map(({ firstOffset, lastOffset }) => ({ first: firstOffset, last: lastOffset })))
   return packed
 }
 
-/** Returns all records in Kafka's format, or null if the packed set has more than `runsMax` runs. */
+/** Returns the state as Kafka's state batches, or null if the packed offset set has more than `runsMax` offset ranges. */
 export function plainBatches({ batches, finished }: StoredRecords, runsMax: number): readonly StateBatch[] | null {
   if (finished.size === 0) return batches
   if (finished.runCount > runsMax) return null

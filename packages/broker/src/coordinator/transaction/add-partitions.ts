@@ -51,7 +51,7 @@ async function decide(
     const known = topics
       .map(({ name, partitions }) => ({ name, partitions: partitions.filter((index) => exists(name, index)) }))
       .filter(({ partitions }) => partitions.length > 0)
-    // As in Kafka, a request without any partition begins the transaction.
+    // As in Kafka, a request with an empty partition list still begins the transaction.
     const isNoneKnown = known.length === 0 && topics.some(({ partitions }) => partitions.length > 0)
     if (!isNoneKnown) await transactions.addPartitions({ ...identity, partitions: partitionsOf(known), version: 2 })
     return () => 'NONE'

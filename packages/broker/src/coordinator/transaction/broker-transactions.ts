@@ -26,7 +26,7 @@ export interface TransactionsOptions extends WithProbes {
   readonly groups: Pick<GroupCoordinator, 'endTransaction'>
   readonly controller: ControllerClient
   readonly producerIds: Pick<ProducerIds, 'next'>
-  /** Return the latest settings and image. */
+  /** Accessors for the current broker configuration and metadata image. */
   readonly config: () => BrokerConfig
   readonly image: () => MetadataImage
   readonly lines: BrokerConnections

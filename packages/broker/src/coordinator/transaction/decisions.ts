@@ -1,5 +1,6 @@
 /**
- * The coordinator's decisions on the requests for one transactional id: Kafka's rules, in Kafka's order, as pure functions.
+ * Pure functions that validate the requests for one transactional id and compute its next state. The checks run in the same order as in
+ * Kafka.
  *
  * Kafka keeps a transition pending while its record is replicated, and meanwhile rejects every other request for the id. Ottla applies a
  * record as soon as it is appended, and delays responses until it is replicated, so requests that arrive in the meantime are decided on the
@@ -37,7 +38,7 @@ export type Decision<Reply> =
 
 export interface DecisionContext {
   readonly nowMs: number
-  /** A new producer id, if the decision needs one; null on the first attempt. */
+  /** A newly allocated producer id, if an earlier attempt requested one. Null on the first attempt. */
   readonly newProducerId: number | null
   /** The finalized level of the feature `transaction.version`. */
   readonly finalized: TransactionVersion
@@ -80,7 +81,7 @@ export function decideInitProducerId(
   return nextProducer(present, { timeoutMs, expected }, context)
 }
 
-/** Whether the producer id matches the current id, or the previous id if that was rotated after epoch exhaustion. */
+/** Whether the producer id matches the current id, or the previous id if the id was rotated after epoch exhaustion. */
 function isKnown(present: Transaction, { producerId, epoch }: ProducerIdAndEpoch): boolean {
   if (producerId === present.producerId) return true
   return producerId === present.previousProducerId && epoch >= EPOCH_MAX
@@ -145,7 +146,7 @@ export function timedOut(present: Transaction, context: Pick<DecisionContext, 'n
   return raisedAbort(present, { ...context, lastEpoch: context.finalized === 2 ? present.epoch : NO_EPOCH })
 }
 
-/** A coordinator-initiated abort. A producer at `lastEpoch` may obtain the new epoch; with NO_EPOCH, the producer is fenced. */
+/** Aborts on the coordinator's initiative. A producer at `lastEpoch` may obtain the bumped epoch; with NO_EPOCH, it is fenced. */
 function raisedAbort(
   present: Transaction,
   { nowMs, finalized, lastEpoch }: Pick<DecisionContext, 'nowMs' | 'finalized'> & { readonly lastEpoch: number },
@@ -173,7 +174,7 @@ export function decideAddPartitions(
   { nowMs }: Pick<DecisionContext, 'nowMs'>,
 ): Decision<null> {
   if (present === undefined) return rejected('INVALID_PRODUCER_ID_MAPPING')
-  // Check this before the producer id, because the client already uses its next producer id if the epochs were exhausted.
+  // Check the state before the producer id, because after epoch exhaustion the client already uses its next producer id.
   if (isPrepared(present)) return { kind: 'markers in flight' }
   if (producerId !== present.producerId) return rejected('INVALID_PRODUCER_ID_MAPPING')
   if (!isOwned(present, { producerId, epoch })) return rejected('PRODUCER_FENCED')
@@ -209,7 +210,7 @@ export function verifyPartitions(
 
 export interface EndRequest extends ProducerIdAndEpoch {
   readonly outcome: 'commit' | 'abort'
-  /** The transaction version: 2 from EndTxn version 5 on. */
+  /** The transaction version, which is 2 for EndTxn version 5 and later. */
   readonly version: TransactionVersion
 }
 
@@ -304,8 +305,8 @@ function decideRetry(
 }
 
 /**
- * The coordinator has aborted the transaction because it timed out. The error is the same as in Kafka since KAFKA-20785, because
- * INVALID_TXN_STATE permanently stops a Kafka Streams thread.
+ * Returns the error for an EndTxn that conflicts with the transaction's outcome. A commit after a timeout abort gets PRODUCER_FENCED, as in
+ * Kafka since KAFKA-20785, because INVALID_TXN_STATE permanently stops a Kafka Streams thread.
  */
 function otherwiseEnded(wanted: EndRequest['outcome']): ErrorName {
   return wanted === 'commit' ? 'PRODUCER_FENCED' : 'INVALID_TXN_STATE'
@@ -350,9 +351,9 @@ export function complete(present: Transaction, nowMs: number): Transaction {
 }
 
 /**
- * Handles a transaction that an earlier release began without writing a record. Earlier releases did so on the partitions of the previous
- * transaction. Returns the state to store for that transaction once the markers of `ended` are committed, or null if there is no such
- * transaction. `openAt` contains the partitions whose marker response reported the open transaction.
+ * Handles a transaction that an earlier release began without a coordinator record. Earlier releases skipped that record if the transaction
+ * wrote to the partitions of the previous transaction. Returns the state to store for that transaction once the markers of `ended` are
+ * committed, or null if there is no such transaction. `openAt` contains the partitions whose marker response reported the open transaction.
  */
 export function unrecordedNext(
   ended: Transaction,

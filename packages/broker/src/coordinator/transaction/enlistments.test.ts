@@ -43,7 +43,7 @@ function fixture() {
   return { enlistments, rows, responses, respondToLatest }
 }
 
-test('batches partition verifications from one event loop turn into one request, and returns each its own result', async () => {
+test('partition verifications in the same event loop iteration are batched into one request, with a separate result for each', async () => {
   const { enlistments, rows, respondToLatest } = fixture()
   const pending = [enlistments.ask(CHECK), enlistments.ask({ ...CHECK, index: 1 }), enlistments.ask(CHECK)]
   const other = enlistments.ask({ ...CHECK, transactionalId: 'b' })

@@ -18,7 +18,7 @@ export interface PartitionCheck extends ProducerIdAndEpoch {
   readonly transactionalId: string
   readonly topic: string
   readonly index: number
-  /** If true, the partition is only verified, not added. */
+  /** If true, the coordinator only verifies that the partition is in the transaction, and does not add it. */
   readonly verifyOnly: boolean
 }
 

@@ -7,7 +7,7 @@ import { LeaderTransactions, type TransactionalWrite } from './leader-transactio
 test('a delayed batch cannot reopen a transaction that a newer coordinator has ended', async () => {
   let coordinatorEpoch = 3
   const transactions = new LeaderTransactions({
-    // This broker still queries the old coordinator, which has not detected the failover yet.
+    // Simulate a stale coordinator that has not detected the failover, and still confirms the transaction.
     enlistments: { ask: async () => 'NONE' },
     isKnownIn: () => true,
     coordinatorEpochOf: () => coordinatorEpoch,

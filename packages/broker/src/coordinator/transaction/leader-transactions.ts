@@ -1,6 +1,7 @@
 /**
- * Admits a transaction to a partition before the leader appends the producer's first batch or the group's first offsets. It acquires a
- * verification guard on the partition, queries the transaction coordinator, and maps the result to an error that the producer supports.
+ * Verifies that a partition is part of a transaction before the leader appends the producer's first batch or the group's first offsets. It
+ * acquires a verification guard on the partition, queries the transaction coordinator, and maps the result to an error that the producer
+ * supports.
  */
 import type { Timers } from '@ottla/base/time'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
@@ -41,7 +42,7 @@ export interface LeaderTransactionsOptions {
   }
 }
 
-/** The backoff doubles with each attempt, up to `add.partitions.to.txn.retry.backoff.ms`. */
+/** The initial retry backoff. It doubles with each attempt, up to `add.partitions.to.txn.retry.backoff.ms`. */
 const FIRST_RETRY_MS = 1
 
 export class LeaderTransactions {
@@ -64,7 +65,7 @@ export class LeaderTransactions {
   }
 
   /**
-   * Resolves with the guard that admits the write to the partition. Call this before awaiting anything else, so that the guard detects a
+   * Resolves with the verification guard that allows the append. Call this before awaiting anything else, so that the guard detects a
    * transaction that ends in the meantime. Rejects with the ProtocolError to return to the producer.
    */
   async enlist(partition: Partition, write: TransactionalWrite): Promise<TransactionGuard | 'none needed'> {

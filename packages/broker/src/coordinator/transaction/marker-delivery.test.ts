@@ -90,7 +90,7 @@ test('each leader receives the markers for its partitions, and the transaction c
   assert.deepEqual(state.delivered, ['a'])
 })
 
-test('markers of different transactions are sent concurrently, up to ten in-flight requests', async () => {
+test('markers of different transactions are sent concurrently, with at most ten requests in flight', async () => {
   const { time, state, deliver } = fixture({ t: [1] })
   const ids = Array.from({ length: 12 }, (_, i) => `id ${i}`)
   for (const id of ids) {
@@ -145,7 +145,7 @@ test('a coordinator that has been replaced stops retrying markers for unavailabl
   assert.equal(delivery.leftOf('a'), null)
 })
 
-test('reports the partitions where the producer’s next transaction has already begun once all markers are written', async () => {
+test('once all markers are written, reports the partitions in which the producer has already begun its next transaction', async () => {
   const { time, state, deliver } = fixture({ t: [1, -1] })
   state.next.add('t-0')
   state.errors.set('t-0', 'INVALID_PRODUCER_EPOCH')

@@ -80,7 +80,7 @@ export class MarkerDelivery implements Disposable {
     this.#options = options
   }
 
-  /** Does nothing if the markers of this transaction are already being sent. */
+  /** Starts sending the markers of an ended transaction, unless they are already being sent. */
   deliver(ended: EndedTransaction): void {
     const { transaction, coordinatorEpoch } = ended
     assert(isPrepared(transaction), 'Markers are sent only for a prepared transaction')
@@ -269,7 +269,7 @@ function byTopic(places: Iterable<PartitionPlace>): TransactionPartitions {
   return partitions
 }
 
-/** Joins the topic and the partition index with a colon, which topic names cannot contain. */
+/** Builds a map key for a partition. The separator is a colon, because topic names cannot contain one. */
 function partitionKey(topic: string, index: number): string {
   return `${topic}:${index}`
 }

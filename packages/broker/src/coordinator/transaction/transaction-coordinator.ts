@@ -37,7 +37,7 @@ const NEXT_TRANSACTION_WAIT_MS = 20
  * else to do. If it had to retry while another producer runs back-to-back transactions, it could find markers in flight on every attempt.
  */
 const NEW_PRODUCER_WAIT_MS = 500
-/** The maximum number of attempts to decide one request. */
+/** The maximum number of attempts to process one request. */
 const ATTEMPTS_MAX = 4
 
 type Identified<Request> = Request & { readonly transactionalId: string }
@@ -172,7 +172,7 @@ export class TransactionCoordinator extends Coordinator<TransactionMachine> {
   }
 }
 
-/** A read that waits until all of the state machine's records are replicated. */
+/** Wraps a read result so that it is returned only after all of the state machine's records are replicated. */
 function stored<Reply>(reply: Reply): StateRead<Reply> {
   return { reply, requiredHighWatermark: null }
 }

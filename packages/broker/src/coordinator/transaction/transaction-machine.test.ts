@@ -119,7 +119,7 @@ test('skips the completion record if the next transaction has already been writt
   assert.deepEqual([fixture.state, fixture.log.length], ['Ongoing 1', 4])
 })
 
-test('persists and commits a transaction that an earlier release began without a coordinator record', () => {
+test('an open transaction that an earlier release did not record in the transaction log is recovered and can be committed', () => {
   const fixture = new Fixture()
   const openAt = new Map([['t', new Set([0])]])
   fixture.init(9)
@@ -133,7 +133,7 @@ test('persists and commits a transaction that an earlier release began without a
   assert.deepEqual(fixture.prepared[0]!.partitions, openAt)
 })
 
-test('sends abort markers for a transaction aborted by an earlier release, regardless of the partitions’ state', () => {
+test('sends abort markers to all partitions of a transaction that an earlier release decided to abort', () => {
   const fixture = new Fixture()
   fixture.init(9)
   fixture.add(0)
@@ -158,7 +158,7 @@ test('a producer with an exhausted epoch receives a new producer id once the mar
   assert.deepEqual([fixture.state, fixture.machine.transactions.get('app')!.producerId], ['CompleteCommit 0', 10])
 })
 
-test('a marker completion from before a failover does not complete the reloaded transaction', () => {
+test('a marker acknowledgement from before a coordinator failover does not complete the reloaded transaction', () => {
   const fixture = new Fixture()
   fixture.init(9)
   fixture.add(0)
@@ -197,7 +197,7 @@ test('a new coordinator sends the markers of a prepared transaction, and recogni
   assert.deepEqual([fixture.prepared.length, fixture.state], [0, 'CompleteCommit 1'])
 })
 
-test('a producer whose response was lost can retry after a migration from Apache Kafka', () => {
+test('a producer can retry a request whose response was lost before a migration from Apache Kafka', () => {
   const fixture = new Fixture()
   fixture.init(9)
   fixture.add(0)
@@ -209,7 +209,7 @@ test('a producer whose response was lost can retry after a migration from Apache
   assert.deepEqual(fixture.end(0), { producerId: 9, epoch: 1 })
 })
 
-test('a stale marker completion does not complete a later transaction', () => {
+test('a stale marker acknowledgement does not complete a later transaction', () => {
   const fixture = new Fixture()
   fixture.init(9)
   fixture.add(0)
@@ -222,7 +222,7 @@ test('a stale marker completion does not complete a later transaction', () => {
   assert.equal(fixture.state, 'PrepareCommit 2')
 })
 
-test('a stale marker completion does not complete a later transaction with the same epoch', () => {
+test('a stale marker acknowledgement does not complete a later transaction with the same epoch', () => {
   const fixture = new Fixture()
   fixture.init(9)
   fixture.add(0, 1)
@@ -236,12 +236,12 @@ test('a stale marker completion does not complete a later transaction with the s
   assert.equal(fixture.state, 'PrepareAbort 0')
 })
 
-test('does not resend the markers of a completed transaction, which would end the next transaction', () => {
+test('does not resend the markers of a completed transaction after the next transaction has begun', () => {
   const fixture = new Fixture()
   fixture.init(9)
   fixture.add(0, 1)
   fixture.end(0, 'commit', 1)
-  // The step's responses wait for replication, and are sent when the transaction is complete.
+  // Hold back the timer's step, as if it were waiting for replication, until the transaction is complete.
   const delayed = fixture.timers.get('prepared app')!.fire(0)
   fixture.markersWritten()
   fixture.nowMs = 1
@@ -250,7 +250,7 @@ test('does not resend the markers of a completed transaction, which would end th
   assert.deepEqual(fixture.prepared, [])
 })
 
-test('aborts a timed-out transaction, and fences the producer until it has been notified of the abort', () => {
+test('after a transaction times out, a commit fails with PRODUCER_FENCED and an abort returns the bumped epoch', () => {
   const fixture = new Fixture()
   fixture.run(fixture.machine.loaded())
   fixture.init(9)
@@ -271,7 +271,7 @@ test('InitProducerId from a new producer fences all requests from earlier produc
     const random = seededRandom(seed)
     const fixture = new Fixture()
     fixture.run(fixture.machine.loaded())
-    // The epoch last issued to each producer; null while it is still requesting its first one.
+    // The last epoch issued to each producer, or null if its first InitProducerId has not succeeded yet.
     const epochs: (number | null)[] = [null]
     let newest = 0
     const epoch = () => fixture.machine.transactions.get('app')?.epoch
@@ -330,7 +330,7 @@ test('an idle transactional id expires unless it has an open transaction', () =>
   assert.equal(fixture.machine.transactions.size, 0)
 })
 
-test('the record of a transactional id contains its whole state', () => {
+test('each transaction log record contains the full state of its transactional id', () => {
   const fixture = new Fixture()
   fixture.init(9)
   fixture.init()
@@ -340,7 +340,7 @@ test('the record of a transactional id contains its whole state', () => {
   assert.deepEqual(fixture.machine.transactions.get('app'), before)
 })
 
-test('aborts transactions that time out together in chunks that each fit into one record batch', () => {
+test('when many transactions time out at once, their aborts are split into chunks that each fit into one record batch', () => {
   const fixture = new Fixture()
   fixture.init(9)
   const { transactions } = fixture.machine

@@ -1,6 +1,6 @@
 /**
- * The state machine of one `__transaction_state` partition, with the transactional ids that hash to it. decisions.ts contains the rules for
- * one id. This file turns those decisions into records, responses and timers.
+ * The state machine of one `__transaction_state` partition, which stores the transactional ids that hash to it. decisions.ts contains the
+ * rules for one id. This file turns those decisions into records, responses and timers.
  *
  * A transaction ends in two steps. First the decision is stored (PrepareCommit or PrepareAbort), and the producer receives its response.
  * Then a marker is written to each partition: `onPrepared` starts the delivery, and `markersWritten` completes the transaction. The
@@ -106,7 +106,7 @@ export class TransactionMachine implements Machine {
     else this.#transactions.set(transactionalId, transaction)
   }
 
-  /** The coordinator's own records are not part of a transaction. */
+  /** Does nothing, because the transaction log's own records are never transactional. */
   markerAppended(): void {}
 
   highWatermarkMoved(): void {}
@@ -274,7 +274,7 @@ export class TransactionMachine implements Machine {
     for (const transaction of this.#transactions.values()) {
       const { state, startMs, timeoutMs } = transaction
       if (state !== 'Ongoing' || timeoutMs === NO_TIMEOUT_MS) continue
-      // The clock was set back. Without a new start time, the transaction would stay open until the clock has caught up.
+      // A start time in the future means that the clock was set back. Reset it, or the timeout would be delayed until the clock catches up.
       const isFromFuture = startMs > nowMs
       if (!isFromFuture && startMs + timeoutMs >= nowMs) continue
       const next = isFromFuture ? { ...transaction, startMs: nowMs } : timedOut(transaction, { nowMs, finalized })

@@ -18,7 +18,7 @@ export const NO_PRODUCER_ID = -1
 export const NO_EPOCH = -1
 export const EPOCH_MAX = 32_766
 
-/** The states, by their code in the record. Kafka's codes 6 and 7 (Dead, PrepareEpochFence) are never stored. */
+/** The transaction states, indexed by their code in the log record. Kafka's codes 6 and 7 (Dead, PrepareEpochFence) are never stored. */
 export const TRANSACTION_STATES = [
   'Empty',
   'Ongoing',
@@ -74,9 +74,9 @@ const COMES_FROM: Readonly<Record<TransactionState, readonly TransactionState[]>
   Empty: ['Empty', 'CompleteCommit', 'CompleteAbort'],
   Ongoing: ['Empty', 'Ongoing', 'CompleteCommit', 'CompleteAbort'],
   PrepareCommit: ['Ongoing'],
-  // A producer may abort a transaction to which it has not added a partition.
+  // A producer may abort a transaction that has no partitions.
   PrepareAbort: ['Empty', 'Ongoing', 'CompleteCommit', 'CompleteAbort'],
-  // A producer whose epochs are exhausted receives a new producer id.
+  // This self-transition assigns a new producer id after epoch exhaustion.
   CompleteCommit: ['PrepareCommit', 'CompleteCommit'],
   CompleteAbort: ['PrepareAbort', 'CompleteAbort'],
 }
@@ -134,7 +134,7 @@ export type TransactionRecord =
   | { readonly transactionalId: string; readonly transaction: Transaction }
   | { readonly transactionalId: string; readonly transaction: null }
 
-/** Returns null for an unknown record type. Throws DecodeError for malformed bytes. */
+/** Decodes a transaction log record. Returns null for an unknown record type, and throws DecodeError for malformed bytes. */
 export function decodeTransactionRecord({ key, value }: CoordinatorRecord): TransactionRecord | null {
   if (keyTypeOf(key) !== TransactionLogKey.type) return null
   const { transactionalId } = decodeKey(TransactionLogKey, key)

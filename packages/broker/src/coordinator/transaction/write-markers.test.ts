@@ -9,7 +9,7 @@ import { type MarkingParts, markPartitions } from './write-markers.ts'
 
 const PRODUCER = { producerId: 7, producerEpoch: 1 }
 
-test('a leader elected during a truncation does not confirm a transaction in the range being truncated', async () => {
+test('WriteTxnMarkers returns NOT_LEADER_OR_FOLLOWER while a newly elected leader is still truncating its log', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T', replicas: [2, 1], isr: [2] }])
   const partition = one.find('T')
@@ -54,7 +54,7 @@ test('rejects a marker with a stale producer epoch only after the newer epoch is
   assert.deepEqual([newer.outcome, older.outcome], ['NONE', 'INVALID_PRODUCER_EPOCH'])
 })
 
-test('a marker response reports that the next transaction has begun only once its first batch is committed', async () => {
+test('WriteTxnMarkers reports the producer’s next transaction only after that transaction’s first batch is committed', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }])
   one.disk.holdSyncs()

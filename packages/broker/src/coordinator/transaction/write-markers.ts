@@ -46,7 +46,7 @@ async function resultAt(parts: MarkingParts, { topic, index }: PartitionPlace, m
   if (partition === undefined) return { errorCode: errorCode('UNKNOWN_TOPIC_OR_PARTITION') }
   const isNextOpen = partition.transactions.isNextOpen(marker)
   const marked = mark(parts, partition, marker)
-  // A mirror partition contains no transactions of this cluster.
+  // Treat a mirror partition as empty, because it contains no transactions of this cluster.
   const endOffset = partition.rules.isMirror ? 0 : partition.logEndOffset
   const error = await marked.then(() => 'NONE' as const, forCoordinator)
   const isFinal = error === 'NONE' || error === 'INVALID_PRODUCER_EPOCH'
@@ -73,8 +73,8 @@ async function mark({ groups }: MarkingParts, partition: Partition, requested: T
 }
 
 /**
- * Maps an error to a partition error, because the transaction coordinator handles only those. A failed log throws an error that is not
- * a ProtocolError.
+ * Maps an error to a partition-level error code, because the transaction coordinator handles no other errors. Log failures need this,
+ * because they are not thrown as a ProtocolError.
  */
 function forCoordinator(error: unknown): ErrorName {
   if (!(error instanceof ProtocolError)) return 'KAFKA_STORAGE_ERROR'

@@ -84,7 +84,7 @@ const REJECTED = [
   ['INVALID_CONFIG', resource(2, 'a', ['flush.ms', 'x'])],
   ['INVALID_REQUEST', resource(32, '', ['share.isolation.level', 'read_committed'])],
 ] as const
-test('whitespace around a value is trimmed, whatever its type', async () => {
+test('whitespace around a setting value is trimmed for every value type', async () => {
   await using broker = await withTopic()
   const changed = resource(2, 'a', ['compression.type', 'gzip '], ['flush.ms', ' 1'])
   const ofAll = resource(4, '', ['compression.type', ' gzip'])
@@ -124,7 +124,7 @@ test('a cluster-wide connection limit of 0 requires per-IP overrides that are va
   assert.deepEqual(await change(broker, [resource(4, '', limit, named)]), ['INVALID_REQUEST'])
 })
 
-test('both entries of a duplicate resource are rejected, and the other resources are changed', async () => {
+test('a resource that is listed twice is rejected, and the other resources are still altered', async () => {
   await using broker = await withTopic()
   const twice = resource(2, 'a', ['flush.ms', '1'])
   const outcome = await change(broker, [twice, resource(4, '', ['log.retention.ms', '5']), twice])
@@ -144,7 +144,7 @@ test('logs broker and topic settings that are accepted but have no effect', asyn
   assert.deepEqual(logged, ['num.replica.fetchers', 'preallocate'])
 })
 
-test('validateOnly changes nothing', async () => {
+test('validateOnly does not apply the setting changes', async () => {
   await using broker = await withTopic()
   const { revision } = broker.image()
   assert.deepEqual(await change(broker, [resource(2, 'a', ['flush.ms', '1'])], { validateOnly: true }), ['NONE'])
@@ -154,7 +154,7 @@ test('validateOnly changes nothing', async () => {
   assert.equal(broker.image().revision, revision)
 })
 
-test('altering settings requires a permission on their resource', async () => {
+test('altering settings requires authorization for each resource', async () => {
   await using broker = await withTopic()
   const denied: Denied = [
     ['alterConfigs', 'topic', 'a'],

@@ -23,7 +23,7 @@ export interface ResourceReply extends ErrorFields {
 const OPERATIONS: readonly ConfigOperation[] = ['set', 'delete', 'append', 'subtract']
 export const SET = OPERATIONS.indexOf('set')
 
-/** If `complete` is set, settings that the request omits are removed. */
+/** Applies the config changes. If `complete` is set, settings that the request omits are removed. */
 export async function changeConfigs(
   parts: Pick<BrokerParts, 'brokerId' | 'controllerAs' | 'logger'>,
   context: RequestContext,
@@ -70,7 +70,7 @@ function check(
   if (twice.has(identity(resource))) return invalid('Each resource must appear at most once.')
   const malformed = malformedChanges(resource)
   if (malformed !== null) return invalid(malformed)
-  // AlterConfigs predates broker logger resources.
+  // AlterConfigs does not support the broker logger resource type, which was added later.
   const isKnown = kind !== undefined && !(complete && kind === 'broker-logger')
   if (!isKnown) return invalid(`Unknown resource type ${resource.resourceType}`)
   const elsewhere = wrongName(parts, { kind, name })

@@ -22,7 +22,7 @@ import { defaultReplicas } from '../../cluster/controller/default-replicas.ts'
 
 export interface ConfigEntry {
   readonly key: ConfigKey
-  /** Null if there is no value, or if it is secret. */
+  /** The setting's value, or null if it is unset or sensitive. */
   readonly value: string | null
   readonly isSecret: boolean
   readonly source: ConfigSource
@@ -51,7 +51,7 @@ export function brokerEntries(config: BrokerConfig, image: MetadataImage): Confi
   return [...changing, ...dynamicOnlyEntries(config), ...listenerEntries(config)]
 }
 
-/** Returns the listener-specific settings, as Kafka does. The broker cannot know whether a setting for a Java plugin class is sensitive. */
+/** Returns the listener-specific settings, as Kafka does. Unknown settings, such as those of Java plugins, are treated as sensitive. */
 function listenerEntries(config: BrokerConfig): ConfigEntry[] {
   const unknown = { ...BROKER_KEYS.get('sasl.jaas.config')!, type: 'string' } as const
   return config.listenerSettings.map((name) => {
@@ -61,7 +61,7 @@ function listenerEntries(config: BrokerConfig): ConfigEntry[] {
   })
 }
 
-/** The default replication factor depends on the machines in the cluster. This reports the value that a new topic would receive now. */
+/** Reports the replication factor that a new topic would get now, because its default depends on the machines in the cluster. */
 function withClusterDefault(entry: ConfigEntry, config: BrokerConfig, image: MetadataImage): ConfigEntry {
   const { name } = entry.key
   if (name !== 'default.replication.factor' || config.isSet(name)) return entry
@@ -69,7 +69,7 @@ function withClusterDefault(entry: ConfigEntry, config: BrokerConfig, image: Met
   return { ...entry, value, settings: [{ name, value, source: CONFIG_SOURCE.default }] }
 }
 
-/** As in Kafka, dynamic-only settings are listed only if they are set. */
+/** Returns the settings that can only be set dynamically. As in Kafka, unset ones are omitted. */
 function dynamicOnlyEntries(config: BrokerConfig): ConfigEntry[] {
   return [...BROKER_DYNAMIC_ONLY_KEYS.values()].flatMap((key) => {
     const settings = config.settings(key.name)
@@ -107,7 +107,7 @@ export function clientMetricsEntries(own: Values): ConfigEntry[] {
   })
 }
 
-/** Lists only the settings that are set on the link. */
+/** Returns the settings that are explicitly set on a cluster link, without defaults. */
 export function linkEntries(own: Values): ConfigEntry[] {
   return [...LINK_RESOURCE_KEYS.values()].flatMap((key) => {
     const settings = ownSetting(key, own, CONFIG_SOURCE.clientMetrics)

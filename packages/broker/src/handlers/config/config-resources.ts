@@ -32,14 +32,14 @@ export function resourceKind(code: number): ResourceKind | undefined {
 }
 
 /**
- * This error is shared, because a request may list thousands of resources, and capturing a stack trace costs more than all other work per
- * resource.
+ * A single error instance is reused, because a request may list thousands of resources, and capturing a stack trace costs more than all
+ * other work per resource.
  */
 const TOPIC_DENIED = errorWithoutStack('TOPIC_AUTHORIZATION_FAILED')
 const GROUP_DENIED = errorWithoutStack('GROUP_AUTHORIZATION_FAILED')
 const CLUSTER_DENIED = errorWithoutStack('CLUSTER_AUTHORIZATION_FAILED')
 
-/** Returns null if the client may describe or alter the resource's settings. */
+/** Returns the authorization error, or null if the client may describe or alter the resource's settings. */
 export function unauthorized(
   context: Pick<RequestContext, 'authorize'>,
   operation: AclOperation & ('describeConfigs' | 'alterConfigs'),
@@ -57,7 +57,7 @@ export function unauthorized(
   }
 }
 
-/** A broker's settings can be read and changed only on that broker. `name` must not be empty, because an empty name means all brokers. */
+/** Returns an error if the resource names another broker. `name` must not be empty, because an empty name means all brokers. */
 export function wrongBroker(name: string, brokerId: number): ProtocolError | null {
   if (!/^-?\d{1,10}$/.test(name)) {
     return new ProtocolError('INVALID_REQUEST', `Broker id must be an integer, but it is: ${name}`)

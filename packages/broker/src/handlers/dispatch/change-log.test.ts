@@ -14,7 +14,7 @@ function open() {
   return { log, logger, client }
 }
 
-test('a change is logged with its client and its resources, but without the values of settings', () => {
+test('an admin change is logged with the client and the affected resources, but without setting values', () => {
   const { log, logger, client } = open()
   const acl = { principal: 'User:bob', host: '*', permissionType: 3, operation: 3, resourceName: 'orders' }
   const resource = { resourceType: 4, resourceName: '' }

@@ -73,7 +73,7 @@ function header(apiKey: number, version: number): Buffer {
   return bytes
 }
 
-/** The errors in a response, at any depth. Fields that the version does not have are read as 0. */
+/** Collects the error codes at all nesting levels of a response. Fields that the version does not have are read as 0. */
 function errorsIn(reply: unknown): Set<number> {
   return new Set(errorCodesIn(reply).filter((code) => code !== 0))
 }
@@ -103,7 +103,7 @@ test('request_percentage includes response encoding time and network handling ti
   const reply = Object.defineProperty({}, 'responses', { get: slow, enumerable: true })
   const { client, call } = dispatcherWith(() => reply, { clock, quotas })
   client.uncountedMs = 50
-  // One percent of ten seconds is 100 ms.
+  // A quota of 1% over a ten-second window allows 100 ms of request time.
   assert.equal((await call(Fetch, 12, fetchRequest())).throttleTimeMs, 1000)
   assert.equal(client.uncountedMs, 60, 'the response was encoded again, with the throttle time')
 })
@@ -195,14 +195,14 @@ test('a request with an unsupported ApiVersions version receives a version 0 res
   }
 })
 
-test('a frame truncated at any position is rejected, and a frame with trailing bytes is served', async () => {
+test('a truncated request frame is rejected, but a frame with trailing bytes is accepted', async () => {
   const { dispatch } = dispatcherWith(() => ({ responses: [] }))
   const whole = requestBytes(Fetch, 12, fetchRequest())
   for (let end = 4; end < whole.length; end++) assert.throws(() => dispatch(whole.subarray(0, end)), `ends at ${end}`)
   assert.ok(await dispatch(Buffer.concat([whole, Buffer.alloc(9, 0xaa)])).reply)
 })
 
-test('a null client id is treated as empty, and the last client id is retained', async () => {
+test('a null client id is treated as empty, and the connection records the most recent client id', async () => {
   const { client, dispatch } = dispatcherWith(() => ({ responses: [] }))
   await dispatch(requestBytes(Fetch, 12, fetchRequest(), { correlationId: 1, clientId: 'someone' })).reply
   assert.equal(client.clientId, 'someone')

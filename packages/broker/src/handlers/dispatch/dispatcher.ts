@@ -105,7 +105,7 @@ interface Call {
    * The event loop time spent until the handler returned, or 0 if no quota was configured at that time. Null while the handler is running.
    */
   busyMs: number | null
-  /** Whether this request has already been logged. */
+  /** Whether this request has already been logged, to avoid a second log line. */
   isLogged: boolean
 }
 
@@ -223,7 +223,9 @@ export class RequestDispatcher {
     return { reply: { parts: encodeResponse(api, version, correlationId, reply), release: null } }
   }
 
-  /** This code is separate from `handle`, because V8 would otherwise allocate the closure's variables for every request. */
+  /**
+   * Handles a request after its API is loaded. This is separate from `handle`, so that V8 does not allocate a closure context per request.
+   */
   #handleOnceLoaded(
     route: Route,
     { client, frame, receivedMs }: { client: ClientIdentity; frame: Frame; receivedMs: number },
@@ -231,7 +233,7 @@ export class RequestDispatcher {
     return this.#onceLoaded(route, frame, (copy) => this.handle(client, copy, receivedMs))
   }
 
-  /** The first request to an API waits for the API's module to load, and so do later requests on its connection. */
+  /** Dispatches a request once its API's module has loaded. Later requests on the connection wait too. */
   #onceLoaded(route: Route, { buffer, start, end }: Frame, dispatch: (copy: Frame) => Dispatched): Dispatched {
     // Copy the request, because the connection reuses the request buffer as soon as this function has returned.
     const copy = { buffer: Buffer.from(buffer.subarray(start, end)), start: 0, end: end - start }
@@ -258,7 +260,7 @@ export class RequestDispatcher {
     }
   }
 
-  /** The size limit of a large request depends on the size of the cluster, so such a request is decoded again once that size is known. */
+  /** Decodes the request body. If it exceeds the base element limit, it is decoded again with a limit based on the cluster size. */
   #read(api: AnyApi, version: number, reader: Reader): RequestOf<AnyApi> {
     const codec = api.request.at(version)
     const { buffer, at, end } = reader
@@ -305,7 +307,7 @@ export class RequestDispatcher {
     let reply: Handled<Reply>
     let admitsNext = false
     try {
-      // The result is null for almost all requests, because they are small enough to be handled in one piece.
+      // Split a very large request into chunks. This returns null for almost all requests, which are small enough to handle at once.
       const divided = this.#divided.handle({ served: route.served, context, client, request, elements })
       admitsNext = divided === null && route.pipelining?.admitsNext(request) === true
       reply = divided ?? route.served.handle(context, request)
@@ -361,7 +363,7 @@ export class RequestDispatcher {
     return encodeResponse(route.api, header.apiVersion, header.correlationId, reply, this.#writer)
   }
 
-  /** Returns the time until which the client is throttled. Until then, nothing more is read from a producer that has exceeded its quota. */
+  /** Charges a Produce request's bytes, and returns when the throttling ends. The connection is muted until then. */
   #chargeSent(
     { served }: LoadedRoute,
     client: ClientIdentity,

@@ -42,7 +42,7 @@ const CHEAP = new Set([
 
 const APIS = await loadedApis()
 
-/** Handlers that respond immediately, without an error. `turns` records what they received in each event loop turn. */
+/** Creates stub handlers that succeed immediately. `turns` records how many items they received in each event loop iteration. */
 function fixture({ partitions = 0 } = {}) {
   const time = new FakeTime()
   const turns: number[] = []
@@ -87,7 +87,7 @@ function elementsIn(value: unknown): number {
   return Object.values(value).reduce<number>((sum, field) => sum + elementsIn(field), 0)
 }
 
-test('a handler receives a bounded number of request items per event loop turn, for every API', async () => {
+test('for every API, the number of request items handled per event loop iteration is bounded', async () => {
   const { served, turns, exchange } = fixture()
   for (const { api, versions } of served) {
     const plain = minimalRequest(api.key, versions[1], { topics: true })
@@ -104,7 +104,7 @@ test('a handler receives a bounded number of request items per event loop turn, 
   }
 })
 
-test('a request processed in chunks gets the same response as one processed whole', async () => {
+test('splitting a large request into chunks does not change its response', async () => {
   const { served, turns, exchange } = fixture()
   let divided = 0
   for (const { api, versions, failedReply } of served) {
@@ -133,7 +133,7 @@ test('the limit on the number of items in a request grows with the size of the c
   assert.equal(turns.length, 150)
 })
 
-test('the request item limit allows a group with more members than the cluster has partitions', async () => {
+test('a SyncGroup request with 50,000 members is not rejected by the request item limit', async () => {
   const { turns, exchange } = fixture()
   const assignments = Array.from({ length: 50_000 }, (_, i) => ({ memberId: `m${i}`, assignment: Buffer.alloc(0) }))
   await exchange(SyncGroup, { groupId: 'g', generationId: 1, memberId: 'm0', assignments })

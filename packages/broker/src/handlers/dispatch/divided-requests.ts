@@ -1,7 +1,7 @@
 /**
- * Splits requests with a very large number of items into pieces, so that the event loop can serve other clients between the pieces. The
- * handler receives each piece as a separate request in its own event loop turn, and the client receives one merged response. Later requests
- * on the connection wait for that response. An item that occurs in two pieces gets two results.
+ * Splits requests with a very large number of items into chunks, so that the event loop can serve other clients between the chunks. The
+ * handler receives each chunk as a separate request in its own event loop turn, and the client receives one merged response. Later requests
+ * on the connection wait for that response. An item that occurs in two chunks gets two results.
  *
  * Requests that contain records or come from a group member cannot be split. Most of these requests list existing partitions, so their size
  * is bounded by the size of the cluster.
@@ -21,11 +21,11 @@ import type { ClientIdentity, ClientRequestContext } from '../request/client-ide
 import { ConnectionCloseError } from '../request/connection-close.ts'
 import type { ServedApi } from '../request/served-api.ts'
 
-/** The approximate number of items in one piece. A handler needs up to 20 µs per item. */
+/** The approximate number of items in one chunk. A handler needs up to 20 µs per item. */
 export const PIECE_MAX = 1000
-/** The piece size for expensive items, such as creating a topic or processing all of a topic's settings. */
+/** The chunk size for expensive items, such as creating a topic or processing all of a topic's settings. */
 const SLOW_PIECE_MAX = 100
-/** The maximum total number of array elements in all requests that are being handled in pieces. Each element takes about 100 bytes. */
+/** The maximum total number of array elements in all requests that are being handled in chunks. Each element takes about 100 bytes. */
 const WAITING_ELEMENTS_MAX = 2_000_000
 
 /**
@@ -41,7 +41,7 @@ const DIVIDED_PER_PARTITION = 8
 const OF_MEMBERS: ReadonlySet<string> = new Set(['SyncGroup', 'LeaveGroup', 'ShareFetch', 'ShareAcknowledge'])
 /**
  * The base limit and the allowance per partition for a request that is handled in one event loop turn. A fetch lists each partition at most
- * twice: once to read it and once to forget it.
+ * twice: once in the fetched topics and once in the forgotten topics.
  */
 export const WHOLE_MAX = 4_000
 const WHOLE_PER_PARTITION = 4
@@ -64,7 +64,7 @@ interface Division {
 const DIVISIONS: { readonly [api: string]: Division } = {
   ListOffsets: division(['topics.partitions'], 'topics.partitions'),
   Metadata: division(['topics'], 'topics'),
-  // The offsets of one group are read together, because a partial result with an error for the rest would look complete.
+  // Never split the offsets of one group, because a partial result followed by an error could be mistaken for a complete result.
   OffsetFetch: division(['groups'], 'groups'),
   FindCoordinator: division(['coordinatorKeys'], 'coordinators'),
   DescribeGroups: division(['groups'], 'groups'),
@@ -145,7 +145,10 @@ export class DividedRequests {
     this.#jobs = new SlicedJobs(options)
   }
 
-  /** Returns null if the request is handled in one piece. Throws if the broker already has too many large requests in progress. */
+  /**
+   * Handles a request in chunks, or returns null if it needs no splitting. Throws if the broker already has too many large requests in
+   * progress.
+   */
   handle(large: LargeRequest): Promise<Reply> | null {
     const { served, request, elements } = large
     const division = DIVISIONS[served.api.name]
@@ -168,7 +171,7 @@ export class DividedRequests {
       for (const piece of pieces) {
         reply = await this.#handlePiece(large, piece)
         join(results, (reply[division.answers] ?? []) as readonly Struct[], division.innerResults)
-        // Stop after a top-level error, such as a missing cluster permission, because the next piece would fail in the same way.
+        // Stop after a top-level error, such as a missing cluster permission, because the next chunk would fail in the same way.
         if (hasFailed(reply) || large.context.closed.aborted) break
       }
       return { ...reply, [division.answers]: results }
@@ -183,7 +186,7 @@ export class DividedRequests {
         const beganMs = this.#clock.monotonicMs()
         const reply = served.handle(context, piece)
         client.uncountedMs += this.#clock.monotonicMs() - beganMs
-        // Wrap the promise in an object, so that this event loop turn ends without waiting for the response.
+        // Wrap the promise in an object, so that the caller can yield to the event loop without awaiting the response.
         return { reply }
       })
       return (await reply) as Struct
@@ -237,7 +240,7 @@ function* partsOf(things: readonly unknown[], lengthMax: number): Generator<read
   for (let from = 0; from < things.length; from += lengthMax) yield things.slice(from, from + lengthMax)
 }
 
-/** Appends the results of a piece. Its first result may continue the last topic of the previous piece. */
+/** Appends the results of a chunk. Its first result may continue the last topic of the previous chunk. */
 function join(answers: Struct[], more: readonly Struct[], inner: string | null): void {
   const last = answers.at(-1)
   const isSame = inner !== null && last !== undefined && more.length > 0 && nameOf(last) === nameOf(more[0]!)

@@ -9,7 +9,7 @@ const LINES_PER_SECOND = 10
 export class RateLimitedLog {
   readonly #logger: Logger
   readonly #clock: Clock
-  /** The subject of the lines, for the message that reports how many lines were suppressed. */
+  /** What the log lines are about. It is used in the message that reports how many lines were suppressed. */
   readonly #subject: string
   #allowance = LINES_MAX
   #refilledMs: number

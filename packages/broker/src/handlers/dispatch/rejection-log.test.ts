@@ -43,7 +43,7 @@ test('a topic is logged by name, even if the response has only its id', () => {
   assert.match(unknown!, /"gone-2"/)
 })
 
-test('a rejected request is logged in one line, however many errors it has', () => {
+test('a request with several errors is logged in a single line', () => {
   const logger = new MemoryLogger()
   const log = new RejectionLog({ logger, clock: new FakeTime() })
   log.note('CreateTopics', client, {
@@ -57,7 +57,7 @@ test('a rejected request is logged in one line, however many errors it has', () 
   assert.match(logger.lines[0]!.message, /Rejected CreateTopics for "a": INVALID_TOPIC_EXCEPTION/)
 })
 
-test('examines only the first few errors of a request with very many topics', () => {
+test('only the first few errors are collected from a response with many topics', () => {
   let visited = 0
   const topics = Array.from({ length: 10_000 }, (_, i) => ({
     name: `t${i}`,
@@ -72,7 +72,7 @@ test('examines only the first few errors of a request with very many topics', ()
   assert.ok(visited <= 1000, `${visited}`)
 })
 
-test('client-supplied names are truncated', () => {
+test('long client-supplied names are truncated in the log', () => {
   const logger = new MemoryLogger()
   const named = new ClientIdentity({ listener: 'SSL', address: '10.0.0.1', connectionId: 1, authorizer: allowAll })
   named.clientId = 'c'.repeat(32_000)

@@ -92,7 +92,7 @@ function collect(walk: Walk, node: Readonly<Record<string, unknown>>, at: { abov
     if (!Array.isArray(value) || value.length === 0) continue
     const below = { above: subjectOf(walk, node, at.above), depth: at.depth + 1 }
     for (const item of value) {
-      // If this array element is a primitive, all other elements are primitives too.
+      // Arrays are homogeneous, so skip the rest of an array of primitives.
       if (typeof item !== 'object' || item === null || ArrayBuffer.isView(item)) break
       if (walk.rejections.length >= REJECTIONS_MAX || walk.parts >= PARTS_MAX) return
       collect(walk, item, below)

@@ -49,7 +49,7 @@ const OF_BROKERS: readonly (readonly [name: string, key: number, request: object
 ]
 
 for (const [name, key, request] of OF_BROKERS) {
-  test(`${name}: a broker is never throttled, but an unauthorized client is`, () => {
+  test(`${name} is exempt from quotas for a broker, but throttled for an unauthorized client`, () => {
     assert.equal(pauseMs(key, request), 0)
     assert.equal(pauseMs(key, request, { rules: DENY_ALL }), 1000)
   })

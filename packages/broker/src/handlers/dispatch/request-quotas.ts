@@ -21,7 +21,7 @@ export interface CompletedRequest extends Omit<ArrivedRequest, 'requestBytes'> {
   readonly replyBytes: number
   /** The time that the request took on the event loop. */
   readonly busyMs: number
-  /** The remaining part of a throttle time that was computed before the response, for produced bytes or for controller mutations. */
+  /** The remaining throttle time from the producer byte rate or controller mutation quota, which are charged before the response. */
   readonly owedMs: number
 }
 

@@ -44,7 +44,7 @@ test('a produce to a non-leader returns the current leader and its endpoint for 
   assert.deepEqual(await (await produceAt(fixture, 9))(), ['NOT_LEADER_OR_FOLLOWER', NO_HINT, []])
 })
 
-test('a producer also receives the leader hint if this broker has no replica of the partition, or has just lost its replica', async () => {
+test('Produce returns the current leader even if this broker has no replica of the partition, or its replica was just removed', async () => {
   const fixture = await FetchFixture.open({ image: LED_HERE, brokers: [broker(1), broker(2)] })
   const waiting = await produceAt(fixture, 13)
   await fixture.publish(LED_ELSEWHERE)

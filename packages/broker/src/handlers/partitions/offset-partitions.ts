@@ -20,7 +20,7 @@ export interface CheckedTopic<Topic extends RequestedTopic> {
   readonly name: string
   /** The topic id, or undefined if the topic does not exist. */
   readonly topicId: Uuid | undefined
-  /** One entry per partition of the request; null if the partition is passed to the coordinator. */
+  /** The error of each partition in the request, or null if the partition is valid and is passed to the coordinator. */
   readonly errors: readonly (ErrorName | null)[]
 }
 

@@ -25,7 +25,7 @@ export function findPartition(
 /** Logs a failed read, and returns Kafka's error for it. Rethrows errors that were not caused by the disk or by corrupt records. */
 export function readError(partition: Partition, error: unknown): ErrorName {
   if (error instanceof LogOfflineError) return 'KAFKA_STORAGE_ERROR'
-  // Clients retry on this error.
+  // Return a retriable error if the read from remote storage failed.
   if (error instanceof RemoteLogError) return 'REPLICA_NOT_AVAILABLE'
   if (error instanceof DiskError) {
     partition.reads.failed(error)

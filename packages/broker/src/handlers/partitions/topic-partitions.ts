@@ -53,7 +53,7 @@ export function leaderState(image: MetadataImage, partition: PartitionImage, lis
   return endpointOf(broker, listener) === undefined ? 'not on this listener' : 'reachable'
 }
 
-/** Replicas that are fenced or unknown, have no address on the client's listener, or whose log has failed. */
+/** Returns the replicas whose broker is fenced, unknown or without the client's listener, or whose log has failed. */
 export function offlineReplicas(image: MetadataImage, partition: SeenPartition, listener: string): number[] {
   return partition.replicas.filter((id) => id === partition.offlineReplica || !isOnline(image, id, listener))
 }

@@ -9,7 +9,7 @@ import { LEADER } from '../../testing/partition-fixture.ts'
 import { produce } from '../00-produce.ts'
 import { ComingPartitions } from './coming-partitions.ts'
 
-/** Sends a record to the topic, and exposes its error once the response has arrived. */
+/** Produces a record to the topic. The returned object holds the error once the response has arrived. */
 function producing(parts: FetchFixture['parts'], name = 't') {
   const topicData = [{ name, partitionData: [{ index: 0, records: testBatch() }] }]
   const request = { transactionalId: null, acks: 1, timeoutMs: 30_000, topicData }

@@ -15,7 +15,7 @@ import type { BrokerParts } from '../request/broker-parts.ts'
 
 type Parts = Pick<BrokerParts, 'brokerId' | 'image' | 'newestImage' | 'partitions' | 'clock' | 'timers'>
 
-/** A partition as the client identifies it. */
+/** A partition as specified in the client's request. */
 export interface RequestedPartition {
   readonly name: string
   readonly topicId: string
@@ -35,7 +35,7 @@ export class ComingPartitions {
   /** The in-flight metadata store query, and the next query, which is shared by all calls that arrive in the meantime. */
   #query: Promise<unknown> | null = null
   #nextQuery: Promise<unknown> | null = null
-  /** The delay until the image is checked again. All batches share it, because a new topic may have many partitions. */
+  /** A timer until the next check of the metadata image. All waiting batches share it, because a new topic may have many partitions. */
   #pause: Promise<void> | null = null
 
   constructor(parts: Parts) {
@@ -112,7 +112,7 @@ export class ComingPartitions {
   }
 }
 
-/** Whether the cluster has other brokers. Only another broker can have advertised a topic that is not in this broker's image yet. */
+/** Whether the cluster has other brokers. If not, a topic that is missing from the local metadata cannot exist. */
 function hasOthers({ brokers }: MetadataImage): boolean {
   return brokers.size > 1
 }

@@ -72,7 +72,7 @@ export class PendingReply {
    * filled in.
    */
   #failures: PostAppendFailure[] | null = null
-  /** Null until all batches of the request are appended. */
+  /** The pending response. Null until all batches of the request are appended. */
   #done: Deferred<ProduceReply> | null = null
 
   constructor(parts: HintParts, context: RequestContext) {
@@ -80,7 +80,7 @@ export class PendingReply {
     this.#context = context
   }
 
-  /** Makes the response wait for one more call of `settle`. */
+  /** Registers one more pending batch. The response waits until `settle` has been called for it. */
   expect(): void {
     this.#pendingCount++
   }
@@ -114,7 +114,7 @@ export class PendingReply {
     return this.#withHints()
   }
 
-  /** The hints are added last, because the leader may change while batches wait for replicas or for the object store. */
+  /** Adds the leader hints. This is done last, because the leader may change while batches wait for replicas or for the object store. */
   #withHints(): ProduceReply {
     hintLeaders(this.#parts, this.#context, this.reply)
     return this.reply
@@ -124,7 +124,7 @@ export class PendingReply {
 /** Links a batch that was appended to a partition to its entry in the response. */
 export class PendingBatch implements BatchWaiter {
   readonly partition: Partition
-  /** Null until the partition has returned the result of the append. */
+  /** The batch's response entry. Null until the append has returned its result. */
   row: Row | null = null
   readonly #reply: PendingReply
 
@@ -156,7 +156,7 @@ function postAppendError(partition: Partition, error: Error): ErrorName {
   return error.error === 'REQUEST_TIMED_OUT' && isAbandoned ? 'NOT_LEADER_OR_FOLLOWER' : error.error
 }
 
-/** With acks=0 there is no response. The connection is closed if a batch has failed. */
+/** Completes a request with acks=0, which has no response. Closes the connection if a batch has failed. */
 export function closedOnError({ responses }: ProduceReply): null {
   for (const { partitionResponses } of responses) {
     const bad = partitionResponses.find(({ errorCode }) => errorCode !== 0)

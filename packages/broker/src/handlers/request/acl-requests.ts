@@ -73,7 +73,7 @@ export function filterCodes(filter: FilterFields): AclCodes {
   }
 }
 
-/** Returns null if a code is not recognized, in which case the filter matches nothing. */
+/** Decodes an ACL filter. Returns null if a code is not recognized, in which case the filter matches nothing. */
 export function filterOf(fields: FilterFields): AclFilter | null {
   const resourceType = nameOfCode(FILTER_TYPES, fields.resourceTypeFilter)
   const patternType = nameOfCode(FILTER_PATTERNS, fields.patternTypeFilter)

@@ -64,13 +64,13 @@ export interface BrokerParts {
   verifyLink(request: VerifyRequest): Promise<Verification>
   readonly health: Pick<TaskHealth, 'failures'>
   readonly quotas: ClientQuotas
-  /** The byte budget for records that were read and not sent yet. */
+  /** The memory budget for records that have been read but not yet sent. */
   readonly replyBytes: ByteBudget
   readonly clock: Clock
   readonly timers: Timers
   readonly random: Random
   /** Resolves a host name to its first address. Rejects if the host is unknown. */
   readonly addressOf: (host: string) => Promise<string>
-  /** Logs events that are not reported in any response. */
+  /** The logger for events that are not reported to a client. */
   readonly logger: Logger
 }

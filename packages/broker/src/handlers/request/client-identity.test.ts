@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { allowAll } from '../../security/authorizer.ts'
 import { ClientIdentity, ClientRequestContext } from './client-identity.ts'
 
-test('a connection truncates long client-supplied strings', () => {
+test('long client-supplied strings are truncated in the client identity', () => {
   const client = new ClientIdentity({ listener: 'PLAINTEXT', address: '::1', connectionId: 1, authorizer: allowAll })
   const long = 'a'.repeat(32_767)
   const context = new ClientRequestContext(client, { apiVersion: 4, clientId: long, receivedMs: 0 })

@@ -33,7 +33,7 @@ export class ClientIdentity {
   brokerId: number | null = null
   /** Whether the client authenticated with a delegation token. */
   isTokenAuthenticated = false
-  /** Whether the client is sending ApiVersions before it has authenticated. */
+  /** Whether the client is still unauthenticated, and so may send only ApiVersions to the dispatcher. */
   isLoggingIn = false
   /**
    * Event loop time in ms that has not been charged to the client's quota yet. The connection adds the time spent on reading and writing.

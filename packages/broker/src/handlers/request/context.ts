@@ -39,9 +39,9 @@ export interface RequestContext {
    * handler returns.
    */
   holdNext(until: Promise<unknown>): void
-  /** `release` is called once, when the response has been sent or the connection has closed, so its memory may be reused. */
+  /** Registers a callback that frees the response's memory. It is called once, after the response is sent or the connection closes. */
   releaseAfterSend(release: () => void): void
-  /** Charges the time in ms that another thread has worked on this request to the client's request quota. */
+  /** Charges time in ms that a worker thread has spent on this request to the client's request quota. */
   charge(ms: number): void
   /**
    * The client's share of the request memory budget. A handler must charge this budget for request data that it copies and retains for a

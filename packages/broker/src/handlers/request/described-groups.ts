@@ -19,7 +19,7 @@ interface Kind<Group> {
   readonly topicsOf: (group: Group) => Iterable<string>
 }
 
-/** If a group has a topic that the client may not describe, access to the whole group is denied. */
+/** Describes the groups. A group is denied entirely if the client may not describe one of its topics. */
 export async function describedGroups<Group extends DescribedGroup>(
   context: RequestContext,
   request: { readonly groupIds: readonly string[]; readonly includeAuthorizedOperations: boolean },

@@ -9,7 +9,7 @@ function imageWith(incarnation: string): Pick<MetadataImage, 'brokers'> {
 
 const CALLER = { address: '10.0.0.7', principal: null }
 
-test('a broker of the cluster can forward the principal of a console user', () => {
+test('a console user’s forwarded principal is accepted if a broker in the cluster signed it', () => {
   const image = imageWith('one')
   assert.deepEqual(verifyPrincipal(image, signPrincipal(image, 1, CALLER)!), CALLER)
   const named = { address: '::1', principal: 'User:CN=ann' }

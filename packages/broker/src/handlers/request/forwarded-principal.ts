@@ -28,7 +28,7 @@ export interface ForwardedPrincipal {
 
 type Brokers = Pick<MetadataImage, 'brokers'>
 
-/** Returns null if the broker is not registered. */
+/** Signs a forwarded principal. Returns null if the signing broker is not registered. */
 export function signPrincipal(
   image: Brokers,
   broker: number,
@@ -39,7 +39,7 @@ export function signPrincipal(
   return proof && Buffer.from(JSON.stringify(signed))
 }
 
-/** Returns null unless the bytes were signed by a broker in this cluster. */
+/** Decodes a forwarded principal. Returns null unless it was signed by a broker in this cluster. */
 export function verifyPrincipal(image: Brokers, bytes: Buffer): ForwardedPrincipal | null {
   const { broker, address, principal, proof } = fieldsOf(bytes, BYTES_MAX)
   if (typeof broker !== 'number' || typeof address !== 'string' || typeof proof !== 'string') return null

@@ -4,12 +4,12 @@ import type { Caller } from '../../coordinator/group/group.ts'
 import type { AclOperation } from '../../security/authorizer.ts'
 import type { RequestContext } from './context.ts'
 
-/** The result for one group of a request. Other groups of the same request may have other results. */
+/** The result for one group in a request that may list several groups. */
 export type GroupOutcome<Reply> = { readonly groupId: string; readonly outcome: Reply | ProtocolError }
 
 /**
- * This error is shared, because a request may list thousands of groups, and capturing a stack trace costs more than all other work per
- * group.
+ * A single error instance is reused, because a request may list thousands of groups, and capturing a stack trace costs more than all other
+ * work per group.
  */
 const DENIED = errorWithoutStack('GROUP_AUTHORIZATION_FAILED')
 

@@ -8,7 +8,7 @@ import type { Handled, Handler, RequestContext } from './context.ts'
 /** The producer quota is charged with the size of requests, and the consumer quota with the size of responses. */
 export type BytesQuota = 'producer_byte_rate' | 'consumer_byte_rate'
 
-/** Why a request failed as a whole. */
+/** The error of a request that failed entirely. */
 export interface Failure {
   readonly code: number
   readonly message: string

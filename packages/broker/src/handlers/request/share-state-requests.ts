@@ -3,7 +3,7 @@ import { type AnyApi, ProtocolError, type RequestOf, type ResponseInputOf } from
 import { CLUSTER_RESOURCE_NAME } from '../../security/authorizer.ts'
 import { type ServedApi, serve } from './served-api.ts'
 
-/** `none` contains the placeholder values for the fields of a failed result. */
+/** Defines an API that only brokers may call. `none` contains the placeholder field values for a failed result. */
 export function serveBrokers<A extends AnyApi>(
   api: A,
   respond: (request: RequestOf<A>) => Promise<ResponseInputOf<A>>,

@@ -10,8 +10,8 @@ import { ANONYMOUS } from './client-identity.ts'
 import type { RequestContext } from './context.ts'
 
 /**
- * The errors that the receiving broker returns without calling the controller. Their responses contain different placeholder timestamps
- * than the controller's errors.
+ * The errors that the receiving broker returns without calling the controller. Their responses have the timestamp -1,
+ * whereas responses with other errors have 0.
  */
 const ERRORS_OF_BROKERS: ReadonlySet<number> = new Set(
   (

@@ -58,7 +58,7 @@ interface AcknowledgedPartition {
   readonly batches: readonly AcknowledgedBatch[]
 }
 
-/** The checks run in the same order as in Kafka. */
+/** Validates the acknowledgements, in the same order as Kafka. */
 function rejectionOf(
   { image }: Parts,
   requested: Acknowledging,
