@@ -9,7 +9,7 @@ import { threeServices } from './three-services.ts'
 const SETTINGS = { 'group.initial.rebalance.delay.ms': '0' }
 const CHANGES = 48
 
-test('each service reads every change once, in order per product', async () => {
+test('each service consumes every product change once, and per-product ordering is preserved', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0, settings: SETTINGS })
   const handled = await threeServices({ bootstrap: broker.bootstrap, changes: CHANGES, rate: 1000, print: () => {} })
   assert.deepEqual([...handled.keys()], ['search', 'product-page', 'merchant'])

@@ -28,14 +28,14 @@ export interface PeakShavingResult {
 }
 
 const BURST = 10
-/** The time that the service needs for one change, in ms. */
+/** The simulated processing time per product change, in ms. */
 const WORK_MS = 2
 const PRODUCTS = 50
 const POLL_MS = 250
-/** How often the producer sends the changes that are due. */
+/** The interval at which the producer sends product changes. */
 const TICK_MS = 10
 
-/** Resolves when the service has read all changes. */
+/** Runs the example, and resolves when the service has consumed all product changes. */
 export async function peakShaving(options: PeakShavingOptions): Promise<PeakShavingResult> {
   const { bootstrap, print } = options
   await using client = await openClient({ bootstrap, clientId: 'shop' })

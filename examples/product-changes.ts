@@ -1,5 +1,5 @@
 /**
- * The data model of the examples: the products of a shop change their state, and services consume these changes from one topic. This file
+ * The data model of the examples: a shop publishes product changes to one topic, and several services consume them. This file
  * defines the topic, the changes, and their encoding as records.
  */
 
@@ -25,7 +25,7 @@ export async function makeTopic(client: Client): Promise<void> {
   }
 }
 
-/** Returns the change with this index. Changes are distributed round-robin over the products. */
+/** Generates the product change with the given index. Changes are assigned to products round-robin. */
 export function changeAt(index: number, products: number): ProductChange {
   const change = Math.floor(index / products)
   return { product: `product-${index % products}`, state: STATES[change % STATES.length]!, change }

@@ -1,5 +1,5 @@
 /**
- * Orders whose schema is in a registry. The schema gains a field, and one consumer reads both old and new orders. An invalid record does
+ * Schema evolution with a registry: a field is added to the order schema, and one consumer reads both versions. An invalid record does
  * not stop the consumer.
  *
  *     scripts/node26 examples/schemas.ts [--bootstrap HOST:PORT] [--registry URL]
@@ -25,12 +25,12 @@ const SECOND = { ...FIRST, fields: [...FIELDS, { name: 'gift', type: 'boolean', 
 
 export interface SchemasOptions {
   readonly bootstrap: string
-  /** Default: the built-in registry of the brokers. */
+  /** The URL of the schema registry. Defaults to the brokers' built-in registry. */
   readonly registry?: string | undefined
   readonly print: (line: string) => void
 }
 
-/** Returns the orders that were read. */
+/** Runs the example, and returns the consumed orders. */
 export async function schemas({ bootstrap, registry: url, print }: SchemasOptions): Promise<Order[]> {
   await using kafka = new Kafka({ brokers: bootstrap })
   const registry = await kafka.registry(url === undefined ? {} : { url })

@@ -1,6 +1,6 @@
 /**
- * A service of the shop. It reads all product changes in a consumer group of its own, so other services do not slow it down and do not
- * take records from it. The committed offsets of its group keep its position while it is stopped.
+ * An example service that consumes all product changes. It has its own consumer group, so other services neither slow it down nor
+ * take records from it. After a restart, it resumes from the group's committed offsets.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Client } from '@ottla/client'
@@ -10,7 +10,7 @@ import { fromValue, type ProductChange, TOPIC } from './product-changes.ts'
 
 export interface ServiceOptions {
   readonly group: string
-  /** The time that the service needs for one change, in ms. */
+  /** The simulated processing time per product change, in ms. */
   readonly workMs: number
 }
 
@@ -45,7 +45,7 @@ export class Service implements AsyncDisposable {
     return offsets.reduce((sum, { lag }) => sum + Math.max(0, lag), 0)
   }
 
-  /** Commits the offsets and leaves the group. Throws the error that ended the service, if there was one. */
+  /** Commits the offsets and leaves the group. Throws the error that stopped the service, if any. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#ending.abort()
     await this.#running

@@ -16,17 +16,17 @@ import { withBroker } from './with-broker.ts'
 export interface ThreeServicesOptions {
   readonly bootstrap: string
   readonly changes: number
-  /** Changes per second. */
+  /** The number of product changes to produce per second. */
   readonly rate: number
   readonly print: (line: string) => void
 }
 
-/** The time that each service needs for one change, in ms. */
+/** The simulated processing time per product change for each service, in ms. */
 const WORK_MS = { search: 2, 'product-page': 6, merchant: 20 }
 const PRODUCTS = 12
 const PRINT_MS = 500
 
-/** Resolves with the changes that each service has read, when all services have read all of them. */
+/** Waits until every service has consumed all product changes, and returns the changes by service name. */
 export async function threeServices(options: ThreeServicesOptions): Promise<Map<string, readonly ProductChange[]>> {
   const { bootstrap, changes, print } = options
   await using client = await openClient({ bootstrap, clientId: 'shop' })

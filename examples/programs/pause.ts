@@ -1,4 +1,4 @@
-/** Pauses while the database is unavailable. The consumer stays in its group for as long as that takes. */
+/** Pauses consumption while the database is unavailable. The consumer stays in its group during the outage. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Kafka } from 'ottla'
 

@@ -19,6 +19,6 @@ const server = createServer(async (request, response) => {
 server.listen(Number(process.env['PORT'] ?? 8080), '127.0.0.1', () => console.log(JSON.stringify(server.address())))
 
 process.once('SIGTERM', () => {
-  // Requests in progress complete before the producer closes.
+  // Let in-flight HTTP requests complete before closing the producer.
   server.close(() => void kafka.close())
 })

@@ -25,7 +25,7 @@ export class BoundedQueue<T> {
     return this.#length >= this.lengthMax
   }
 
-  /** Returns false, without adding the item, if the queue is full. */
+  /** Appends an item. Returns false, without adding it, if the queue is full. */
   push(item: T): boolean {
     if (this.isFull) return false
     if (this.#length === this.#slots.length) this.#grow()
@@ -58,7 +58,7 @@ export class BoundedQueue<T> {
     for (let index = 0; index < this.#length; index++) yield this.#slots[this.#slotAt(index)] as T
   }
 
-  /** The number of slots is a power of two, so a bit mask wraps the index around. */
+  /** Maps a queue index to a ring buffer slot. The capacity is a power of two, so a bit mask can replace the modulo. */
   #slotAt(index: number): number {
     return (this.#head + index) & (this.#slots.length - 1)
   }

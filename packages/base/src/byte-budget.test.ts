@@ -51,7 +51,7 @@ test('grants a request that exceeds the whole budget when no other bytes are res
   assert.equal(budget.peakBytes, 500)
 })
 
-test('bytes charged with add() count against the budget, but do not starve waiting requests', () => {
+test('bytes recorded with add() count against the budget, but do not starve waiting requests', () => {
   const budget = new ByteBudget('requests', 100)
   const admitted: string[] = []
   budget.tryTake(60)

@@ -15,7 +15,7 @@ export class ByteBudget {
   readonly name: string
   readonly bytesMax: number
   #used = 0
-  /** The part of `#used` that was counted by `add`. */
+  /** The number of bytes in `#used` that were recorded with `add` rather than reserved. */
   #added = 0
   #peak = 0
   readonly #waiters: Waiter[] = []
@@ -83,7 +83,7 @@ export class ByteBudget {
     this.#count(bytes)
   }
 
-  /** Releases added bytes once they are no longer allocated. */
+  /** Releases bytes that were recorded with `add`. */
   remove(bytes: number): void {
     assert(
       bytes <= this.#added,

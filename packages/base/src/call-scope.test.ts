@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { AsyncValue, CallScope } from './call-scope.ts'
 import { deferred } from './deferred.ts'
 
-test('isInside stays true across the awaits of a call, and is false for other code', async () => {
+test('isInside stays true after an await inside the scope, and is false outside the scope', async () => {
   const scope = new CallScope()
   const gate = deferred<void>()
   const call = scope.run(async () => {
@@ -18,7 +18,7 @@ test('isInside stays true across the awaits of a call, and is false for other co
   assert.equal(scope.isInside, false)
 })
 
-test('isInside is false for unawaited code after the call has returned or failed', async () => {
+test('isInside is false in background work that outlives the scoped call', async () => {
   const scope = new CallScope()
   const gate = deferred<void>()
   const left: Promise<boolean>[] = []
@@ -51,7 +51,7 @@ test('a scoped value is visible only to code that runs inside its scope', async 
   assert.deepEqual([...(await Promise.all([enter('a'), enter('b')])), current.value], ['a', 'b', undefined])
 })
 
-test('isInside is unaffected by the end of another call', async () => {
+test('isInside stays true when a concurrent call finishes', async () => {
   const scope = new CallScope()
   const gate = deferred<void>()
   const call = (): Promise<boolean> => scope.run(() => gate.promise.then(() => scope.isInside))

@@ -22,13 +22,13 @@ export class CallScope {
     }
   }
 
-  /** Whether the current code runs inside an unfinished call. False in unawaited code that continues after the call has ended. */
+  /** Whether the current code runs inside a scoped call that is still in progress. False in background work that outlives the call. */
   get isInside(): boolean {
     return this.#calls.getStore()?.isRunning ?? false
   }
 }
 
-/** A value that propagates through awaits and timers. It is meant for hot paths, and costs a fifth as much as a CallScope. */
+/** An async-local value, which propagates through awaits and timers. It suits hot paths: its overhead is a fifth of a CallScope's. */
 export class AsyncValue<Value> {
   readonly #storage = new AsyncLocalStorage<Value | null>()
 

@@ -20,7 +20,7 @@ export class ProviderSettingsError extends Error {
   override readonly name = 'ProviderSettingsError'
 }
 
-/** Returns null if there is no value. Throws a descriptive error on failure. */
+/** Looks up the value of a variable. Returns null if there is none, and throws a descriptive error on failure. */
 type Provider = (path: string, key: string) => string | null
 
 /** Matches a variable, which consists of a provider name, an optional path, and a key. */

@@ -22,7 +22,7 @@ describe('Histogram', () => {
     assert.deepEqual([...histogram.buckets()], [])
   })
 
-  test('quantile estimates are between 0 and 19 % above the true value', () => {
+  test('quantile estimates exceed the true value by at most 19 %, and are never below it', () => {
     const histogram = new Histogram()
     for (let value = 1; value <= 10_000; value++) histogram.record(value / 10)
     for (const share of [0.01, 0.25, 0.5, 0.9, 0.99, 0.999, 1]) {

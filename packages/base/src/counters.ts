@@ -3,7 +3,7 @@
  * labels and units are defined in `metrics/`.
  */
 
-/** A number that only increases. */
+/** A monotonically increasing metric. */
 export class Counter {
   value = 0
 
@@ -12,7 +12,7 @@ export class Counter {
   }
 }
 
-/** A number that increases and decreases. */
+/** A metric whose value can go up and down. */
 export class Gauge {
   value = 0
 
@@ -25,7 +25,7 @@ export class Gauge {
   }
 }
 
-/** Four buckets for each doubling of the value, so a quantile is at most 19 % too high. */
+/** With four buckets per power of two, a quantile is overestimated by at most 19 %. */
 const BUCKETS_PER_DOUBLING = 4
 /** The upper bound of the first bucket is 2^-10, about 0.001. For values in milliseconds, that is about one microsecond. */
 const FIRST_EXPONENT = -10
@@ -84,7 +84,7 @@ export class Histogram {
   }
 }
 
-/** The upper bound of bucket 0 is 2^FIRST_EXPONENT. A value that equals a bucket's upper bound belongs to that bucket. */
+/** Returns the bucket index for a value. Upper bounds are inclusive, and bucket 0 ends at 2^FIRST_EXPONENT. */
 function bucketOf(value: number): number {
   const bucket = Math.ceil((Math.log2(value) - FIRST_EXPONENT) * BUCKETS_PER_DOUBLING)
   return Math.min(Math.max(bucket, 0), BUCKET_COUNT - 1)

@@ -4,7 +4,7 @@ import { forEachAtOnce } from './each.ts'
 
 const { signal } = new AbortController()
 
-test('processes each item once with bounded concurrency, and returns the results despite failures', async () => {
+test('processes each item once with bounded concurrency, and returns the successful results even if some items fail', async () => {
   let [running, most] = [0, 0]
   const halve = async (number: number): Promise<number> => {
     most = Math.max(most, ++running)

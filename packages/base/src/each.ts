@@ -1,6 +1,6 @@
 /** Runs an operation on several items concurrently, so that one failure does not hide the outcomes of the others. */
 
-/** Concurrency is limited because thousands of concurrent requests would fill a connection's queue. */
+/** The concurrency limit. Without it, thousands of concurrent requests could fill a connection's queue. */
 const AT_ONCE_MAX = 32
 
 export interface EachOutcome<Result> {

@@ -8,7 +8,7 @@
  */
 export function freeBuffer(buffer: Buffer): void {
   const memory = buffer.buffer as ArrayBuffer
-  // Small buffers share the memory of Node's buffer pool.
+  // Small buffers may be slices of Node's shared buffer pool, which must not be freed.
   const isOwner = buffer.length === memory.byteLength || buffer.length >= Buffer.poolSize / 2
   if (isOwner && buffer.length > 0) memory.transfer(0)
 }

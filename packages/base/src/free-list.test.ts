@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FreeList } from './free-list.ts'
 
-test('takeIdle returns only the objects that were unused since its previous call', () => {
+test('takeIdle returns only the objects that have been idle since the previous call', () => {
   const list = new FreeList<number>()
   for (const one of [1, 2, 3, 4, 5]) list.give(one)
   assert.deepEqual(list.takeIdle(), [], 'recently used objects are not idle')

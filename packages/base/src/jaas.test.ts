@@ -15,7 +15,7 @@ test('parses the module and options of an entry, with or without quotes', () => 
   assert.equal(parseJaas('M required;')?.options.size, 0)
 })
 
-test("single quotes and Java's escapes are read as Kafka reads them", () => {
+test('parses single quotes and Java escape sequences like Kafka', () => {
   const entry = parseJaas(`M required username='{"a;b"}' password='it\\'s' other="\\101\\t\\8'";`)
   assert.deepEqual([...entry!.options.values()], ['{"a;b"}', "it's", "A\t8'"])
 })

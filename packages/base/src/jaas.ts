@@ -24,7 +24,7 @@ const CONTROLS: Readonly<Record<string, string>> = {
   v: '\v',
 }
 
-/** Returns null if the text is malformed. */
+/** Parses a JAAS entry. Returns null if the text is malformed. */
 export function parseJaas(text: string): JaasEntry | null {
   const match = ENTRY.exec(text)
   if (match === null) return null

@@ -3,7 +3,7 @@
  * JavaScript would interpret them differently and match nothing or too much.
  */
 
-/** The pattern is invalid, or uses unsupported Java syntax. */
+/** Thrown if a pattern is invalid or uses unsupported Java syntax. */
 export class JavaPatternError extends Error {
   override readonly name = 'JavaPatternError'
 }
@@ -24,7 +24,7 @@ const CLASSES: Readonly<Record<string, string>> = {
   Upper: 'A-Z',
   XDigit: '0-9a-fA-F',
 }
-/** Letter escapes that JavaScript spells differently. */
+/** The JavaScript equivalents of Java escape sequences such as \A and \Z. */
 const OUTSIDE: Readonly<Record<string, string>> = { A: '(?<![^])', Z: '(?=\\r?\\n?(?![^]))', z: '(?![^])' }
 const ANYWHERE: Readonly<Record<string, string>> = {
   a: '\\x07',
@@ -42,7 +42,7 @@ const ESCAPE =
 const POSSESSIVE = /([*+]|\{\d+,\})\+/y
 const SAME_LETTERS = 'dDwWsStnrfv'
 
-/** With `isWhole`, the pattern must match the whole text. Throws JavaPatternError. */
+/** Compiles a Java regular expression. With `isWhole`, it must match the entire input. Throws JavaPatternError. */
 export function javaPattern(pattern: string, { isWhole = false, flags = '' } = {}): RegExp {
   const text = pattern.replace(CASE_IGNORED, '$1').replace(QUOTED, (all: string, quoted?: string) => {
     return quoted === undefined ? all : quoted.replace(/[^\w]/gu, '\\$&')
@@ -80,7 +80,7 @@ class Translation {
     return source
   }
 
-  /** For `[a-z&&[^x]]`, JavaScript requires each operand of && in its own brackets. */
+  /** Translates a character class. In an intersection such as `[a-z&&[^x]]`, JavaScript requires brackets around each operand. */
   #class(): string {
     this.#at++
     const isNegated = this.#skip('^')

@@ -56,7 +56,7 @@ test('changedKeys returns the keys whose values differ, for any two versions', (
   }
 })
 
-test('changing a large map copies and compares only a small fraction of its entries', (context) => {
+test('updating a large map copies and compares only a small fraction of its entries', (context) => {
   const [size, changes] = [10_000, 300]
   let [map, visited]: [ReadonlyMap<number, Entry>, number] = [
     LayeredMap.copyOf(new Map(Array.from({ length: size }, (_, key) => [key, { version: 0 }]))),

@@ -15,7 +15,7 @@ type Small<Key, Value> = ReadonlyMap<Key, Value | typeof REMOVED>
 interface Layers<Key, Value> {
   readonly large: ReadonlyMap<Key, Value>
   readonly small: Small<Key, Value>
-  /** The small layer that was merged to create the large layer. */
+  /** The changes that were merged into the shared base layer when it was created. */
   readonly merged: Small<Key, Value> | null
 }
 

@@ -21,13 +21,13 @@ export class LazyModule<T> {
     this.#runsHere = runsHere
   }
 
-  /** The module, or undefined if it cannot be loaded. */
+  /** Returns the module, or undefined if it cannot be loaded. */
   loadIfPresent(): T | undefined {
     this.#outcome ??= this.#attempt()
     return 'module' in this.#outcome ? this.#outcome.module : undefined
   }
 
-  /** The module. If it cannot be loaded, throws MissingModuleError with the original error as its cause. */
+  /** Returns the module. If it cannot be loaded, throws MissingModuleError with the original error as its cause. */
   load(): T {
     this.#outcome ??= this.#attempt()
     if ('error' in this.#outcome) throw this.#outcome.error

@@ -5,7 +5,7 @@ import { seededRandom } from './random.ts'
 import { eachSeed } from './testing/seeds.ts'
 
 const SIZE = 6_000
-/** The offsets do not fit in 32 bits. */
+/** A base offset that is large enough to test offsets beyond 32 bits. */
 const BASE = 2 ** 40
 
 function runsOf(model: readonly boolean[], isIn: boolean): OffsetRange[] {
@@ -18,7 +18,7 @@ function runsOf(model: readonly boolean[], isIn: boolean): OffsetRange[] {
   return runs
 }
 
-test('contains exactly the offsets that were added and not removed, even after a rebuild from slices', async () => {
+test('contains exactly the offsets that were added and not removed, including after it is encoded and decoded in chunks', async () => {
   await eachSeed({ file: import.meta.url, count: 10 }, (seed) => {
     const random = seededRandom(seed)
     const [set, model] = [new OffsetSet(), new Array<boolean>(SIZE).fill(false)]

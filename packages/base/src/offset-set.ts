@@ -22,7 +22,7 @@ interface Block extends OffsetRange {
 }
 
 const BLOCK_RUNS_MAX = 256
-/** The maximum size of the five numbers that precede a block's runs. */
+/** The maximum size of a block header, which consists of five varints. */
 const HEADER_BYTES_MAX = 28
 
 export class OffsetSet {
@@ -68,7 +68,7 @@ export class OffsetSet {
     return copy
   }
 
-  /** `ranges` are ordered by their first offsets. They may overlap each other and the set. */
+  /** Adds the ranges, which must be sorted by first offset. They may overlap each other and existing offsets. */
   add(ranges: readonly OffsetRange[]): void {
     for (let i = 0; i < ranges.length; ) {
       const from = Math.max(0, Math.min(this.#indexOf(ranges[i]!.first - 1), this.#blocks.length - 1))

@@ -14,7 +14,7 @@ export function packNumbers(numbers: readonly number[]): Uint8Array {
   return new Uint8Array(bytes)
 }
 
-/** Reads packed numbers in order. If the last number is truncated, it is decoded from the bytes that are present. */
+/** Reads a sequence of LEB128 varints. If the last one is truncated, it is decoded from the bytes that are present. */
 export class NumberReader {
   readonly #bytes: Uint8Array
   #at = 0

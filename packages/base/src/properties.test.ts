@@ -30,7 +30,7 @@ test('a trailing backslash continues the line, and the indentation of the next l
   ])
 })
 
-test('a # after a continued line belongs to the value', () => {
+test('a # on a continuation line is part of the value, not a comment', () => {
   assert.deepEqual(pairs('a=1\\\n#2'), [['a', '1#2']])
 })
 
@@ -46,7 +46,7 @@ test('a key without a separator has an empty value, and the end of the file term
   ])
 })
 
-test('fails only on a malformed \\u escape', () => {
+test('parsing fails only on a malformed \\u escape', () => {
   const text = fc.string({ unit: fc.constantFrom('a', '=', ':', ' ', '\\', '\n', '\r', '#', '\t') })
   fc.assert(
     fc.property(text, (written) => {

@@ -17,7 +17,7 @@ for (const [name, random] of [
       assert.equal(counts.length, 10)
     })
 
-    test('integers cover both ends of the range and stay within it', () => {
+    test('random integers stay within the range and include its lowest and highest values', () => {
       const seen = new Set<number>()
       for (let draw = 0; draw < 1_000; draw++) seen.add(random.below(3))
       assert.deepEqual([...seen].sort(), [0, 1, 2])

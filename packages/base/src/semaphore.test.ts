@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { Semaphore } from './semaphore.ts'
 import { FakeTime } from './testing/fake-time.ts'
 
-test('limits concurrency to the number of permits, and admits waiters in FIFO order', async () => {
+test('limits concurrency to the number of permits, and grants permits to waiters in FIFO order', async () => {
   const time = new FakeTime()
   const semaphore = new Semaphore({ permitsMax: 2 })
   const seated: string[] = []

@@ -4,7 +4,7 @@ import { decodeText, markedEncoding } from './text-file-decoding.ts'
 
 const TEXT = 'log.dirs=/data/Bücher\r\n'
 
-/** PowerShell and Excel write files in this encoding. */
+/** Encodes text as UTF-16, which PowerShell and Excel use for files. */
 function utf16(text: string, { bigEndian = false, mark = true } = {}): Buffer {
   const bytes = Buffer.from(`${mark ? '\uFEFF' : ''}${text}`, 'utf16le')
   return bigEndian ? bytes.swap16() : bytes

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { matchesWildcards } from './wildcards.ts'
 
-test('a pattern matches whole names, and * matches any text', () => {
+test('a wildcard pattern must match the whole name, and * matches any sequence of characters', () => {
   for (const [pattern, name, matches] of [
     ['orders', 'orders', true],
     ['orders', 'orders-eu', false],

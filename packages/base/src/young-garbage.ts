@@ -11,7 +11,7 @@
 const WORD_BYTES = 8
 /** One word of filler is allocated per this many Buffer bytes, so that the young generation fills up after 32 MB of Buffers. */
 const BYTES_PER_WORD = 2 * WORD_BYTES
-/** V8 puts larger objects in a separate large-object space. */
+/** The maximum size of a filler object, in words. V8 would allocate a larger one outside the young generation's regular space. */
 const WORDS_MAX = 8 * 1024
 
 export class YoungGarbage {

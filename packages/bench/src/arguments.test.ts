@@ -14,7 +14,7 @@ test('a quick run defaults to one repetition', () => {
   assert.equal(parseBenchArguments(['--quick', '--repeat', '4']).repeat, 4)
 })
 
-test('parses every option', () => {
+test('parses all command-line options', () => {
   const places = ['--json', 'a.json', '--markdown', 'a.md', '--data', '/mnt', '--history-gb', '2.5']
   const options = parseBenchArguments([
     'page',
@@ -44,7 +44,7 @@ test('parses every option', () => {
   })
 })
 
-test('rejects an invalid option with a message that names it', () => {
+test('rejects an invalid option with an error message that includes the option name', () => {
   const rejected: [string[], RegExp][] = [
     [['--repeat', '0'], /--repeat "0"/],
     [['--repeat', '101'], /--repeat "101"/],

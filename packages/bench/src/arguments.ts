@@ -52,9 +52,9 @@ bench:page measures the rows of packages/bench/results.md and writes it. With --
   --markdown FILE  writes the page to this file instead`
 
 const REPEAT_DEFAULT = 3
-/** The history size is limited because the workload would time out if it had to read more. */
+/** The maximum amount of historical data to read, in GB. With more, the workload would time out. */
 const HISTORY_GIGABYTES_MAX = 30
-/** The number of repetitions is limited because more would not improve the results. */
+/** The maximum number of repetitions. More would not make the results more accurate. */
 const REPEAT_MAX = 100
 
 /** Parses the command-line arguments. Throws UsageError if they are invalid. */

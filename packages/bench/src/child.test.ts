@@ -8,7 +8,7 @@ function node(program: string): [string, string[]] {
   return [process.execPath, ['-e', program]]
 }
 
-test("parses the last line of a generator's output as its result", async () => {
+test("parses the last line of a load generator's output as its result", async () => {
   const result = await runGenerator(...node(`console.log('warming up'); console.log('{"a":1,"b":{"c":2}}')`), {
     timeoutMs,
   })
@@ -16,7 +16,7 @@ test("parses the last line of a generator's output as its result", async () => {
   assert.equal(numberOf(result, 'b.c'), 2)
 })
 
-test('the error for a missing result field names that field', () => {
+test('the error for a missing result field includes the field name', () => {
   assert.throws(() => numberOf({ a: 1, b: { c: 2 } }, 'd'), /"d"/)
   assert.throws(() => numberOf({ a: 1, b: { c: 2 } }, 'b'), /"b"/)
   assert.throws(() => numberOf({ a: 1, b: { c: 2 } }, 'b.d'), /"b.d"/)
@@ -27,7 +27,7 @@ test('the error for a failed command contains its output', async () => {
   await assert.rejects(run, (error) => error instanceof CommandError && error.message.includes('no such topic'))
 })
 
-test('rejects if a generator prints no JSON', async () => {
+test('rejects if a load generator prints no JSON', async () => {
   await assert.rejects(runGenerator(...node(`console.log('done')`), { timeoutMs }), /"done"/)
 })
 

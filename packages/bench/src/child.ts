@@ -4,7 +4,7 @@ import { promisify } from 'node:util'
 import { interruption } from './interruption.ts'
 
 export interface CommandOptions {
-  /** After this time the process is killed, and the command fails. */
+  /** The timeout, after which the process is killed and the command fails. */
   readonly timeoutMs: number
   readonly environment?: Readonly<Record<string, string>>
 }
@@ -31,7 +31,7 @@ export async function runCommand(file: string, argv: readonly string[], options:
   }
 }
 
-/** Runs a generator, and resolves with the JSON in its last output line, which contains numbers and objects of numbers. */
+/** Runs a load generator, and resolves with the JSON in its last output line, which contains numbers and objects of numbers. */
 export async function runGenerator(
   file: string,
   argv: readonly string[],

@@ -11,27 +11,27 @@ function lineOf(name: string, medians: Partial<Record<ContestantName, number>>, 
   return { name, required, summaries: new Map(summaries) }
 }
 
-test('treats a higher rate and a lower time as better', () => {
+test('treats higher throughput and lower latency as better', () => {
   assert.deepEqual(judge(lineOf('messages/s', { ottla: 300, kafka: 200 }, 1), 'kafka'), { ratio: 1.5, isMet: true })
   assert.deepEqual(judge(lineOf('p99 ms', { ottla: 3, kafka: 2 }, 1), 'kafka'), { ratio: 2 / 3, isMet: false })
 })
 
-test('a ratio that exactly equals the requirement meets it', () => {
+test('a result passes if its ratio exactly equals the required ratio', () => {
   assert.equal(judge(lineOf('idle MB', { ottla: 100, kafka: 200 }, 2), 'kafka')?.isMet, true)
   assert.equal(judge(lineOf('idle MB', { ottla: 100, kafka: 199 }, 2), 'kafka')?.isMet, false)
 })
 
-test('an informational metric has a ratio, but no verdict', () => {
+test('an informational metric reports a ratio but neither passes nor fails', () => {
   assert.deepEqual(judge(lineOf('max ms', { ottla: 1, kafka: 4 }, null), 'kafka'), { ratio: 4, isMet: null })
 })
 
-test('gives no verdict if a system has no samples or a zero rate', () => {
+test('skips the comparison if a system has no samples or zero throughput', () => {
   assert.equal(judge(lineOf('messages/s', { ottla: 1 }, 1), 'kafka'), null)
   assert.equal(judge(lineOf('messages/s', { kafka: 1 }, 1), 'kafka'), null)
   assert.equal(judge(lineOf('messages/s', { ottla: 1, kafka: 0 }, 1), 'kafka'), null)
 })
 
-test('a zero cost beats any positive cost, and two zero costs get no verdict', () => {
+test('for a lower-is-better metric, zero beats any positive value, and two zeros are not compared', () => {
   const free = judge(lineOf('idle CPU ms', { ottla: 0, kafka: 3 }, 2), 'kafka')
   assert.deepEqual(free, { ratio: Number.POSITIVE_INFINITY, isMet: true })
   assert.equal(judge(lineOf('idle CPU ms', { ottla: 0, kafka: 0 }, 2), 'kafka'), null)
@@ -42,7 +42,7 @@ test('a metric’s unit determines whether lower values are better', () => {
   for (const name of ['messages/s', 'MB/s', 'requests/s']) assert.ok(!isCost(name), name)
 })
 
-test('a metric without its own requirement inherits the workload’s requirement', () => {
+test('the required ratio of a metric defaults to that of its workload', () => {
   const figures = [{ name: 'a ms' }, { name: 'b ms', required: 3 }, { name: 'c ms', required: null }]
   const row = { ...rowOf('row', figures), required: 2 }
   const samples = [sampleOf('ottla', { 'a ms': 1, 'b ms': 1, 'c ms': 1 })]

@@ -15,7 +15,7 @@ export interface MetricLine {
   readonly summaries: ReadonlyMap<ContestantName, Summary>
 }
 
-/** `ratio` is how many times better Ottla's median is than the other broker's: higher for a rate, lower for a time or memory. */
+/** The result of comparing two medians. A `ratio` above 1 means that Ottla is better: higher throughput, or less time or memory. */
 export interface Verdict {
   readonly ratio: number
   readonly isMet: boolean | null
@@ -23,7 +23,7 @@ export interface Verdict {
 
 /** The units for which lower is better. The last word of a metric's name is its unit. */
 const COSTS = new Set(['ms', 'MB', 's/GB', 's/M', 'µs/batch', 'µs/request', 'B/batch', 'B/request', '×'])
-/** The required factor by which Ottla uses less memory than other brokers. */
+/** The required ratio of another broker's resident memory to Ottla's. */
 const RESIDENT_REQUIRED = 2
 const MEGABYTE = 1e6
 
@@ -37,7 +37,7 @@ const MEASURED: readonly { name: string; required: number | null; of: (sample: S
   { name: 'loop delay max ms', required: null, of: ({ loopDelay }) => loopDelay?.maxMs ?? null },
 ]
 
-/** Returns one line for each metric of the workload, omitting metrics without a sample. */
+/** Returns one report line for each metric of the workload, omitting metrics without a sample. */
 export function metricLines({ row, samples }: Pick<RowResult, 'row' | 'samples'>): MetricLine[] {
   const own = row.figures.map((metric) => ({
     ...metric,
@@ -48,7 +48,7 @@ export function metricLines({ row, samples }: Pick<RowResult, 'row' | 'samples'>
   return [...own, ...measured].filter(({ summaries }) => summaries.size > 0)
 }
 
-/** Summarizes the samples that have a value, by contestant. */
+/** Computes summary statistics for each broker, ignoring samples without a value. */
 export function summariesOf(
   samples: readonly Sample[],
   of: (sample: Sample) => number | null,
@@ -70,7 +70,7 @@ export function judge({ name, required, summaries }: MetricLine, peer: Contestan
   if (ours === undefined || theirs === undefined) return null
   const costs = isCost(name)
   const ratio = costs ? theirs / ours : ours / theirs
-  // A cost of 0 is infinitely better. A rate of 0 means that nothing was measured.
+  // An infinite ratio is valid if lower is better. For a throughput metric, it means that the other broker measured nothing.
   if (Number.isNaN(ratio) || (!costs && ratio === Number.POSITIVE_INFINITY)) return null
   if (required === null) return { ratio, isMet: null }
   if (peer !== 'earlier') return { ratio, isMet: ratio >= required }

@@ -20,7 +20,7 @@ export interface ProduceFrameOptions {
   readonly timestampMs: number
 }
 
-/** The newest versions that identify topics by name, and whose responses have fixed positions for all fields before the records. */
+/** The latest API versions that identify topics by name, and whose responses have fixed positions for all fields before the records. */
 const PRODUCE_VERSION = 8
 const FETCH_VERSION = 11
 const REQUEST_TIMEOUT_MS = 30_000

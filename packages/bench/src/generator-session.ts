@@ -1,6 +1,6 @@
 /**
- * Runs a program that keeps its connections or memory allocations across several measurements. The program prints one line of JSON when it
- * is ready, and one for each line on its standard input.
+ * Runs a load generator that keeps its connections or memory allocations across several measurements. It prints one line of JSON when
+ * it is ready, and one for each line on its standard input.
  */
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
@@ -19,7 +19,7 @@ export class GeneratorSession implements AsyncDisposable {
   #errors = ''
   #greeting: GeneratorResult = {}
 
-  /** Resolves when the program is ready. Rejects with CommandError. */
+  /** Resolves when the load generator is ready. Rejects with CommandError. */
   static async start(file: string, argv: readonly (string | number)[]): Promise<GeneratorSession> {
     const session = new GeneratorSession(file, argv.map(String))
     session.#greeting = await session.#nextResult()
@@ -31,7 +31,7 @@ export class GeneratorSession implements AsyncDisposable {
     this.#lines = createInterface({ input: this.#child.stdout })[Symbol.asyncIterator]()
     this.#child.stderr.on('data', (chunk: Buffer) => this.#note(chunk.toString()))
     this.#child.on('error', ({ message }) => this.#note(message))
-    // A write fails only if the program has exited, which the next read reports.
+    // Ignore write errors. They occur only if the load generator has exited, which the next read reports.
     this.#child.stdin.on('error', () => {})
     this.#child.on('close', () => this.#closed.resolve())
   }
@@ -40,12 +40,12 @@ export class GeneratorSession implements AsyncDisposable {
     return this.#child.pid!
   }
 
-  /** The first line that the program printed. */
+  /** The result that the load generator printed at startup. */
   get greeting(): GeneratorResult {
     return this.#greeting
   }
 
-  /** Sends the numbers as one input line, and resolves with the generator's result. Rejects with CommandError. */
+  /** Writes the arguments as one line to the load generator's standard input, and resolves with its result. Rejects with CommandError. */
   async request(...numbers: readonly number[]): Promise<GeneratorResult> {
     this.#child.stdin.write(`${numbers.join(' ')}\n`)
     return await this.#nextResult()

@@ -109,7 +109,7 @@ describe('load generators against an in-memory broker', () => {
     )
   })
 
-  test('librdkafka produces and consumes the requested records', async (context) => {
+  test('the librdkafka load generator produces and consumes the requested number of records', async (context) => {
     const program = programOr(context, generators['librdkafka'])
     if (program === null) return
     const where = ['-b', broker.bootstrap, '-t', 'kafka', '-p', '1']
@@ -128,7 +128,7 @@ describe('load generators against an in-memory broker', () => {
     assert.equal(numberOf(produced, 'messages'), 1000)
   })
 
-  test('producers write transactions of the requested size', async (context) => {
+  test('transactional producers write the requested number of records per transaction', async (context) => {
     const program = programOr(context, generators['transactions'])
     if (program === null) return
     const load = ['-p', '2', '-n', '7', '-s', '100', '-T', '0', '-P', '2', '-O', `${directory}/committed`]
@@ -138,7 +138,7 @@ describe('load generators against an in-memory broker', () => {
     assert.ok(numberOf(result, 'committed.p50') > 0)
   })
 
-  test('librdkafka stops at its deadline', async (context) => {
+  test('the librdkafka load generator stops at its deadline', async (context) => {
     const program = programOr(context, generators['librdkafka'])
     if (program === null) return
     const load = ['-t', topic, '-p', '2', '-n', '1000000000', '-T', '0']
@@ -146,7 +146,7 @@ describe('load generators against an in-memory broker', () => {
     assert.ok(numberOf(produced, 'messages') < 1_000_000)
   })
 
-  test('the paced producer receives every acknowledgement on all its connections', async (context) => {
+  test('the fixed-rate producer receives every acknowledgement on all its connections', async (context) => {
     const program = programOr(context, generators['paced-produce'])
     if (program === null) return
     const frame = produceFrame({ topic, partition: 0, acks: -1, recordCount: 1, valueBytes: 10, timestampMs: 0 })
@@ -172,7 +172,7 @@ describe('load generators against an in-memory broker', () => {
     assert.ok(numberOf(result, 'acknowledged.p99') > 0)
   })
 
-  test('a producer stops when the concurrent history readers finish', async (context) => {
+  test('the background producer stops when the catch-up consumers finish', async (context) => {
     const program = programOr(context, generators['mixed'])
     const filler = programOr(context, generators['librdkafka'])
     if (program === null || filler === null) return
@@ -183,7 +183,7 @@ describe('load generators against an in-memory broker', () => {
     assert.ok(numberOf(result, 'consumed') <= 6000)
   })
 
-  test('dropping the page cache selects only the files of the given topic', async (context) => {
+  test('page cache eviction affects only the files of the given topic', async (context) => {
     const program = programOr(context, generators['drop-cache'])
     if (program === null) return
     for (const name of ['orders-0', 'orders-1', 'others-0']) {

@@ -57,7 +57,7 @@ const OPTIONAL_PROGRAMS: readonly Program[] = [
 const COMPILER_FLAGS = ['-O2', '-Wall', '-Wextra', '-Wpedantic']
 const COMPILE_MS_MAX = 60_000
 
-/** Compiles the generators into the existing `directory`. Of the clients in the client comparison, only those in `wanted` are installed. */
+/** Compiles the generators into the existing `directory`. Installs only the third-party clients that are listed in `wanted`. */
 export async function buildGenerators(
   disk: Disk,
   directory: string,
@@ -84,7 +84,7 @@ async function build(directory: string, { name, sources, libraries }: Program): 
   }
 }
 
-/** The path of the program. Workloads whose generator is missing are skipped before this is called. */
+/** Returns the path of a load generator. Workloads whose generator is missing are skipped before this is called. */
 export function programOf(generators: Generators, name: Generator): string {
   const built = generators[name]
   assert('path' in built, `The generator ${name} must have been built`)

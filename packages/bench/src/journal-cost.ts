@@ -109,7 +109,7 @@ async function measure({ syncMs, partitions, valueBytes, journal }: Conditions, 
   }
 }
 
-/** Returns the median CPU time of several startups from the data that a killed broker left. */
+/** Returns the median CPU time of several broker startups after an unclean shutdown. */
 async function startCpuSeconds(args: readonly string[]): Promise<number> {
   disk.rename(dataDir, killedDir)
   try {

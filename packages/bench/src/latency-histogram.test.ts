@@ -27,14 +27,14 @@ test('latencies never decrease as the percentile increases', () => {
   )
 })
 
-test("reads one sample per line from a generator's file", () => {
+test("reads one sample per line from a load generator's output file", () => {
   const disk = new MemoryDisk()
   disk.makeDirectory('/d')
   disk.replaceFile('/d/samples', Buffer.from('1000000\n3000000\n'))
   assert.ok(Math.abs(latencyMs(readLatencies(disk, '/d/samples'), 100) - 3) < 0.01)
 })
 
-test('counts a message with a latency of zero', () => {
+test('includes samples with zero latency', () => {
   assert.ok(latencyMs(latenciesOf([0, -5]), 100) <= 0.001)
 })
 

@@ -8,7 +8,7 @@ function textOf(counts: readonly (readonly [end: string, count: number])[]): str
   return counts.map(([end, count]) => `${name}_bucket{le="${end}"} ${count}\n`).join('')
 }
 
-test('parses the delay histogram and the longest event loop turn from a scrape that includes other metrics', () => {
+test('parses the delay histogram and the longest event loop iteration from a scrape that includes other metrics', () => {
   const text = `# TYPE ${name} histogram\n${textOf([
     ['0.25', 3],
     ['+Inf', 4],
@@ -20,11 +20,11 @@ test('parses the delay histogram and the longest event loop turn from a scrape t
   assert.deepEqual(parseLoopReading(text), { delays, longestTurnMs: 48.25 })
 })
 
-test('returns no reading for a broker without event loop metrics', () => {
+test('returns null for a broker without event loop metrics', () => {
   assert.equal(parseLoopReading('process_resident_memory_bytes 5\n'), null)
 })
 
-test('ignores delays that occurred before the first reading', () => {
+test('ignores delays that occurred before the first scrape', () => {
   const before = new Map([
     [1, 0],
     [2, 0],
@@ -44,7 +44,7 @@ test('ignores delays that occurred before the first reading', () => {
   assert.deepEqual(loopDelayBetween(...readings), { p50Ms: 1, p99Ms: 2, maxMs: 12.5 })
 })
 
-test('returns no result if no delay was recorded between two readings', () => {
+test('returns null if no event loop delay was recorded between two scrapes', () => {
   const buckets = new Map([
     [1, 7],
     [Infinity, 7],

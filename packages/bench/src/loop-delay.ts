@@ -1,4 +1,4 @@
-/** Reads a broker's event loop metrics, and computes the delays between two readings. */
+/** Reads a broker's event loop metrics, and computes the delays between two scrapes. */
 import { assert } from '@ottla/base'
 
 /** The cumulative histogram of event loop delays, keyed by bucket upper bound in milliseconds. The last bound is Infinity. */
@@ -6,7 +6,7 @@ export type LoopBuckets = ReadonlyMap<number, number>
 
 export interface LoopReading {
   readonly delays: LoopBuckets
-  /** The exact duration of the longest event loop turn since the last reading. */
+  /** The exact duration of the longest event loop iteration since the last scrape. */
   readonly longestTurnMs: number
 }
 
@@ -29,7 +29,7 @@ export function parseLoopReading(text: string): LoopReading | null {
   return { delays: new Map(buckets), longestTurnMs: Number(longest[1]) }
 }
 
-/** Computes the delays between two consecutive readings. Returns null if no delay was recorded in between. */
+/** Computes the delays between two consecutive scrapes. Returns null if no delay was recorded in between. */
 export function loopDelayBetween(before: LoopReading, after: LoopReading): LoopDelay | null {
   const counts = [...after.delays].map(([end, count]) => ({ end, count: count - (before.delays.get(end) ?? 0) }))
   const total = counts.at(-1)?.count ?? 0

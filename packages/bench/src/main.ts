@@ -26,7 +26,7 @@ import { rowTitle } from './row-title.ts'
 import { runGroups } from './run.ts'
 import { measureStartBudget, renderStartBudget } from './start-budget.ts'
 
-/** `/tmp` may be an in-memory file system. This directory survives a reboot, so it must be on a disk. */
+/** The default location for broker data. Unlike `/tmp`, which may be a tmpfs, it persists across reboots and is therefore on disk. */
 const PARENT_DIRECTORY = '/var/tmp'
 const PAGE_SAMPLES = `${PARENT_DIRECTORY}/ottla-bench-page.json`
 

@@ -18,7 +18,7 @@ export interface MeasureOptions extends Surroundings {
 export interface Turn {
   readonly row: Row
   readonly contestant: Contestant
-  /** The running broker that several benchmarks share, or null if this benchmark (`row`) starts its own brokers. */
+  /** The running broker that several workloads share, or null if this workload starts its own brokers. */
   readonly broker: LiveBroker | null
   /** The name of the topic, which is also used in file names. It is unique to each run of a workload. */
   readonly name: string

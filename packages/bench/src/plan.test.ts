@@ -17,7 +17,7 @@ test('every workload has a unique name and distinct metrics', () => {
   for (const { figures } of all) assert.equal(new Set(figures.map(({ name }) => name)).size, figures.length)
 })
 
-test('every workload that needs a topic is in a group that has a broker', () => {
+test('every workload that needs a topic belongs to a workload group with a shared broker', () => {
   for (const { hasBroker, rows } of allGroups())
     for (const row of rows) assert.equal(row.partitions !== undefined, hasBroker)
 })

@@ -5,7 +5,7 @@ export function cpuSecondsOf(disk: Disk, pid: number): number {
   let nanoseconds = 0
   for (const { name } of disk.list(`/proc/${pid}/task`)) {
     const path = `/proc/${pid}/task/${name}/schedstat`
-    // A thread may exit while the threads are being read.
+    // Skip threads that have exited since the directory was listed.
     if (disk.exists(path)) nanoseconds += Number(disk.readFile(path).toString().split(' ')[0])
   }
   return nanoseconds / 1e9

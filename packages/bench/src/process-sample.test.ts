@@ -11,7 +11,7 @@ test('reports CPU time as user plus system time in seconds, and memory in bytes'
   assert.deepEqual(sample, { cpuSeconds: 3.75, residentBytes: 81_920_000 })
 })
 
-test('parentheses and spaces in a process name do not shift the fields', () => {
+test('parses /proc/PID/stat when the process name contains parentheses and spaces', () => {
   assert.equal(parseProcessSample(`4242 (a) b (c)) ${fields}`, status).cpuSeconds, 3.75)
 })
 

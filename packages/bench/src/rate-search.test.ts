@@ -9,14 +9,14 @@ async function search(p99MsAt: (rate: number) => number, overloadedFrom = Number
   return await searchRate(measure, OPTIONS)
 }
 
-test('finds a rate within 10% below the highest rate that passes', async () => {
+test('finds the highest rate that meets the latency limit, to within 10%', async () => {
   for (const limit of [260, 700, 1000, 5000]) {
     const { rate } = (await search((rate) => (rate <= limit ? 10 : 1000))).highest!
     assert.ok(rate <= limit && rate > limit * 0.9, `${rate} for ${limit}`)
   }
 })
 
-test('if no rate passes, still records the latency curve from the lowest rate up to saturation', async () => {
+test('if no rate meets the latency limit, still records the latency curve from the lowest rate up to saturation', async () => {
   const { highest, curve } = await search((rate) => rate)
   assert.equal(highest, null)
   assert.deepEqual(
@@ -25,12 +25,12 @@ test('if no rate passes, still records the latency curve from the lowest rate up
   )
 })
 
-test('an overloaded step fails even if its latency is low, and the search stays within its range', async () => {
+test('rejects a rate that the system cannot sustain even if latency is low, and searches only the given range of rates', async () => {
   assert.equal((await search(() => 1, 2001)).highest?.rate, 2000)
   assert.equal((await search(() => 1)).highest?.rate, 16_000)
 })
 
-test('a single stall does not lower the result', async () => {
+test('a single latency spike does not lower the reported maximum rate', async () => {
   const stalls = new Set([8000])
   const { highest } = await search((rate) => (stalls.delete(rate) ? 80 : rate <= 8000 ? 10 : 1000))
   assert.equal(highest?.rate, 8000)

@@ -16,15 +16,15 @@ export interface SearchOptions {
 }
 
 export interface SearchResult<Measured extends Step> {
-  /** The step with the highest rate that passed; null if none did. */
+  /** The measurement at the highest rate that met the latency limit, or null if no rate did. */
   readonly highest: Measured | null
-  /** The steps at the given rates, up to the one that saturated the system. */
+  /** The measurements at each of the given rates, up to the rate that saturated the system. */
   readonly curve: readonly Measured[]
 }
 
-/** A single stall can fail a short step. So a step that exceeds the limit by less than this factor is repeated once. */
+/** A measurement that exceeds the latency limit by less than this factor is retried once, because a single stall may be the cause. */
 const RETRY_FACTOR_MAX = 4
-/** The rate is not raised further once a step exceeds the limit by this factor. */
+/** The rate is not raised further once the latency exceeds its limit by this factor. */
 const SATURATED_FACTOR = 20
 
 /** Raises the rate until the system is saturated, and then bisects between the highest rate that passed and the next one. */

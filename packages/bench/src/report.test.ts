@@ -36,13 +36,13 @@ test('a result line shows the median, the spread, the target and whether the tar
   assert.deepEqual(cellsOf(alone, /^slow /), ['slow', 'rate', '900', '0 %', '≥ 1,000', 'MISSED'])
 })
 
-test('a comparison shows both systems’ results, the ratio, and the verdict', () => {
+test('a comparison shows both systems’ results, their ratio, and whether the required ratio is met', () => {
   const expected = ['2,000', '15 %', '1,000', '0 %', '2.00', '≥ 1', 'met', '≥ 1,000', 'met']
   assert.deepEqual(cellsOf(against, /^fast /), ['fast (cached)', 'rate', ...expected])
   assert.deepEqual(cellsOf(against, /^slow /).slice(2, 7), ['900', '0 %', '–', '–', '–'])
 })
 
-test('reports broker process metrics on separate lines, with a verdict only for those that have a requirement', () => {
+test('reports broker process metrics on separate lines, with pass or fail only for those that have a required ratio', () => {
   assert.deepEqual(cellsOf(against, /broker CPU s\/M/), ['broker CPU s/M', '0.5', '150 %', '2', '0 %', '4.00'])
   const resident = ['resident MB', '100', '0 %', '100', '0 %', '1.00', '≥ 2', 'MISSED']
   assert.deepEqual(cellsOf(against, /resident MB/), resident)
@@ -101,7 +101,7 @@ test('formats fractions with three significant digits, and integers with all dig
   assert.deepEqual([1_234_567, 999.6, 12.345, 0.12345, 0].map(numberText), ['1,234,567', '1000', '12.3', '0.123', '0'])
 })
 
-test('a result that exactly equals the target meets it', () => {
+test('a result that exactly equals its target is reported as meeting the target', () => {
   assert.equal(targetText({ atLeast: 1_200_000 }), '≥ 1,200,000')
   assert.equal(targetText({ atMost: 0.2 }), '≤ 0.2')
   assert.deepEqual([meets(10, { atLeast: 10 }), meets(9.9, { atLeast: 10 })], [true, false])

@@ -27,7 +27,7 @@ export interface Row {
   readonly figures: readonly Metric[]
   /** The durability level. Null if the workload writes nothing, or if each broker uses its default. */
   readonly durability: Durability | null
-  /** The required factor by which Ottla beats every other broker in each metric. Default: 1. */
+  /** The minimum factor by which Ottla must outperform every other broker in each metric. Default: 1. */
   readonly required?: number
   /** The partition count of the topic that is created for the workload and deleted afterwards. Default: no topic. */
   readonly partitions?: number

@@ -11,7 +11,7 @@ import type { Generators } from './generators.ts'
 import type { Group, Row } from './row.ts'
 import { type RunOptions, runGroups } from './run.ts'
 
-/** These tests need no settling time. */
+/** Timers that skip the pauses between workloads, which these tests do not need. */
 const UNHURRIED: Timers = {
   after: (delayMs, callback) => systemTimers.after(delayMs, callback),
   endOfTurn: (callback) => systemTimers.endOfTurn(callback),
@@ -135,7 +135,7 @@ test('an interrupted run stops every process and starts no further workload', as
   assert.ok(!fixture.events.some((event) => event.endsWith(' b')))
 })
 
-test('runs a system-specific workload only on that system, and suspends shared brokers while a dedicated broker runs', async () => {
+test('runs a workload only on the brokers that support it, and suspends shared brokers while a dedicated broker runs', async () => {
   using fixture = new Fixture()
   const alone: Row = { ...fixture.row('alone'), contestants: ['kafka'] }
   const { partitions: _none, ...own } = fixture.row('own')
@@ -147,7 +147,7 @@ test('runs a system-specific workload only on that system, and suspends shared b
   ])
 })
 
-test('saves results after each measurement, honours a workload’s repeat limit, and starts no workload after the deadline', async () => {
+test('saves results after each measurement, enforces repetition limits, and starts no workload after the deadline', async () => {
   using fixture = new Fixture()
   const { partitions: _none, ...row } = fixture.row('a')
   const groups = [{ name: 'bare', hasBroker: false, rows: [row, { ...row, repeatMax: 1 }] }]

@@ -13,7 +13,7 @@ import { rowTitle } from './row-title.ts'
 export interface RunOptions extends MeasureOptions {
   /** The brokers under test, in the order of the first repetition. */
   readonly contestants: readonly Contestant[]
-  /** The load that warms up a new process. */
+  /** The workloads that warm up a new broker process. */
   readonly warmUp: readonly Row[]
   readonly repeat: number
   /** Called after each run of a workload, with all results so far. */

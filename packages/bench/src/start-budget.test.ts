@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { NodeDisk } from '@ottla/base/disk'
 import { folderOf, loadOrder, measureStartBudget, moduleName, renderStartBudget } from './start-budget.ts'
 
-/** An idle broker may use 100 MB. Module-by-module loading on an arbitrary machine is allowed 50% more. */
+/** The 100 MB memory limit of an idle broker, plus 50% to allow for loading modules one at a time and for different machines. */
 const RESIDENT_BYTES_MAX = 150e6
 
 test('orders modules so that each is loaded after its imports', () => {
@@ -20,7 +20,7 @@ test('orders modules so that each is loaded after its imports', () => {
   assert.deepEqual(order, ['node:fs', 'file:///c.ts', 'file:///a.ts', 'file:///b.ts', 'file:///main.ts'])
 })
 
-test('attributes the modules that a package loads to that package', () => {
+test('counts the transitive imports of a package as part of that package', () => {
   const entry = 'file:///x/node_modules/lib/index.js'
   const order = loadOrder([
     ['file:///root.ts', entry],

@@ -133,7 +133,7 @@ function isForeign(url: string): boolean {
   return url.startsWith('node:') || (url.includes('/node_modules/') && !url.includes('/node_modules/@ottla/'))
 }
 
-/** Native addons and data files are loaded by the modules that need them. */
+/** Returns false for native addons and data files, which are loaded indirectly by the modules that use them. */
 function canBeImported(url: string): boolean {
   return url.startsWith('node:') || /\.[cm]?[jt]s$/.test(url)
 }

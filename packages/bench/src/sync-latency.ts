@@ -50,20 +50,20 @@ import { loadDirectory } from './paths.ts'
 const VALUE_BYTES = 100
 const COMPILE_MS_MAX = 60_000
 const CREATE_MS_MAX = 120_000
-/** Apache Kafka takes minutes to open the logs of 10,000 partitions. */
+/** The timeout for all partitions to have a leader. Apache Kafka takes minutes to open the logs of 10,000 partitions. */
 const LEADERS_MS_MAX = 600_000
-/** Apache Kafka rejects a request that needs more than 10,000 records in its metadata log. */
+/** Partitions are created in batches, because Apache Kafka rejects a request that generates more than 10,000 metadata records. */
 const PARTITIONS_PER_REQUEST = 5000
 /** The generator's request timeout (paced-produce.c). */
 const REQUEST_MS_MAX = 30_000
-/** Only the last of these requests is measured. The first ones also fsync the directories. */
+/** The number of initial requests. Only the last is measured, because the earlier ones include directory fsyncs. */
 const FIRST_REQUESTS = 5
 const TIMEOUTS_MAX = 2
 const WARM_UP_SECONDS = 1
 /** The duration of the throughput measurement. */
 const FULL_SECONDS = 4
 const SLOW_MS = 2000
-/** With `--single`, this minimum gives one partition as many connections as a thousand partitions. */
+/** The minimum connection count with `--single`, so that runs with 1 to 1,000 partitions use the same number of connections. */
 const SINGLE_CONNECTIONS_MIN = 1000
 /** With `--single`: the number of warm-up requests per connection. */
 const SINGLE_WARM_UP_REQUESTS = 3
@@ -128,7 +128,7 @@ interface Conditions {
   readonly slowness: Wrapper
 }
 
-/** Prints a line for each number of partitions. */
+/** Benchmarks one broker, and prints a result line for each partition count. */
 async function measureBroker(name: BrokerName, { syncMs, generators, slowness }: Conditions): Promise<void> {
   disk.makeDirectory(dataDir)
   try {
@@ -234,7 +234,7 @@ function loadOf(target: { broker: LiveBroker; generators: Generators; topic: str
   }
 }
 
-/** Resolves when every partition has a leader. */
+/** Creates the topic, and resolves when every partition has a leader. */
 async function createTopic(
   { bootstrap }: LiveBroker,
   { partitions, ...topic }: { readonly name: string; readonly partitions: number; readonly configs: Wrapper },

@@ -7,8 +7,8 @@ import { programOf } from './generators.ts'
 import type { Surroundings } from './row.ts'
 
 /**
- * Supplies up to this many bytes of warm pages until the result is disposed. Returns null during a warm-up, and on a system that cannot
- * compile the program.
+ * Supplies the kernel with up to this many bytes of pre-faulted pages until the result is disposed. Returns null during a warm-up, or if
+ * the helper program cannot be compiled.
  */
 export async function supplyWarmPages(
   { generators, isWarmUp }: Surroundings,

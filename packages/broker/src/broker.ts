@@ -82,7 +82,7 @@ export class Broker implements AsyncDisposable {
   }
 
   /**
-   * Returns the signed principal that an in-process service uses to connect on behalf of a caller. Returns null until the broker has
+   * Signs a principal, so that an in-process service can connect on behalf of that principal. Returns null until the broker has
    * registered. @internal
    */
   signPrincipal(caller: ForwardedPrincipal): Buffer | null {

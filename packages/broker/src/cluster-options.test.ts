@@ -17,14 +17,14 @@ const addressOf = (options: StartOptions) => {
   return `${advertisedHost}:${advertisedPort}`
 }
 
-test('brokers advertise consecutive ports, starting at the single-broker port', () => {
+test('brokers advertise consecutive ports, starting at the port that a single broker would use', () => {
   assert.equal(addressOf({}), '127.0.0.1:9094')
   assert.equal(addressOf({ host: '::1', port: 1000 }), '::1:1002')
   assert.equal(addressOf({ advertise: 'proxy:7000', port: 1000 }), 'proxy:7002')
   assert.equal(addressOf({ ...file('advertised.listeners=PLAINTEXT://name:8000'), host: '0.0.0.0' }), 'name:8002')
 })
 
-test('with etcd, an explicit node id applies to the first broker, and brokers otherwise claim free ids', () => {
+test('with etcd, an explicit node id applies to the first broker, and brokers claim free ids if none is configured', () => {
   const idOf = (options: StartOptions) => {
     const { config } = configFor(optionsOnEtcd(options, 3))
     return config.isNodeIdGiven ? config.nodeId : null
@@ -76,7 +76,7 @@ test('brokers on one machine use a shorter leader rebalance interval, unless the
   assert.equal(secondsOf(file('leader.imbalance.check.interval.seconds=300')), 300)
 })
 
-test('brokers never share a port, however close the configured listener ports are', () => {
+test('broker ports do not collide even if the configured listener ports are adjacent', () => {
   const portsOf = (first: number, second: number) => {
     const settings = {
       listeners: `A://:${first},B://:${second}`,
@@ -90,7 +90,7 @@ test('brokers never share a port, however close the configured listener ports ar
     [9094, 9095],
     [9096, 9097],
   ])
-  // Kafka's controllers often use the port in between.
+  // Kafka configurations often skip 9093, which is used by the controller listener.
   assert.deepEqual(portsOf(9092, 9094), [
     [9092, 9094],
     [9095, 9097],

@@ -8,7 +8,7 @@ const STDERR = 2
 
 class NodeChildProcesses implements ChildProcesses {
   start(module: URL, label: string): ChildProcess {
-    // Node 22 warns at each start that SQLite is experimental.
+    // Suppress the warning that SQLite is experimental, which Node 22 prints on every startup.
     const execArgv = [...process.execArgv, '--disable-warning=ExperimentalWarning']
     const child = fork(module, [label], { execArgv, stdio: ['ignore', STDERR, STDERR, 'ipc'] })
     const ended = new Promise<string>((resolve) => {

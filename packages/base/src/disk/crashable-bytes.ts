@@ -1,5 +1,5 @@
 /**
- * The bytes of one file, with the earlier versions that a crash may restore.
+ * The content of a simulated file, including the earlier versions that it may revert to in a crash.
  *
  * The history of unsynced changes is a list of generations. A new generation starts at each fsync, at each truncation, and at random
  * writes, because the kernel may write back data at any time. A generation records the file size at its start, and the old content of each
@@ -10,7 +10,7 @@ import { assert } from '../assert.ts'
 import type { Random } from '../random.ts'
 import { ChunkedBytes } from './memory-file-bytes.ts'
 
-/** A disk writes a sector completely or not at all. */
+/** The sector size, which is the unit of atomic disk writes. */
 export const SECTOR_BYTES = 512
 
 /** Once a file has this many generations, writes go to the last generation, and only fsyncs start new ones. */
@@ -83,7 +83,7 @@ export class CrashableBytes {
     }
   }
 
-  /** Chooses randomly which unsynced changes survive. */
+  /** Simulates a crash by randomly choosing which unsynced changes survive. */
   crash(): void {
     const outcome = this.#random.below(4)
     if (outcome === 0) this.#goBackTo(0)

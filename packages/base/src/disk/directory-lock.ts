@@ -19,7 +19,7 @@ const SQLITE_CANTOPEN = 14
 
 export function lockDirectory(path: string): DirectoryLock {
   const lockPath = join(path, '.lock')
-  // Load SQLite only when it is needed, because that takes milliseconds.
+  // Load SQLite lazily, because loading it takes several milliseconds.
   const { DatabaseSync } = process.getBuiltinModule('node:sqlite')
   try {
     const database = new DatabaseSync(lockPath, { timeout: 0 })

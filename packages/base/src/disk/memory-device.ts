@@ -34,7 +34,7 @@ export interface DiskFault {
   readonly code: string
 }
 
-/** The machine has crashed at the point given to `crashAtOperation`. All operations throw this until `crash()`. */
+/** Signals the simulated crash scheduled by `crashAtOperation`. Every disk operation throws this error until `crash()` is called. */
 export class CrashError extends DiskError {
   constructor(operation: DiskOperation, path: string) {
     super(`Cannot ${operation} "${path}": the machine has crashed`, 'ECRASHED')
@@ -67,7 +67,7 @@ export class MemoryDevice {
   #crashAt = Infinity
   #onCrash: (() => void) | null = null
   #crashed = false
-  /** Fsyncs of paths with this prefix do not complete. */
+  /** Fsyncs of paths with this prefix are blocked until `releaseSyncs` is called. */
   #heldPrefix: string | null = null
 
   constructor(options: { random: Random | null; capacityBytes: number; syncDelay: SyncDelay | null }) {
@@ -95,7 +95,7 @@ export class MemoryDevice {
     this.#onCrash = onCrash ?? null
   }
 
-  /** Runs one operation, or throws if a fault or the crash is due. */
+  /** Runs a disk operation. Throws if the operation triggers an injected fault or the scheduled crash. */
   perform<T>(operation: DiskOperation, path: string, run: () => T): T {
     if (this.#crashed) throw new CrashError(operation, path)
     if (this.#faults.length > 0) this.#throwFault(operation, path)
@@ -125,7 +125,7 @@ export class MemoryDevice {
       return Promise.resolve()
     }
     const waiting = { done, settled: deferred<void>() }
-    // If the machine crashes during this call, the promise is never returned, so its rejection would be unhandled.
+    // Avoid an unhandled rejection: if the machine crashes during this call, the caller never receives the promise.
     waiting.settled.promise.catch(() => {})
     this.#waitingSyncs.add(waiting)
     if (!isHeld) this.#syncDelay?.timers.after(this.#syncDelay.delayMs(path), () => this.#finishSync(waiting))

@@ -11,7 +11,7 @@ import { DiskError } from './disk.ts'
 
 export class NameDirectory<File> {
   entries = new Map<string, NameNode<File>>()
-  /** The entries that survive any crash. */
+  /** The durable directory entries, which survive a crash. */
   durable = new Map<string, NameNode<File>>()
   modifiedMs = 0
   /** The number of changes to the entries, including those caused by a crash. */
@@ -81,7 +81,7 @@ export class MemoryDirectories<File extends object> {
     }
   }
 
-  /** Returns the file that was replaced, if there was one. */
+  /** Renames an entry, and returns the file that it replaced, if any. */
   rename(from: string, to: string): File | undefined {
     const source = this.#place(from, 'rename')
     const target = this.#place(to, 'rename')
@@ -151,7 +151,7 @@ export class MemoryDirectories<File extends object> {
     this.#changed([directory], () => directory.durable.set(name, node))
   }
 
-  /** Records a pending change, but only if the disk can crash. */
+  /** Updates the modification time of the directories. If crash simulation is enabled, also records the change as unsynced. */
   #changed(directories: NameDirectory<File>[], apply: () => void): void {
     for (const directory of directories) {
       directory.modifiedMs = this.#nowMs()

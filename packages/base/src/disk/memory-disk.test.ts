@@ -29,7 +29,7 @@ function outcomes(prepare: (disk: MemoryDisk) => void): string[] {
   })
 }
 
-/** Returns file content in which each letter fills one sector. */
+/** Builds file content with one sector per letter, each filled with that letter. */
 function sectors(letters: string): Buffer {
   return Buffer.concat([...letters].map((letter) => Buffer.alloc(SECTOR, letter)))
 }
@@ -186,7 +186,7 @@ describe('MemoryDisk after a crash', () => {
     assert.deepEqual(contents, new Set(['old', 'new']))
   })
 
-  test('the same seed gives the same outcome', () => {
+  test('the outcome of a crash is deterministic for a given seed', () => {
     const run = () =>
       outcomes((disk) => {
         const file = disk.open('/data/a', { create: true })
@@ -289,7 +289,7 @@ describe('MemoryDisk with faults', () => {
     }
   })
 
-  test('syncs take the configured time', async () => {
+  test('an fsync completes after the configured delay', async () => {
     const time = new FakeTime()
     const disk = withRoot({ syncDelay: { timers: time, delayMs: () => 5 }, clock: time })
     const file = disk.open('/data/a', { create: true })

@@ -189,7 +189,7 @@ export class MemoryDisk implements BlockingDisk {
     for (const file of this.#names.files()) file.beginSync()()
   }
 
-  /** Makes the next operation of this kind fail with this code, on any path or only on the given one. Faults accumulate. */
+  /** Injects a fault: the next matching operation fails with the given error code. Several faults can be pending at once. */
   failNext(fault: DiskFault): void {
     this.#device.failNext(fault)
   }

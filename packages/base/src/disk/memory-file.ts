@@ -8,10 +8,10 @@ import { ChunkedBytes } from './memory-file-bytes.ts'
 
 export class MemoryFile {
   modifiedMs: number
-  /** The disk's operation count at the last change, which distinguishes a file from the one that it replaced. */
+  /** The disk's operation count when the file was last modified. It distinguishes this file from an earlier file at the same path. */
   changes = 0
   readonly #device: MemoryDevice
-  /** CrashableBytes keep the history of unsynced changes, which only a disk that can crash needs. */
+  /** The file content. CrashableBytes also tracks unsynced changes, and is used only if crash simulation is enabled. */
   readonly #bytes: CrashableBytes | ChunkedBytes
   #handles = 0
   #isNamed = true
@@ -42,7 +42,7 @@ export class MemoryFile {
     return written
   }
 
-  /** Returns false if the disk has too little space. */
+  /** Sets the file size. Returns false if there is not enough disk space. */
   truncate(size: number): boolean {
     this.changes = this.#device.operations
     const growth = size - this.size

@@ -18,7 +18,7 @@ function newRoot(): string {
 
 diskContract('NodeDisk', () => ({ disk: new NodeDisk(), root: newRoot() }))
 
-/** Holds the directory lock until it is killed, and reports when it has acquired the lock. */
+/** A script for a child process that acquires the directory lock, reports success, and holds the lock until it is killed. */
 const HOLDER = `
 const [modulePath, root] = process.argv.slice(-2)
 const { NodeDisk } = await import(modulePath)
@@ -48,7 +48,7 @@ describe('NodeDisk', () => {
     assert.equal(modeOf(`${root}/a`), 0o755)
   })
 
-  test('the error for a directory that cannot be locked suggests the usual cause', () => {
+  test('a failure to lock a directory includes the likely cause in the error message', () => {
     const { path } = new NodeDisk().open(join(newRoot(), 'file'), { create: true })
     assert.throws(() => new NodeDisk().lockDirectory(path), /Check that it is a directory and that this user can write/)
   })
@@ -80,7 +80,7 @@ describe('NodeDisk', () => {
     file.close()
   })
 
-  test('an error names the operation, the path and the cause', () => {
+  test('error messages include the operation, the path and the cause', () => {
     const path = `${newRoot()}/none`
     assert.throws(
       () => new NodeDisk().readFile(path),

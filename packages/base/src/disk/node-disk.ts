@@ -17,7 +17,7 @@ import {
   type FileStat,
 } from './disk.ts'
 
-/** The mode of a file that only its owner can use. */
+/** The file mode for owner-only read and write access. */
 const PRIVATE = 0o600
 
 /** Windows cannot fsync a directory. Its file system journals directory changes instead. */
@@ -44,7 +44,7 @@ export class NodeDisk implements BlockingDisk {
       .sort((left, right) => (left.name < right.name ? -1 : 1))
   }
 
-  /** A new directory is accessible only to its owner. An existing directory is left unchanged. */
+  /** Creates a directory with owner-only permissions. An existing directory is left unchanged. */
   makeDirectory(path: string): void {
     attempt('make directory', path, () => fs.mkdirSync(path, { recursive: true, mode: 0o700 }))
   }

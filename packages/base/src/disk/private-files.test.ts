@@ -15,7 +15,7 @@ const WAYS_TO_CREATE: readonly ((path: string) => unknown)[] = [
   (path) => disk.makeDirectory(path),
 ]
 
-test('other users have no permission on a new file, whatever the mode of its directory', async (t) => {
+test('creates files with owner-only permissions, regardless of the directory mode', async (t) => {
   const root = mkdtempSync(`${tmpdir()}/ottla-private-`)
   t.after(() => rmSync(root, { recursive: true }))
   await eachSeed({ file: import.meta.url, count: 4 }, async (seed) => {

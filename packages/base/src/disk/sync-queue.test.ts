@@ -7,7 +7,7 @@ import { DiskError, type DiskFile } from './disk.ts'
 import { MemoryDisk } from './memory-disk.ts'
 import { SyncQueue } from './sync-queue.ts'
 
-/** Files whose fsyncs start in a known order and complete when the test releases them. */
+/** Creates fake files that record the order of their fsyncs. The test completes each fsync manually. */
 function manualFiles(names: Iterable<string>) {
   const started: string[] = []
   const running = new Map<string, Deferred<void>>()
@@ -34,7 +34,7 @@ function manualFiles(names: Iterable<string>) {
   return { disk, started, running, file: (name: string) => files.get(name)!, take }
 }
 
-/** The test only needs the pending promise callbacks to run. */
+/** Used only to flush pending promise callbacks. */
 const time = new FakeTime()
 
 describe('SyncQueue', () => {
@@ -114,7 +114,7 @@ describe('SyncQueue', () => {
     assert.deepEqual([...running.keys()], ['a', 'c'])
   })
 
-  test('a frequently synced file goes to the back of the queue before each fsync', async () => {
+  test('a frequently synced file is requeued for each fsync, so it does not starve other files', async () => {
     const { disk, started, file, take } = manualFiles('abc')
     const queue = new SyncQueue(disk, { concurrency: 1 })
     for (const name of 'abc') void queue.sync(file(name))

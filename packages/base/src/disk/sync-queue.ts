@@ -15,10 +15,10 @@ import { Counter } from '../counters.ts'
 import { type Deferred, deferred } from '../deferred.ts'
 import { type Disk, DiskError, type DiskFile } from './disk.ts'
 
-/** libuv's thread pool has 16 threads. The threads beyond this limit stay free for reading old records and deleting files. */
+/** The default limit on concurrent fsyncs. The rest of libuv's 16 threads stay available for reading old records and deleting files. */
 export const SYNC_CONCURRENCY_DEFAULT = 12
 
-/** This limit is unreachable in practice: each file or directory is queued at most once, and no process can open this many files. */
+/** The queue capacity. It is never reached in practice: each file or directory is queued at most once, and open files are limited. */
 const WAITING_MAX = 2 ** 20
 
 /** A queue entry, which represents the fsyncs of one file or directory, or one rename. */
@@ -32,7 +32,7 @@ interface Task {
   next: Deferred<void> | null
 }
 
-/** The queue of one log directory. */
+/** The fsync queue of one log directory. */
 interface Lane {
   readonly directory: string
   readonly waiting: BoundedQueue<Task>

@@ -95,7 +95,7 @@ test('disposing the server closes connections even while a response is in progre
   await opened.closed
 })
 
-test('evicts only idle connections', { timeout: 10_000 }, async () => {
+test('closeIdle closes only idle connections', { timeout: 10_000 }, async () => {
   const [requested, held] = [deferred<void>(), deferred<void>()]
   await using opened = await open({
     answer: async ({ url }) => {

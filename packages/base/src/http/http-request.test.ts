@@ -56,7 +56,7 @@ test('connects to a TLS server by its IPv6 address, and rejects an untrusted cer
   }
 })
 
-test('an identity provider URL must use https or be local', () => {
+test('rejects an identity provider URL that is neither https nor local', () => {
   for (const text of [
     'https://a/keys',
     'file:///etc/keys.json',

@@ -27,7 +27,7 @@ export interface HttpReply {
   readonly body: string
 }
 
-/** Rejects with NetworkError. The message contains no part of the request except host and path. */
+/** Sends an HTTP request. Rejects with a NetworkError, whose message reveals only the host and path of the request. */
 export type HttpClient = (request: OutgoingRequest) => Promise<HttpReply>
 
 /** Timeout of the whole request, including the response. */

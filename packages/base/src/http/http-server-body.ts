@@ -17,7 +17,7 @@ export const REAL_TIME: BodyTime = { clock: systemClock, timers: systemTimers }
 /** Grace period for a connection that starts slowly or stalls briefly. */
 const GRACE_MS = 10_000
 const SLOWEST_BYTES_PER_SECOND = 16 * 1024
-/** Timeout for the part of the body that arrives after the response. */
+/** The timeout for draining the rest of the request body after the response has been sent. */
 const REST_MS_MAX = 60_000
 const CHECK_MS = 2_000
 

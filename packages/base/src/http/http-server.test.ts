@@ -152,7 +152,7 @@ test('responds to a client that half-closes after its request', async () => {
   }
 })
 
-test('serves several concurrent first connections', async () => {
+test('serves concurrent connections immediately after startup', async () => {
   await using opened = await open(({ url }) => text(url))
   const replies = await Promise.all(
     ['/1', '/2', '/3'].map(async (path) => await (await opened.sendRequest(path)).text()),

@@ -104,10 +104,10 @@ export class HttpServer implements AsyncDisposable {
     listener.on('error', () => {})
   }
 
-  /** Rejects with NetworkError if it cannot listen on the address. */
+  /** Starts the server. Rejects with NetworkError if the address cannot be bound. */
   static async listen(options: HttpServerOptions): Promise<HttpServer> {
     const { host, port, tls } = options
-    // With TLS, a half-open socket would hide a disconnect during the handshake until the timeout.
+    // Half-open sockets are disabled for TLS, because a disconnect during the handshake would go undetected until the timeout.
     const listener = createServer({ noDelay: true, pauseOnConnect: true, allowHalfOpen: tls === undefined })
     const { promise, resolve, reject } = deferred<void>()
     listener.once('error', reject)
@@ -127,7 +127,7 @@ export class HttpServer implements AsyncDisposable {
     this.#http ??= this.#open()
     const http = await this.#http
     const begin = () => void http.emit('connection', socket)
-    // TLS reads from the underlying handle, so this socket stays paused.
+    // Leave the socket paused, because the TLS layer reads directly from the underlying handle.
     if (this.#options.tls !== undefined) return this.#handshakes.add(socket, { begin, failed: () => {} })
     begin()
     socket.resume()
@@ -159,7 +159,7 @@ export type NodeHttpOptions = Pick<HttpServerOptions, 'answer' | 'tls' | 'time' 
 /** Creates a Node HTTP server that never listens. The caller passes it accepted connections. */
 export async function nodeHttpServer(options: NodeHttpOptions): Promise<Server> {
   const http = await newNodeServer(options)
-  // This event starts Node's checks for header timeouts.
+  // Emit 'listening' manually, because Node starts enforcing header timeouts on this event.
   http.emit('listening')
   return http
 }
@@ -308,7 +308,7 @@ function closeAtStandstill(response: ServerResponse, { timers }: BodyTime): void
   response.once('close', () => timer.cancel())
 }
 
-/** For a TLS socket, counts the encrypted bytes of the underlying connection. */
+/** Returns the number of bytes sent on the socket. For TLS, counts the encrypted bytes of the underlying connection. */
 function takenBytes(socket: Socket): number {
   return socket instanceof ConnectionStream ? socket.takenBytes : takenBytesOf(carrierOf(socket))
 }

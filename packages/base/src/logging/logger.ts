@@ -4,9 +4,9 @@ export interface Logger {
   info(message: string, fields?: LogFields): void
   warn(message: string, fields?: LogFields): void
   error(message: string, fields?: LogFields): void
-  /** A logger that adds these fields to each of its lines. */
+  /** Returns a child logger that adds the given fields to every log entry. */
   child(fields: LogFields): Logger
 }
 
-/** A field may be an Error. Its message is always logged, and its stack and causes are logged at level `warn` and above. */
+/** Structured log fields. For an Error, the message is always logged, and the stack and causes are logged at level `warn` and above. */
 export type LogFields = { readonly [name: string]: unknown }

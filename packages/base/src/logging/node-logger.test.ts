@@ -82,7 +82,7 @@ describe('NodeLogger', () => {
     assert.match(error.stack, /node-logger\.test/)
   })
 
-  test('an error at info level is one line without a stack, unless debug logging is on', () => {
+  test('omits the stack trace of an error logged at info level, unless debug logging is enabled', () => {
     const error = new TypeError('refused', { cause: new Error('ECONNREFUSED') })
     const people = logger({ format: 'human' })
     people.log.info('Trying again', { error, leader: 1 })
@@ -103,7 +103,7 @@ describe('NodeLogger', () => {
     assert.equal(JSON.parse(lines[0]!).message, 'Round')
   })
 
-  test('the human-readable format includes fields and complete errors', () => {
+  test('the human-readable format includes fields and full error details', () => {
     const { log, lines } = logger({ format: 'human' })
     log.info('Started', { port: 9092, name: 'b' })
     log.error('Broken', { error: new Error('why'), topic: 't' })

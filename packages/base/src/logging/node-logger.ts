@@ -61,7 +61,7 @@ export class NodeLogger implements Logger {
     if (RANKS[level] < RANKS[this.#options.level]) return
     const time = new Date(clock.wallMs()).toISOString()
     const all = { ...this.#fields, ...fields }
-    // An entry at info level is not a failure, so omit the stack trace, which would make it look like a failure.
+    // Omit stack traces at info level, because they would make a routine entry look like a failure.
     const isBrief = level === 'info' && this.#options.level === 'info'
     if (format === 'json') write(jsonLine(time, level, message, isBrief ? withBriefErrors(all, briefly) : all))
     else write(humanLine(time, level, message, isBrief ? withBriefErrors(all, (error) => error.message) : all))
@@ -82,7 +82,7 @@ function jsonLine(time: string, level: LogLevel, message: string, fields: LogFie
   try {
     return `${JSON.stringify({ time, level, message, ...fields }, plainValue)}\n`
   } catch {
-    // Write the line even if a field refers to itself or throws when it is read.
+    // Write the line even if a field has a circular reference or a getter that throws.
     return `${JSON.stringify({ time, level, message, fields: util.inspect(fields, { depth: 3 }) }, plainValue)}\n`
   }
 }
@@ -113,7 +113,7 @@ function indented(error: Error): string {
 }
 
 /**
- * The broker must keep running if standard error is a full or closed pipe. The line, or its end, is then lost. `write` writes bytes from
+ * Drops or truncates a line if standard error is a full or closed pipe, so that the broker keeps running. `write` writes bytes from
  * `start` on, returns the number written, and throws if it can write none.
  */
 export function lineWriter(write: (bytes: Uint8Array, start: number) => number): (line: string) => void {

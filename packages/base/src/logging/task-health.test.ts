@@ -23,7 +23,7 @@ test('logs a task failure, and reports the failure and its cause until the task 
   assert.deepEqual(health.failures(), [])
 })
 
-test('clears a retrying task’s failure once the failure is no longer reported', async () => {
+test('a task failure expires if the task stops reporting it', async () => {
   const { time, health, logger } = observed()
   for (let retries = 0; retries < 3; retries++) {
     logger.warn('Cannot append', taskFields('replication'))
@@ -34,7 +34,7 @@ test('clears a retrying task’s failure once the failure is no longer reported'
   assert.deepEqual(health.failures(), [])
 })
 
-test('a failure beyond the list’s size limit is listed once earlier failures have cleared', () => {
+test('a failure omitted because of the per-task limit is listed after earlier failures are resolved', () => {
   const { health, logger } = observed()
   for (let i = 0; i <= FAILURES_MAX; i++) logger.warn('Cannot copy', taskFields('link', `t-${i}`))
   for (let i = 0; i < FAILURES_MAX; i++) logger.info('Recovered', taskFields('link', `t-${i}`))

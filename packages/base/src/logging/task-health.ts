@@ -11,7 +11,7 @@ const MINUTE_MS = 60_000
 const UNTIL_RECOVERY = Number.POSITIVE_INFINITY
 
 /**
- * How long a failure stays listed after it was last reported, in ms. A task that logs each failed retry thus need not report its recovery.
+ * A failure expires this many ms after it was last reported, so a task that logs each failed retry need not report its recovery.
  */
 const SHOWN_MS = {
   'certificate-reload': UNTIL_RECOVERY,
@@ -43,7 +43,7 @@ export const FAILURES_MAX = 100
 
 export interface TaskFailure {
   readonly task: TaskName
-  /** The subject of the failure, such as a link or a listener. Empty if the task fails as a whole. */
+  /** The affected resource, such as a link or a listener. Empty if the failure affects the whole task. */
   readonly subject: string
   /** The message of the log line, with its cause. */
   readonly message: string
@@ -72,7 +72,7 @@ export class TaskHealth {
     this.#clock = clock
   }
 
-  /** A logger that writes to `logger`, and records the failures and recoveries that tasks log. */
+  /** Wraps `logger` so that the task failures and recoveries that are logged through it are also recorded here. */
   observing(logger: Logger, inherited: LogFields = {}): Logger {
     const at = (level: 'debug' | 'info' | 'warn' | 'error') => (message: string, fields?: LogFields) => {
       if (fields?.task !== undefined) {
@@ -93,7 +93,7 @@ export class TaskHealth {
     )
   }
 
-  /** A null message means that the task has recovered. */
+  /** Records a task failure, or a recovery if the message is null. */
   #record(message: string | null, fields: LogFields): void {
     if (!this.#failing.has(fields.task as string)) return
     const failing = this.#current(fields.task as TaskName)

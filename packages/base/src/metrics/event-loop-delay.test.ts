@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { FakeTime } from '../testing/fake-time.ts'
 import { EventLoopDelay } from './event-loop-delay.ts'
 
-/** The timers fire on time, and the test advances the clock to simulate a delay. */
+/** Creates a fixture whose clock can be advanced independently of its timers, to simulate an event loop stall. */
 function stallable() {
   const time = new FakeTime()
   const stall = { ms: 0 }
@@ -18,7 +18,7 @@ test('samples 100 times per second, and records no delay if the event loop is no
   assert.equal(delay.delayMs.max, 0)
 })
 
-test('records a delay for every sample that an event loop stall postponed', () => {
+test('records one sample for each tick missed during an event loop stall', () => {
   const { time, stall, delay } = stallable()
   time.advance(1000)
   stall.ms = 100

@@ -4,7 +4,7 @@ import { systemClock } from '../time/clock.ts'
 import { systemTimers } from '../time/node-timers.ts'
 import { LongestTurn } from './longest-loop-turn.ts'
 
-test('measures the longest event loop turn, including all callbacks, and resets on each read', async () => {
+test('measures the longest event loop iteration, including all callbacks, and resets on each read', async () => {
   using turns = new LongestTurn()
   await systemTimers.sleep(1)
   turns.takeMs()

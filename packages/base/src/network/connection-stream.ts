@@ -52,7 +52,7 @@ export class ConnectionStream extends Duplex {
     return this.#connection.takenBytes
   }
 
-  /** As on a socket: emits `timeout` after this much inactivity. 0 disables the timeout. */
+  /** Emits `timeout` after `ms` of inactivity, like `net.Socket`. 0 disables the timeout. */
   setTimeout(ms: number, onTimeout?: () => void): this {
     this.#timeoutMs = ms
     if (onTimeout !== undefined) this.once('timeout', onTimeout)

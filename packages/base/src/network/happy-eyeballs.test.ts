@@ -24,7 +24,7 @@ async function withName(addresses: readonly string[], run: (port: number) => Pro
   }
 }
 
-test('connects to the reachable address of a host with two addresses, in either order', async () => {
+test('connects to a host with one reachable and one unreachable address, regardless of their DNS order', async () => {
   for (const addresses of [
     ['127.0.0.1', '::1'],
     ['::1', '127.0.0.1'],
@@ -39,7 +39,7 @@ test('connects to the reachable address of a host with two addresses, in either 
   }
 })
 
-test('fails immediately with an error that names the host if all of its addresses fail', async () => {
+test('fails immediately with an error that includes the host name if all of its addresses fail', async () => {
   await withName(['::1', '::1'], async (port) => {
     const connecting = new NodeNetwork().connect({ host: 'broker.test', port, timeoutMs: 1_000_000 })
     await assert.rejects(connecting, { name: 'NetworkError', message: /broker\.test/ })

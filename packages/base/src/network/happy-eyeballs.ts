@@ -12,7 +12,7 @@ import { type ConnectOptions, NetworkError, networkError } from './network.ts'
 /** The delay between connection attempts to successive addresses, in ms. */
 const HEAD_START_MS = 250
 
-/** `dial` starts connecting to an address. Rejects with NetworkError or the signal's reason, and then leaves no socket open. */
+/** Returns the first socket from `dial` that connects. Rejects with NetworkError or the abort reason, after closing all sockets. */
 export async function firstToConnect(
   { host, port, timeoutMs, signal }: ConnectOptions,
   dial: (address: string) => Socket,
@@ -80,7 +80,7 @@ class AddressRace {
     this.#isOver = true
     realTime.clearTimeout(this.#headStart)
     for (const socket of this.#open) {
-      // An unused socket may still emit an error, which must not end the process.
+      // An unused socket may still emit an error, which must not crash the process.
       if (socket !== first) socket.on('error', () => {}).destroy()
     }
   }

@@ -17,7 +17,7 @@ test('resolves localhost to its IPv4 address, so that IPv4 clients can connect',
   }
 })
 
-test('an IP address and the empty string are returned unchanged', async () => {
+test('returns an IP address or an empty host unchanged', async () => {
   for (const host of ['', '::1', '::', '0.0.0.0', '127.0.0.1']) assert.equal(await listenAddress(host), host)
 })
 

@@ -10,7 +10,7 @@ import { type Connection, type ConnectionHandlers, NetworkError } from './networ
 
 const IN_FLIGHT_BYTES_MAX = 256 * 1024
 const READ_BYTES_MAX = 64 * 1024
-/** One in this many reads receives only part of the available bytes. The others receive all, as is usual with TCP. */
+/** On average, one in this many reads is a short read. The other reads return all available bytes, as is usual with TCP. */
 const PARTIAL_READ_ONE_IN = 4
 /** The value that overwrites the read buffer after `onData` returns, so that a handler that retains the buffer fails in tests. */
 const STALE_BYTE = 0xdd
@@ -26,7 +26,7 @@ export interface ConnectionPair {
   readonly closed: (connection: MemoryConnection) => void
 }
 
-/** A group of writes that arrive together, after their delay and after all earlier writes. */
+/** A batch of writes in transit. It is delivered once its network delay has elapsed and all earlier writes have been delivered. */
 interface Journey {
   /** The index of the last write in this group, counted from the start of the connection. */
   writes: number
@@ -37,7 +37,7 @@ interface Journey {
 
 interface Write {
   readonly parts: readonly Uint8Array[]
-  /** The unsent remainder of the concatenated parts. Null until the first byte is sent. */
+  /** The bytes of this write that have not been sent yet. Null until the first byte is sent. */
   rest: Buffer | null
   readonly written: (() => void) | undefined
 }
@@ -53,15 +53,15 @@ export class MemoryConnection implements Connection {
   readonly #writes: Write[] = []
   #bufferedBytes = 0
   #writtenBytes = 0
-  /** Bytes that have left this end and that the peer has not read. */
+  /** Bytes that have been sent but not yet read by the peer. */
   readonly #inFlight: Buffer[] = []
   #inFlightBytes = 0
-  /** The total number of writes, and how many of them may have arrived by now. */
+  /** The total number of writes, and the number of writes whose network delay has elapsed. */
   #writesMade = 0
   #writesDue = 0
   readonly #journeys: Journey[] = []
   #isPaused = false
-  /** Whether this end has stopped sending. The peer sees this after the last byte. */
+  /** Whether this end has stopped sending. The peer sees EOF after the last byte. */
   #isEnded = false
   /** Whether this end has stopped sending and the peer has read everything. */
   #isFinished = false
@@ -160,7 +160,7 @@ export class MemoryConnection implements Connection {
     }
   }
 
-  /** Delivers what both ends have sent, even if one end has closed in the meantime. Called after a network partition heals. */
+  /** Schedules delivery in both directions, even if one end has since closed. Called after a network partition heals. */
   scheduleBoth(): void {
     this.schedule()
     this.#peer.schedule()
@@ -189,7 +189,7 @@ export class MemoryConnection implements Connection {
     while (this.#journeys[0]?.isOver) this.#writesDue = this.#journeys.shift()!.writes
     if (this.#hasReset) return
     if (this.#peer.#hasReset) {
-      // The reset comes from the peer, so that direction must not be partitioned.
+      // The peer sends the reset, so it cannot arrive while traffic from the peer is blocked by a network partition.
       if (this.#pair.isPartitioned(this.remoteAddress, this.localHost)) return
       this.#close(new NetworkError(`Connection to ${this.remoteAddress} was reset`, 'ECONNRESET'))
       return
@@ -198,7 +198,7 @@ export class MemoryConnection implements Connection {
     this.#sendWhatFits(this.#writesMade - this.#writesDue)
     this.#deliver()
     if (this.#writes.length > 0 && this.#inFlightBytes < IN_FLIGHT_BYTES_MAX) this.schedule()
-    // A paused peer notices that this end has closed only when it resumes.
+    // A paused peer does not detect the close until it resumes reading.
     const isNoticed = this.#peer.#isClosed || !this.#peer.#isPaused
     if (this.#isEnded && isNoticed && this.#writes.length === 0 && this.#inFlight.length === 0) this.#finish()
   }

@@ -57,7 +57,7 @@ export class MemoryNetwork {
     this.#distanceMs = options.distanceMs ?? (() => 0)
   }
 
-  /** Returns the Network that the host with this name uses. */
+  /** Adds a host to the simulated network, and returns its Network interface. */
   join(host: string): Network {
     return {
       listen: async (options) => this.#listen(host, options),
@@ -115,7 +115,7 @@ export class MemoryNetwork {
     for (const connection of [...this.#connections]) if (connection.localHost === host) connection.crash()
   }
 
-  /** The bytes that these hosts have sent each other over connections that are open now. */
+  /** Returns the number of bytes sent between the given hosts on currently open connections. */
   sentBytes(hosts: readonly string[]): number {
     const between = Array.from(this.#connections).filter(({ localHost, remoteAddress }) => {
       return localHost !== remoteAddress && hosts.includes(localHost) && hosts.includes(remoteAddress)

@@ -11,7 +11,7 @@ import type { ClientTls, ServerTls } from './tls/tls-settings.ts'
 export interface Network {
   /** Starts listening. Port 0 selects a free port. Rejects with NetworkError (EADDRINUSE, EADDRNOTAVAIL, EACCES …). */
   listen(options: ListenOptions): Promise<Listening>
-  /** Rejects with NetworkError (ECONNREFUSED, ETIMEDOUT, ENOTFOUND …), HandshakeError or the signal's reason. */
+  /** Opens a connection. Rejects with NetworkError (ECONNREFUSED, ETIMEDOUT, ENOTFOUND …), HandshakeError or the signal's reason. */
   connect(options: ConnectOptions): Promise<Connection>
 }
 
@@ -48,7 +48,7 @@ export interface ConnectOptions {
 export interface Connection {
   readonly remoteAddress: string
   readonly remotePort: number
-  /** The owner's callbacks. The owner must set them once, before the current event loop turn ends. */
+  /** The connection's event handlers. They must be set once, before the current event loop iteration ends. */
   handlers: ConnectionHandlers
   /**
    * Sends the parts in order, with one system call if possible. Calls `written` once, when the kernel has accepted all bytes or the
@@ -88,7 +88,7 @@ export interface ConnectionHandlers {
    * next `onData`, or until the connection has closed.
    */
   readInto?(): Buffer | null
-  /** `bytes` is valid only during the call, unless it is a view of the buffer that `readInto` returned. */
+  /** Called with received data. `bytes` is valid only during the call, unless it is a view of the buffer that `readInto` returned. */
   onData(bytes: Buffer): void
   /** Called once, when the connection has closed for any reason. `error` is null after a clean close. */
   onClose(error: Error | null): void
@@ -103,7 +103,7 @@ export class NetworkError extends Error {
   }
 }
 
-/** The TLS negotiation failed, or one side rejected the other. A retry fails in the same way. */
+/** Indicates that TLS negotiation failed or that one side rejected the other. This error is not retriable. */
 export class HandshakeError extends NetworkError {
   override name = 'HandshakeError'
 }
@@ -111,7 +111,7 @@ export class HandshakeError extends NetworkError {
 /** Wraps an error and preserves the system's error code, or uses EUNKNOWN if there is none. */
 export function networkError(message: string, cause: Error): NetworkError {
   const { code = 'EUNKNOWN' } = cause as NodeJS.ErrnoException
-  // Node's message ends with the address, which `message` usually contains already: "connect ECONNREFUSED 127.0.0.1:9092".
+  // Avoid repeating the address if `message` contains it. Node's message ends with it: "connect ECONNREFUSED 127.0.0.1:9092".
   const [, reason, address] = /^(.*) (\S+)$/s.exec(cause.message) ?? []
   const isInMessage = address !== undefined && message.includes(` ${address}`)
   return new NetworkError(`${message}: ${(isInMessage ? reason : cause.message) || code}`, code, { cause })

@@ -58,7 +58,7 @@ export class ConnectionOnSocket implements Connection {
     })
     socket.on('data', (bytes: Buffer) => this.#deliver(bytes))
     if (buffers === null) return
-    // TLS delivers one record of at most 16 KiB at a time, so TLS connections do not benefit from large reads.
+    // Only plaintext connections use large reads, because TLS delivers one record of at most 16 KiB at a time.
     if (carrier === socket) this.#reader = new Reader(buffers)
     reuseReadBuffers(socket, {
       nextBuffer: () => this.#nextBuffer(buffers),
@@ -189,7 +189,7 @@ export class ConnectionOnSocket implements Connection {
   }
 }
 
-/** In TLS 1.3 the server's rejection of a client certificate arrives only after the handshake. */
+/** Wraps a socket error. It may be a handshake failure, because TLS 1.3 reports a rejected client certificate after the handshake. */
 function connectionError(what: string, error: NodeJS.ErrnoException): NetworkError {
   const { code = 'EUNKNOWN', message } = error
   if (!code.startsWith('ERR_SSL_')) return new NetworkError(`${what}: ${message}`, code, { cause: error })

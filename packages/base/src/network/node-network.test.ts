@@ -54,7 +54,7 @@ describe('NodeNetwork', () => {
       assert.equal(error.code, 'ECONNRESET')
     }))
 
-  test('resetting a connection is seen by the peer as a reset, not as a graceful close', () =>
+  test('reset() sends a TCP reset to the peer instead of closing gracefully', () =>
     withPlainClient({}, async ({ connection, client, closed }) => {
       const failed = deferred<NodeJS.ErrnoException>()
       client.on('error', failed.resolve)
@@ -63,7 +63,7 @@ describe('NodeNetwork', () => {
       assert.equal(await closed, null)
     }))
 
-  test('writing to a peer that has closed ends the connection', () =>
+  test('closes the connection on a write after the peer has closed', () =>
     withPlainClient({}, async ({ connection, client, closed }) => {
       connection.pause()
       client.resetAndDestroy()

@@ -33,7 +33,7 @@ const READ_BUFFER_BYTES_DEFAULT = 512 * 1024
 /** The listen backlog: the maximum number of connections waiting to be accepted. Linux limits this to net.core.somaxconn (4096). */
 const BACKLOG_MAX = 4096
 
-/** Closing a connection takes about 20 µs, and thousands of clients may close at the same time. */
+/** The maximum number of connections closed per event loop iteration. Each takes about 20 µs, and thousands may disconnect at once. */
 const CLOSED_PER_TURN_MAX = 200
 
 const HANDSHAKE_MS_MAX = 10_000

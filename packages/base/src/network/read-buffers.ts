@@ -39,7 +39,7 @@ export class Reader {
     this.buffer = buffers.small
   }
 
-  /** Records that the connection has read this many bytes into the buffer. */
+  /** Records the size of a completed read, which determines the size of the next read. */
   hasRead(bytes: number): void {
     const { large, small, largeReaders } = this.#buffers
     if (this.buffer === large) {

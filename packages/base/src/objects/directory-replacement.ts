@@ -38,7 +38,7 @@ export class DirectoryReplacement implements AsyncDisposable {
     this.#threads = threads
   }
 
-  /** Resolves with false if the file has a different version or is missing. Rejects with a file system error, which has a `code`. */
+  /** Replaces the file. Resolves with false if it is missing or has a different version. Rejects on a file system error. */
   replace(replacement: Replacement): Promise<boolean> {
     const replaced = deferred<boolean>()
     const id = ++this.#last

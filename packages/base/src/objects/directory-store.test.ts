@@ -58,7 +58,7 @@ describe('DirectoryObjectStore', () => {
     assert.equal((await store.list('')).length, 1)
   })
 
-  test('two stores that share a directory serialize their replacements of the same object', async () => {
+  test('two stores that share a directory serialize conditional writes to the same object', async () => {
     const root = newRoot()
     await using one = new DirectoryObjectStore(root)
     await using other = new DirectoryObjectStore(root)

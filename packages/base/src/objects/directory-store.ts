@@ -32,7 +32,7 @@ import {
 } from './object-store.ts'
 
 const UPLOADS = '~uploads'
-/** File creation is retried, because another process may remove the new, empty directory before the file is created in it. */
+/** The maximum number of attempts to create a file. Another process may remove the newly created parent directory while it is empty. */
 const ATTEMPTS_MAX = 10
 
 const CHUNK_BYTES = 1_048_576
@@ -45,7 +45,7 @@ export class DirectoryObjectStore implements ObjectStore {
   readonly #root: string
   readonly #replacement: DirectoryReplacement
 
-  /** The directory must exist: a file system that is not mounted must not look like an empty store. */
+  /** The root directory must already exist, so that an unmounted file system is not mistaken for an empty store. */
   constructor(root: string, { threads = nodeBackgroundThreads }: { readonly threads?: BackgroundThreads } = {}) {
     this.#root = resolve(root)
     this.#replacement = new DirectoryReplacement(threads)
@@ -233,7 +233,7 @@ async function removeIfPresent(path: string): Promise<void> {
   await fs.promises.unlink(path).catch(unless('ENOENT', 'ENOTDIR'))
 }
 
-/** For `catch`: rethrows the error unless it has one of these codes. */
+/** Returns a `catch` handler that ignores errors with the given codes and rethrows all others. */
 function unless(...codes: readonly string[]): (error: unknown) => undefined {
   return (error) => {
     if (!codes.includes(codeOf(error))) throw error
@@ -257,7 +257,7 @@ async function writeSource(source: ObjectSource, file: FileHandle, signal?: Abor
   freeBuffer(chunk)
 }
 
-/** Returns the number of bytes read. */
+/** Reads until `into` is full or the file ends, and returns the number of bytes read. */
 async function readFully(file: FileHandle, into: Buffer, position: number): Promise<number> {
   let done = 0
   while (done < into.length) {
@@ -282,7 +282,7 @@ async function firstFiles(root: string, search: Search): Promise<ObjectEntry[]> 
   return found
 }
 
-/** `above` is empty, or the path of the folder with a trailing `/`. */
+/** Recursively adds matching files to `found`. `above` is the directory's path with a trailing `/`, or empty for the root. */
 async function collect(root: string, above: string, search: Search, found: ObjectEntry[]): Promise<void> {
   const entries = await fs.promises.readdir(`${root}/${above}`, { withFileTypes: true }).catch(unless('ENOENT'))
   const paths = (entries ?? [])

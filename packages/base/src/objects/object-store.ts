@@ -132,7 +132,7 @@ export function bytesSource(content: Uint8Array): ObjectSource {
   }
 }
 
-/** The content of a new object could not be read, so the object was not stored. The cause is the source's error. */
+/** Thrown if an upload fails because its source cannot be read. The object is not stored. `cause` is the source's error. */
 export class ObjectSourceError extends Error {
   override readonly name = 'ObjectSourceError'
 }
@@ -157,9 +157,9 @@ export async function readWhole(source: ObjectSource, signal?: AbortSignal): Pro
   return content
 }
 
-/** The key components that every store accepts. The length limit comes from the directory store. */
+/** Matches a key component that is valid in every store. The length limit comes from the directory store. */
 const NAME = /^(?!\.{1,2}$)[\w.=-]{1,200}$/
-/** S3 allows keys of up to 1,024 bytes, including the store's prefix. */
+/** The maximum key length. It leaves space for the store's prefix within the S3 limit of 1,024 bytes. */
 const KEY_LENGTH_MAX = 800
 
 export function assertKey(key: string): void {

@@ -10,7 +10,7 @@ import {
   type ReplacementResponse,
 } from './directory-replacement.ts'
 
-/** Each process holds the lock for the duration of one rename. */
+/** The maximum number of attempts to acquire the lock. Other processes hold it only for the duration of one rename. */
 const LOCK_ATTEMPTS_MAX = 500
 const LOCK_INTERVAL_MS = 10
 
@@ -50,7 +50,7 @@ function lockWhenFree(path: string): DirectoryLock {
   }
 }
 
-/** An NFS client serves `stat` from its attribute cache for up to a minute, but revalidates with the server when it opens a file. */
+/** Returns the file's version. Opens the file to force NFS revalidation, because `stat` may be cached for up to a minute. */
 function versionAt(path: string): string | null {
   let file: number
   try {

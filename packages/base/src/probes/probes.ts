@@ -11,9 +11,9 @@ import type { SHARE_PROBES } from './share-probes.ts'
 export interface ProbeTable {
   /** Internal events. The simulator's fault search counts them, and injects faults within milliseconds after they occur. */
   readonly states: readonly string[]
-  /** Rare branches that are always safe to take: they may cost time, but never data. */
+  /** Rarely taken code paths that the simulator may force at any time. They may cause delays, but never data loss. */
   readonly branches: readonly string[]
-  /** Constants, each with the values that a run may use in place of the production value. */
+  /** Tunable constants, each with the values that a simulation may use instead of the production value. */
   readonly knobs: { readonly [name: string]: readonly number[] }
 }
 
@@ -29,7 +29,7 @@ export interface Probes {
   reach(state: StateName): void
   /** Whether to take the rare branch this time (FoundationDB's BUGGIFY). */
   buggify(branch: BranchName): boolean
-  /** The value of a constant in this run; undefined for the production value. */
+  /** Returns the simulator's override for a tunable constant, or undefined to use the production value. */
   knob(name: KnobName): number | undefined
 }
 

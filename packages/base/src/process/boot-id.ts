@@ -4,7 +4,7 @@
  */
 import { fs } from '../node-modules.ts'
 
-/** Null if the system has no boot id, as outside Linux. */
+/** Returns the boot id, or null if the system has none. Only Linux provides one. */
 export function bootId(): string | null {
   try {
     return fs.readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim() || null

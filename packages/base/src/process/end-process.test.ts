@@ -16,7 +16,7 @@ test('an open server does not prevent the process from exiting', () => {
   assert.deepEqual([status, stdout], [3, 'process.exit'])
 })
 
-/** Runs the lines in a process that reports when it calls `process.exit`. */
+/** Runs the given code in a child process that reports any call to `process.exit`. */
 function ended(lines: string) {
   const script = `
     import { writeSync } from 'node:fs'

@@ -1,7 +1,7 @@
 /** Reads the limits that the system sets for this process. */
 import { fs, os } from '../node-modules.ts'
 
-/** The open file limit that is assumed if the real limit is unknown. Every system that runs Node allows a server this many files. */
+/** The fallback if the open file limit cannot be determined. Every system that runs Node allows at least this many open files. */
 const OPEN_FILES_UNKNOWN = 4096
 
 /** How much memory this process may use: the limit of its container, or the machine's total memory. */

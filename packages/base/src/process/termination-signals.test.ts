@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { FakeTime } from '../testing/fake-time.ts'
 import { onTerminationSignal } from './termination-signals.ts'
 
-test('ignores a signal that is repeated immediately, but exits if it is repeated later', async () => {
+test('ignores an immediate duplicate of a termination signal, but exits on a later second signal', async () => {
   const [process, timers] = [new EventEmitter(), new FakeTime()]
   const ends: string[] = []
   onTerminationSignal((signal) => ends.push(signal), { process, timers })

@@ -21,7 +21,7 @@ export interface SignalledProcess {
   off(signal: TerminationSignal, listener: () => void): unknown
 }
 
-/** Calls `end` once, at the first signal. */
+/** Calls `end` once, on the first SIGINT or SIGTERM. */
 export function onTerminationSignal(
   end: (signal: TerminationSignal) => void,
   { process, timers }: { readonly process: SignalledProcess; readonly timers: Pick<Timers, 'after'> },

@@ -4,11 +4,11 @@ import { createInterface } from 'node:readline'
 const HISTORY_LINES_MAX = 1_000
 
 export interface Prompt extends Disposable {
-  /** Resolves with null at the end of the input (Ctrl+D), or after disposal. Lines that were pasted or typed ahead are not lost. */
+  /** Reads the next line, including pasted or typed-ahead input. Resolves with null at end of input (Ctrl+D) or after disposal. */
   readLine(label: string): Promise<string | null>
 }
 
-/** Standard input must be a terminal. Ctrl+C discards the line that is being typed, and calls `onInterrupt` instead of sending SIGINT. */
+/** Opens a prompt. Standard input must be a terminal. Ctrl+C discards the current line and calls `onInterrupt` without raising SIGINT. */
 export function openPrompt(onInterrupt: () => void): Prompt {
   // The prompt goes to standard error, so that results can be redirected.
   const editor = createInterface({ input: process.stdin, output: process.stderr, historySize: HISTORY_LINES_MAX })

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { typedLine } from './secret-line.ts'
 
-test('Enter ends hidden input, and Backspace deletes a whole character', async () => {
+test('reads a password until Enter is pressed, and Backspace deletes a whole character', async () => {
   let interruptions = 0
   const typed = async (...chunks: (string | Buffer)[]): Promise<string> => {
     const keys = async function* () {

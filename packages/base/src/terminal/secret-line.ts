@@ -7,7 +7,7 @@ const BACKSPACE = ['\x7f', '\b']
 const INTERRUPT = '\x03'
 const END_OF_INPUT = '\x04'
 
-/** Standard input must be a terminal. Ctrl+C has its usual effect. Rejects with the signal's reason. */
+/** Reads a line without echo. Standard input must be a terminal. Ctrl+C works as usual. Rejects if the signal aborts. */
 export async function readSecretLine(signal: AbortSignal): Promise<string> {
   const { stdin, stderr } = process
   const showAgain = (): void => void stdin.setRawMode(false)
@@ -25,7 +25,7 @@ export async function readSecretLine(signal: AbortSignal): Promise<string> {
   }
 }
 
-/** Returns the line that these keys produce. Without a final Enter, the line ends at the end of the input. */
+/** Assembles a line from raw keystrokes, up to Enter or the end of the input. */
 export async function typedLine(keys: AsyncIterable<Buffer | string>, interrupt: () => void): Promise<string> {
   const decoder = new TextDecoder()
   const line: string[] = []

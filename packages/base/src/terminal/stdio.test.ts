@@ -3,9 +3,9 @@ import { stat } from 'node:fs/promises'
 import { test } from 'node:test'
 import { processStdio } from './stdio.ts'
 
-test('rejects for an unreadable file, even if the caller delays the first read', async () => {
+test('an unreadable file fails on the first read, even if that read is delayed', async () => {
   const chunks = processStdio().file('/nowhere/lines.txt')
-  // When this call returns, the earlier call has completed too, because the system completes them in order.
+  // File system calls complete in order, so any earlier attempt to open the file has failed by the time this call returns.
   await assert.rejects(stat('/nowhere/lines.txt'), { code: 'ENOENT' })
   await assert.rejects(stat('/nowhere/lines.txt'), { code: 'ENOENT' })
   await assert.rejects(async () => {

@@ -61,7 +61,7 @@ export function processStdio(): Stdio {
   }
 }
 
-/** The file is opened on the first read. A stream that is opened earlier would crash the process if it failed before it has a reader. */
+/** Opens the file lazily on the first read, because a stream error before there is a reader would crash the process. */
 async function* fileChunks(path: string): AsyncGenerator<Buffer> {
   yield* createReadStream(path, { highWaterMark: FILE_CHUNK_BYTES })
 }

@@ -79,7 +79,7 @@ export function openTerminal({ onKey, onLost }: TerminalListener): Terminal {
       giveBack()
       // Suspend the whole process group, because the shell waits for all processes of the job.
       process.kill(0, 'SIGTSTP')
-      // Without a job-control shell the process was not suspended, so resume here. With such a shell, SIGCONT triggers the resume as well.
+      // Resume explicitly, because without job control the process is not suspended and never receives SIGCONT.
       setImmediate(() => isOpen && goOn())
     },
     [Symbol.dispose]: () => {
@@ -93,7 +93,7 @@ export function openTerminal({ onKey, onLost }: TerminalListener): Terminal {
   }
 }
 
-/** Returns null for a key that has no name and produces no text. */
+/** Returns the name or text of a pressed key, or null if it has neither. */
 function keyName(text: string | undefined, { name, ctrl }: PressedKey): string | null {
   if (ctrl) return name === undefined ? null : `ctrl-${name}`
   if (name === 'return') return 'enter'

@@ -51,7 +51,7 @@ interface CertificateOptions {
 }
 
 /**
- * Returns an identity that is valid for both a server and a client. `hosts` has the form of openssl's subjectAltName, and `::1` is the only
+ * Returns a key and certificate for both server and client use. `hosts` uses openssl's subjectAltName syntax, and `::1` is the only
  * supported IPv6 address.
  */
 export function selfSigned(name: string, hosts = 'IP:127.0.0.1,DNS:localhost'): TlsIdentity {
@@ -59,18 +59,18 @@ export function selfSigned(name: string, hosts = 'IP:127.0.0.1,DNS:localhost'): 
   return identityWith({ subject: { O: 'Tests', CN: name }, extensions })
 }
 
-/** Returns an identity whose key is too short for OpenSSL. */
+/** Returns a TLS key and certificate that OpenSSL rejects because the key is too short. */
 export function weakIdentity(): TlsIdentity {
   return identityWith({ subject: { CN: 'weak' }, keys: generateKeyPairSync('rsa', { modulusLength: 1024 }) })
 }
 
-/** Returns an identity with this extended key usage: `serverAuth`, `clientAuth`, or both separated by a comma. */
+/** Returns a TLS key and certificate with this extended key usage: `serverAuth`, `clientAuth`, or both separated by a comma. */
 export function identityFor(extendedKeyUsage: string): TlsIdentity {
   const purposes = (extendedKeyUsage.split(',') as ObjectName[]).map(objectId)
   return identityWith({ subject: { CN: 'for' }, extensions: [extension('extendedKeyUsage', purposes)] })
 }
 
-/** Returns an identity that expires later than the other test identities. */
+/** Returns a TLS key and a certificate that expires later than the other test certificates. */
 export function longLived(): TlsIdentity {
   return identityWith({ subject: { CN: 'long-lived' }, days: 100 })
 }

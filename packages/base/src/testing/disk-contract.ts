@@ -134,7 +134,7 @@ function names(makeDisk: () => DiskUnderTest): void {
     assert.throws(() => disk.makeDirectory(`${root}/f`), isError('EEXIST'))
   })
 
-  test('replaceName replaces a file, or changes nothing if it fails', async () => {
+  test('replaceName replaces the target file, and has no effect if it fails', async () => {
     const { disk, root } = makeDisk()
     disk.replaceFile(`${root}/a`, Buffer.from('new'))
     disk.replaceFile(`${root}/b`, Buffer.from('old'))
@@ -199,7 +199,7 @@ function wholeFiles(makeDisk: () => DiskUnderTest): void {
     assert.throws(() => disk.readFile(`${root}/none`), isError('ENOENT'))
   })
 
-  test('replaceFile ignores a temporary file that an earlier crash left', () => {
+  test('replaceFile ignores a leftover temporary file from an earlier crash', () => {
     const { disk, root } = makeDisk()
     const left = disk.open(`${root}/a.tmp`, { create: true })
     left.write(Buffer.alloc(1_000, 'x'), 0)
@@ -210,7 +210,7 @@ function wholeFiles(makeDisk: () => DiskUnderTest): void {
 }
 
 function locks(makeDisk: () => DiskUnderTest): void {
-  test('a directory can be locked only once', () => {
+  test('a locked directory cannot be locked again', () => {
     const { disk, root } = makeDisk()
     const first = disk.lockDirectory(root)
     assert.throws(() => disk.lockDirectory(root), isError('ELOCKED'))

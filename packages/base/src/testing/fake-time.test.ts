@@ -5,14 +5,14 @@ import { seededRandom } from '../random.ts'
 import { FakeTime } from './fake-time.ts'
 
 describe('FakeTime', () => {
-  test('does not advance by itself', () => {
+  test('the fake clock advances only when the test advances it', () => {
     const time = new FakeTime({ wallMs: 1_000 })
     assert.deepEqual([time.wallMs(), time.monotonicMs()], [1_000, 0])
     time.advance(5)
     assert.deepEqual([time.wallMs(), time.monotonicMs()], [1_005, 5])
   })
 
-  test('a jump of the wall clock does not change durations', () => {
+  test('a wall clock jump does not affect the monotonic clock', () => {
     const time = new FakeTime({ wallMs: 1_000 })
     time.jumpWall(-500)
     assert.deepEqual([time.wallMs(), time.monotonicMs()], [500, 0])
@@ -82,7 +82,7 @@ describe('FakeTime', () => {
     assert.deepEqual(order, ['a', 'b', 'c'])
   })
 
-  test('run() processes promise callbacks and event loop turns between two timers', async () => {
+  test('run() processes promise callbacks and deferred callbacks between consecutive timers', async () => {
     const time = new FakeTime()
     const order: string[] = []
     const work = async () => {

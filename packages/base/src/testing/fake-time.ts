@@ -11,11 +11,11 @@ import { deferred } from '../deferred.ts'
 import type { Clock } from '../time/clock.ts'
 import { sleepWith, type Timer, type Timers } from '../time/timers.ts'
 
-/** A test that is still busy after this many turns fails instead of hanging. */
+/** If callbacks are still pending after this many event loop iterations, the test fails instead of hanging. */
 const TURNS_MAX = 100_000
 /** The default timeout of a wait, in simulated time. */
 const WAIT_MS_MAX = 120_000
-/** With `isAlone`, every 100th drain waits for the real event loop, which reports unhandled rejections and signals. */
+/** With `isAlone`, every 100th drain yields to the real event loop, so that unhandled rejections and signals are reported. */
 const DRAINS_A_TURN = 100
 
 export class FakeTime implements Clock, Timers {
@@ -63,7 +63,7 @@ export class FakeTime implements Clock, Timers {
     this.#queued.push(callback)
   }
 
-  /** Uses the real tick queue, which `settle` and `run` wait for. */
+  /** Schedules the callback on the real `nextTick` queue, which `settle` and `run` drain. */
   soon(callback: () => void): void {
     this.#soonPending++
     process.nextTick(() => {
@@ -82,7 +82,7 @@ export class FakeTime implements Clock, Timers {
     return this.#heap.reduce((count, timer) => count + (timer.cancelled ? 0 : 1), 0)
   }
 
-  /** The number of timer and end-of-turn callbacks that have run. If the number has not changed, nothing has happened. */
+  /** The total number of timer and deferred callbacks that have run. Callers compare it to detect activity. */
   get callbacks(): number {
     return this.#callbacks
   }

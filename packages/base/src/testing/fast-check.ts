@@ -16,7 +16,7 @@ interface Options {
   readonly numRuns?: number
 }
 
-/** The error names the smallest value that violates the property, and the command that reproduces the failure. */
+/** Checks a property. On failure, the error includes the minimal counterexample and the command to reproduce it. */
 export function assert<Values>(property: IAsyncProperty<Values>, options?: Options): Promise<void>
 export function assert<Values>(property: IProperty<Values>, options?: Options): void
 export function assert<Values>(

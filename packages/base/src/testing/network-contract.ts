@@ -4,7 +4,7 @@ import { describe, test } from 'node:test'
 import { deferred } from '../deferred.ts'
 import type { Connection, Network, NetworkError } from '../network/network.ts'
 
-/** This timeout fails a test whose connection never opens. It is much longer than any of these tests takes. */
+/** A generous connect timeout, so that a test fails instead of hanging if its connection never opens. */
 const CONNECT_TIMEOUT_MS = 10_000
 
 /** One end of a connection. It collects the bytes that it reads, and lets a test wait for them. */
@@ -113,7 +113,7 @@ function connecting(makeNetwork: () => Network): void {
     await first.stop()
   })
 
-  test('connecting to a port without a listener is refused, also after the listener has stopped', async () => {
+  test('connecting to a port without a listener is refused, including a port whose listener has stopped', async () => {
     const network = makeNetwork()
     const listening = await network.listen({ host: '127.0.0.1', port: 0, accept: (connection) => connection.destroy() })
     await listening.stop()
@@ -121,7 +121,7 @@ function connecting(makeNetwork: () => Network): void {
     await assert.rejects(network.connect(options), isError('ECONNREFUSED'))
   })
 
-  test('a connect that is aborted rejects with the reason of the signal', async () => {
+  test('an aborted connection attempt rejects with the abort reason', async () => {
     const network = makeNetwork()
     const reason = new Error('no longer wanted')
     const options = { host: '127.0.0.1', port: 1, timeoutMs: CONNECT_TIMEOUT_MS }
@@ -164,7 +164,7 @@ function sending(makeNetwork: () => Network): void {
       assert.ok(server.received.equals(expected))
     }))
 
-  test('a single read is never split between the reader’s buffer and another buffer', () =>
+  test('each read is delivered entirely in the caller-provided buffer or entirely outside it', () =>
     joined(makeNetwork(), async ({ client, server }) => {
       const big = Buffer.alloc(3_000_000, 'mnopq')
       const memory = Buffer.alloc(big.length)
@@ -363,7 +363,7 @@ function isError(code: string): (error: NetworkError) => boolean {
 export function reusedMemoryContract(name: string, makeNetwork: () => Network): void {
   const big = Buffer.alloc(2_000_000, 'abcdefg')
 
-  test(`${name}: accepted and outgoing connections read into one buffer`, () =>
+  test(`${name}: inbound and outbound connections share one read buffer`, () =>
     joined(makeNetwork(), async ({ client, server }) => {
       const memories = new Set<ArrayBufferLike>()
       for (const peer of [client, server]) {
@@ -398,7 +398,7 @@ export function reusedMemoryContract(name: string, makeNetwork: () => Network): 
       assert.ok(client.received.subarray(0, big.length).equals(big))
     }))
 
-  test(`${name}: a reader that provides a buffer and pauses receives all bytes in order, some without a copy`, () =>
+  test(`${name}: reads into a caller-provided buffer preserve byte order across pauses, and some are zero-copy`, () =>
     joined(makeNetwork(), async ({ client, server }) => {
       const memory = Buffer.alloc(big.length)
       const { connection } = client

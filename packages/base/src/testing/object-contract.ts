@@ -83,7 +83,7 @@ function contents(makeStore: MakeStore): void {
     }
   })
 
-  test('stores no object if the source fails or ends too early', async (t) => {
+  test('stores no object if the upload source fails or is shorter than its declared size', async (t) => {
     const store = await makeStore(t)
     const size = 11_000_000
     const broken = async (into: Uint8Array, position: number): Promise<number> => {

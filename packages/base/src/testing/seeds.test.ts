@@ -19,7 +19,7 @@ test('runs the fixed seeds and the recorded regression seeds', async () => {
   assert.deepEqual(await seedsWith({}), [[1, 2, 3, LISTED], true])
 })
 
-test('seeds selected by environment variables disable the aggregate assertions', async () => {
+test('assertions across all seeds are disabled when environment variables override the seeds', async () => {
   assert.deepEqual(await seedsWith({ TEST_SEED: '7' }), [[7], false])
   assert.deepEqual(await seedsWith({ TEST_SEEDS: '2', TEST_SEEDS_FROM: '50' }), [[50, 51, LISTED], false])
   await assert.rejects(seedsWith({ TEST_SEED: 'x' }), { message: 'TEST_SEED must be a whole number, not "x"' })

@@ -61,7 +61,7 @@ export function seedFailed({ seed, file }: { readonly seed: number; readonly fil
   return new Error(`Seed ${seed}: ${cause.message}\n  replay: ${replay}`, { cause })
 }
 
-/** `text` is the content of the regression list. Default: the repository's list. */
+/** Parses a list of regression seeds. By default, reads regression-seeds.jsonl from the repository. */
 export function regressions(text = readFileSync(REGRESSIONS_PATH, 'utf8')): Regression[] {
   return text
     .split('\n')

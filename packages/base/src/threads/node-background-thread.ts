@@ -20,7 +20,7 @@ class NodeBackgroundThreads implements BackgroundThreads {
       hasEnded = true
     }
     worker.on('error', fail)
-    // `process.exit` in a thread ends only that thread, and emits no error event.
+    // Treat an exit as a failure, because `process.exit` in a worker terminates only that thread and emits no error event.
     worker.on('exit', (code) => fail(new Error(`The thread has exited with code ${code}`)))
     // This call must come after the listeners are added, because adding a message listener refs the worker again.
     worker.unref()

@@ -139,7 +139,7 @@ export class NodeThreads implements Threads {
     }
   }
 
-  /** If `onReport` throws, the job fails and the process keeps running. */
+  /** Passes a report to `onReport`. An exception fails the job instead of crashing the process. */
   #deliverReport({ onReport, done }: Running, report: unknown): void {
     try {
       onReport(report)

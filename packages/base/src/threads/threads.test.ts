@@ -59,7 +59,7 @@ for (const [kind, start] of Object.entries(KINDS)) {
     )
   }
 
-  test(`${kind}: the reports of a job arrive in order, before its result`, () =>
+  test(`${kind}: a job’s progress reports arrive in order, before its result`, () =>
     withThreads(async ({ threads }) => {
       const reports: number[] = []
       assert.equal(await run(threads, {}, { onReport: (report) => void reports.push(report) }), 15)
@@ -74,7 +74,7 @@ for (const [kind, start] of Object.entries(KINDS)) {
       assert.equal(String(disk.readFile(path)), '2')
     }))
 
-  test(`${kind}: a failed job rejects with the reason, and the next job runs`, () =>
+  test(`${kind}: a failed job rejects with its error and does not block the next job`, () =>
     withThreads(async ({ threads }) => {
       await assert.rejects(run(threads, { failAt: 3 }), (error: JobError) => {
         return error instanceof JobError && error.message === 'Cannot count to 3' && error.code === 'ENOSPC'
@@ -82,7 +82,7 @@ for (const [kind, start] of Object.entries(KINDS)) {
       assert.equal(await run(threads, {}), 15)
     }))
 
-  test(`${kind}: if onReport throws, its job fails, and the next job gets its own result`, () =>
+  test(`${kind}: an exception in onReport fails the job without affecting the next job`, () =>
     withThreads(async ({ threads }) => {
       const onReport = (report: number) => assert.ok(report < 5)
       for (let i = 0; i < 3; i++) {
@@ -108,7 +108,7 @@ for (const [kind, start] of Object.entries(KINDS)) {
     }))
 }
 
-test('if the worker dies, only its job fails', async () => {
+test('a worker thread crash fails only the running job', async () => {
   const threads = new NodeThreads({ timers: systemTimers })
   const options = { onReport: () => {}, signal: new AbortController().signal, costPerSecondMax: Infinity }
   const dying = threads.run(countJob, { to: 5, path: null, exitAt: 2 }, options)
@@ -130,7 +130,7 @@ test('the worker starts with the first job, and exits after an idle timeout', as
   await threads[Symbol.asyncDispose]()
 })
 
-test('a job on the event loop runs one step per turn, or fewer if rate-limited', async () => {
+test('a job on the event loop runs one step per iteration, or fewer if rate-limited', async () => {
   const time = new FakeTime()
   const threads = new EventLoopThreads({ disk: new MemoryDisk(), clock: time, timers: time })
   const reports: number[] = []
@@ -157,7 +157,7 @@ test('a job on the event loop stops without waiting for its rate limit', async (
   assert.equal(time.pendingTimers, 0)
 })
 
-test('the rate limit applies across all steps', () => {
+test('throttles a job by the cumulative cost of its steps', () => {
   const pace = new Pace(1000, 50)
   assert.equal(pace.restMs(100, 50), 100)
   assert.equal(pace.restMs(100, 150), 100)

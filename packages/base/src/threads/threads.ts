@@ -12,7 +12,7 @@ export interface JobStep<Report> {
   readonly report?: Report
 }
 
-/** The input, reports and result are copied between threads, so they must be plain data. */
+/** The function that implements a job. Its input, reports and result are copied between threads, so they must be plain data. */
 export type JobFunction<Input, Report, Result> = (
   input: Input,
   ports: JobPorts,
@@ -51,7 +51,7 @@ export interface Threads extends AsyncDisposable {
   ): Promise<Result>
 }
 
-/** The job was stopped by its signal. */
+/** Thrown if a job is stopped by its abort signal. */
 export class JobStoppedError extends Error {
   override readonly name = 'JobStoppedError'
 }

@@ -11,7 +11,7 @@ function turns(): Promise<void> {
 }
 
 describe('systemTimers', () => {
-  test('end-of-turn callbacks run asynchronously and in order, after promise callbacks', async () => {
+  test('callbacks deferred to the end of an event loop iteration run asynchronously and in order, after promise callbacks', async () => {
     const order: string[] = []
     systemTimers.endOfTurn(() => order.push('first'))
     systemTimers.endOfTurn(() => order.push('second'))
@@ -21,7 +21,7 @@ describe('systemTimers', () => {
     assert.deepEqual(order, ['promise', 'first', 'second'])
   })
 
-  test('callbacks queued by another callback run in the next turn', async () => {
+  test('callbacks queued by another callback run in the next event loop iteration', async () => {
     const order: string[] = []
     systemTimers.endOfTurn(() => {
       systemTimers.endOfTurn(() => order.push('next turn'))
@@ -76,7 +76,7 @@ describe('systemTimers', () => {
     assert.equal(cancelledFired, false)
   })
 
-  test('a delay above Node’s maximum does not fire immediately', async (context) => {
+  test('a timer whose delay exceeds Node’s maximum does not fire immediately', async (context) => {
     context.mock.timers.enable({ apis: ['setTimeout'] })
     context.mock.method(realTime, 'setTimeout', setTimeout)
     let fired = 0

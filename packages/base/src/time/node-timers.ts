@@ -20,7 +20,7 @@ class NodeTimers implements Timers {
     if (this.#queued.push(callback) === 1) realTime.setImmediate(this.#runQueued)
   }
 
-  /** Node runs its tick queue when the microtask queue is empty. */
+  /** Uses `process.nextTick`, whose callbacks run once the microtask queue is empty. */
   soon(callback: () => void): void {
     realTime.nextTick(callback)
   }

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { FakeTime } from '../testing/fake-time.ts'
 import { PerTurnQueue } from './per-turn-queue.ts'
 
-test('runs at most perTurnMax callbacks per event loop turn, in order and exactly once', () => {
+test('runs at most perTurnMax callbacks per event loop iteration, in order and exactly once', () => {
   const time = new FakeTime()
   const queue = new PerTurnQueue({ perTurnMax: 3, timers: time })
   const done: number[] = []

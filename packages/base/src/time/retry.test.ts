@@ -4,7 +4,7 @@ import { FakeTime } from '../testing/fake-time.ts'
 import { retry } from './retry.ts'
 import { pause } from './timers.ts'
 
-test('a pause resolves after its delay, or early when the signal aborts', async () => {
+test('pause() resolves after its delay, or early when the signal aborts', async () => {
   const timers = new FakeTime()
   const stop = new AbortController()
   const ended: string[] = []

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { FakeTime } from '../testing/fake-time.ts'
 import { SlicedJobs } from './sliced-jobs.ts'
 
-/** Each slice takes a millisecond. */
+/** Creates a fixture in which each job slice takes one simulated millisecond. */
 function fixture() {
   const time = new FakeTime()
   const jobs = new SlicedJobs({ clock: time, timers: time })
@@ -20,7 +20,7 @@ function fixture() {
   return { time, jobs, ran, work, end }
 }
 
-test('runs jobs round-robin for a few milliseconds in each event loop turn', () => {
+test('runs jobs round-robin for a few milliseconds in each event loop iteration', () => {
   const { time, jobs, ran, work, end } = fixture()
   jobs.run(work('a', 4), end)
   jobs.run(work('b', 2), end)

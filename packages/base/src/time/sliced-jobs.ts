@@ -38,8 +38,8 @@ export class SlicedJobs {
   }
 
   /**
-   * Each `yield` ends a slice. The first slice runs at the end of the current event loop turn. `done` is called directly after the last
-   * slice.
+   * Starts a job, in which each `yield` ends a slice. The first slice runs at the end of the current event loop iteration. `done` is
+   * called directly after the last slice.
    */
   run<Result>(slices: Iterator<void, Result>, end: JobEnd<Result>): Job {
     const job = new SlicedJob(() => runNext(slices, end))
@@ -73,7 +73,7 @@ export class SlicedJobs {
   }
 }
 
-/** Returns whether the job has more slices. */
+/** Runs the next slice of a job, and returns whether more slices remain. */
 function runNext<Result>(slices: Iterator<void, Result>, end: JobEnd<Result>): boolean {
   let slice: IteratorResult<void, Result>
   try {

@@ -23,7 +23,7 @@ interface Place {
 }
 
 const ALIVE_TOPIC = 'bench-alive'
-/** The number of records that a resumed broker must acknowledge before it is measured. Its overdue timers have fired by then. */
+/** The number of records produced to a resumed broker before it is measured, so that its overdue timers fire first. */
 const ALIVE_RECORDS = 100
 
 export class Arena implements AsyncDisposable {

@@ -7,7 +7,7 @@ import type { BlockingDisk } from '@ottla/base/disk'
 import type { Clock, Timers } from '@ottla/base/time'
 import type { LoopReading } from '../loop-delay.ts'
 
-/** The names of the contestants. `earlier` is an earlier version of Ottla. */
+/** The names of the brokers under test. `earlier` is an earlier version of Ottla. */
 export type ContestantName = 'ottla' | 'earlier' | 'kafka'
 
 export interface BenchPorts {

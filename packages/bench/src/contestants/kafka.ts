@@ -12,7 +12,7 @@ type KafkaOptions = Pick<ApacheKafkaOptions, 'settings' | 'moreListener'>
 
 interface KafkaBroker {
   readonly broker: LiveBroker
-  /** The port of the listener `moreListener`. */
+  /** The port of the additional listener (`moreListener`). */
   readonly morePort: number
 }
 
@@ -34,7 +34,7 @@ export const KAFKA: Contestant = {
   start: startKafka,
 }
 
-/** `java -version` prints to standard error, `--version` to standard output. */
+/** Returns the Java version. Uses `--version`, because `-version` prints to standard error. */
 async function javaVersion(): Promise<string> {
   const output = await runCommand('java', ['--version'], { timeoutMs: VERSION_MS_MAX })
   return output.split('\n')[1]?.trim() ?? 'unknown Java'

@@ -1,4 +1,4 @@
-/** Ottla, as `ottla start` runs it, in a data directory of its own. */
+/** Runs Ottla for the benchmark with `ottla start`, in a dedicated data directory. */
 
 import { untilServing } from '../../../../tests/support/apache-kafka.ts'
 import { BrokerProcess } from '../../../../tests/support/broker-process.ts'
@@ -8,7 +8,7 @@ import { type LoopReading, parseLoopReading } from '../loop-delay.ts'
 import type { Contestant, ContestantName, LiveBroker, StartOptions } from './contestant.ts'
 
 export interface OttlaOptions extends StartOptions {
-  /** Default: `ottla`. */
+  /** The version of Ottla to run. Defaults to `ottla`, the current version. */
   readonly version?: ContestantName
   /** The broker's settings. If they include `listeners`, the first listener must not use TLS. Default: one listener on a free port. */
   readonly settings?: Readonly<Record<string, string>>
@@ -29,7 +29,7 @@ const STOP_MS_MAX = 120_000
 const LOG_LINES_SHOWN = 40
 
 export const OTTLA = contestantOf('ottla')
-/** The earlier version of Ottla, whose command is in the environment variable OTTLA_EARLIER. */
+/** The earlier Ottla version that serves as a baseline. The environment variable OTTLA_EARLIER specifies its command. */
 export const EARLIER = contestantOf('earlier')
 
 function contestantOf(version: ContestantName): Contestant {

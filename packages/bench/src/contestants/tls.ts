@@ -36,7 +36,7 @@ export async function createTls({ ports, directory, topic }: RowRun, stack: Asyn
   return { keyStore, settings, properties: { 'security.protocol': 'ssl', 'ssl.ca.location': ca.cert } }
 }
 
-/** With `tls`, the listener for the load generator uses TLS. */
+/** Starts Ottla with a listener for the load generator. The listener uses TLS if `tls` is set. */
 export async function startOttlaListening(options: OttlaOptions, tls: Tls | null): Promise<ListeningBroker> {
   if (tls === null) {
     const broker = await startOttla(options)

@@ -12,7 +12,7 @@ import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
 import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
 import { append, batchOf, TOPIC } from './operations.ts'
 
-/** The state that lives for the whole measurement, because groups and connections exist only while their clients do. */
+/** The client state that is kept for the whole measurement, because groups and connections disappear when their clients close. */
 export interface Crowd {
   readonly bootstrap: string
   readonly client: Client
@@ -30,7 +30,7 @@ export interface Dimension {
 }
 
 const SIZES = [100, 1000, 10_000]
-/** The number of topics per request, and of connections opened concurrently. */
+/** The number of topics created per request, and the number of connections opened concurrently. */
 const TOGETHER = 100
 /** The partition sizes in MB, up to 30 GB. */
 const MEGABYTES = [300, 3000, 30_000]
@@ -49,7 +49,7 @@ export const DIMENSIONS: readonly Dimension[] = [
       await make(client, [{ name: 'growth', partitions, replicationFactor: 1 }]),
   },
   { name: 'topics', sizes: SIZES, create: makeTopics },
-  // Each consumer has its own group. The name avoids "group", which `--only group` would match.
+  // Each consumer has its own group. The name omits the word "group" so that `--only group` does not select this workload.
   { name: 'lone consumers', sizes: SIZES, create: joinGroups },
   { name: 'connections', sizes: SIZES, create: connectAll },
   { name: 'MB in one partition', sizes: MEGABYTES, bytesEach: 1e6, create: fill },
@@ -115,7 +115,7 @@ export async function crowdOf(bootstrap: string, stack: AsyncDisposableStack): P
   return { bootstrap, client, connection: stack.use(await connect(bootstrap)), stack }
 }
 
-/** Fills the partition that the measured operations write to and read from. They read only its first batch, which is small. */
+/** Fills the benchmarked partition to the given size. The measured fetches read only its first batch, which is small. */
 async function fill({ connection }: Crowd, megabytes: number): Promise<void> {
   const nowMs = systemClock.wallMs()
   await append(connection, batchOf(1, FILL.valueBytes, nowMs))

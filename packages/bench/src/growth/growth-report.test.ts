@@ -5,7 +5,7 @@ import { growthGroup } from '../rows/growth-rows.ts'
 import { sampleOf } from '../testing/samples.ts'
 import { renderGrowth } from './growth-report.ts'
 
-test('shows results for each size side by side, with the cost of a tenfold increase in the last column', () => {
+test('shows results for each size side by side, with the ratio between the two largest sizes in the last column', () => {
   const rows = growthGroup().rows.filter(({ name }) => /(100|1,000|10,000) topics$/.test(name))
   const results = rows.map((row, index): RowResult => {
     const figures = Object.fromEntries(row.figures.map(({ name }) => [name, name === 'start ms' ? 10 ** index : 7]))

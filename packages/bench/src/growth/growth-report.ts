@@ -27,7 +27,7 @@ function columnOf({ row, samples }: RowResult): Column {
   return { size: ROW_NAME.exec(row.name)!.groups!['size']!, values }
 }
 
-/** The last column is the ratio between the results at the two largest sizes. */
+/** Renders the table for one dimension. The last column is the ratio between the results at the two largest sizes. */
 function tableOf(dimension: string, columns: readonly Column[]): string {
   const [before, last] = columns.slice(-2)
   const ratio = (name: string): string =>

@@ -15,7 +15,7 @@ import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
 import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
 import { BatchBuilder } from '@ottla/protocol/records'
 
-/** The topic, group and member that the operations use. They exist at every size. */
+/** The topic, group and member that the measured requests use. They exist at every scale that is benchmarked. */
 export const TOPIC = 'growth-first'
 export const GROUP = 'growth-group-first'
 export const MEMBER = 'member'
@@ -36,7 +36,7 @@ export interface Operation {
 
 const VALUE_BYTES = 100
 const FETCH_BYTES_MAX = 1_000_000
-/** The newest versions that identify topics by name. */
+/** The latest API versions that identify topics by name. */
 const PRODUCE_VERSION_MAX = 12
 const FETCH_VERSION_MAX = 12
 const COMMIT_VERSION_MAX = 9

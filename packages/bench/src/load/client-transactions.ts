@@ -30,7 +30,7 @@ const bytes = Number(values.bytes)
 const turns = Number(values.turns)
 const turnMs = Number(values.seconds) * 1000
 
-/** Both code paths are JIT-compiled after this many rounds. */
+/** The number of warm-up rounds, which is enough for both code paths to be JIT-compiled. */
 const WARM_UP_TURNS = 2
 const NS_PER_MS = 1e6
 

@@ -16,7 +16,7 @@ interface Log {
   bufferedBytes: number
 }
 
-// floor.c documents these constants.
+// See floor.c for a description of these constants.
 const MEBIBYTE = 1024 * 1024
 const PARTITIONS_MAX = 1000
 const BUFFERED_BATCH_BYTES_MAX = 4096

@@ -83,7 +83,7 @@ function membersOn(connections: readonly BrokerConnection[]): Member[][] {
   )
 }
 
-/** Joins the members at a steady rate. The members of one group join one after another. */
+/** Makes the members join their groups at a steady rate. Members of the same group join sequentially. */
 async function joinAll(members: readonly Member[]): Promise<void> {
   const rate = Number(values['joins-per-second'])
   const startMs = nowMs()
@@ -96,7 +96,7 @@ async function joinAll(members: readonly Member[]): Promise<void> {
   await Promise.all(joining)
 }
 
-/** Classic members are stable once they have joined, because the group leader has assigned all partitions by then. */
+/** Waits until every group has assigned all partitions. A classic group has done so as soon as its members have joined. */
 async function untilSettled(byGroup: readonly (readonly Member[])[]): Promise<void> {
   const endMs = nowMs() + SETTLE_MS_MAX
   while (byGroup.some((members) => !isSettled(members))) {

@@ -87,7 +87,7 @@ export class ClassicMember {
     await this.#sync(joined)
   }
 
-  /** Joins twice, because the first response only assigns the member id. */
+  /** Sends JoinGroup twice, because the first response only assigns the member id. */
   async #enter(): Promise<Joined> {
     const { connection, group, topic } = this.#options
     const metadata = encodeVersioned(ConsumerProtocolSubscription, SUBSCRIPTION_VERSION, { topics: [topic] })

@@ -24,7 +24,7 @@ const CALLS = {
   'in batches': { callers: 8, records: 1000 },
 } as const
 
-/** The warm-up's fraction of the produce time, or of the consumed records. */
+/** The fraction of the run that is warm-up, measured in time for producers and in records for consumers. */
 const WARM_UP_SHARE = 0.25
 
 const { values: given } = parseArgs({
@@ -38,7 +38,7 @@ const { values: given } = parseArgs({
     codec: { type: 'string', default: 'none' },
     /** The send mode, a key of CALLS. If it is omitted, the client consumes. */
     produce: { type: 'string' },
-    /** With this option, the program only writes the records that the clients will read. */
+    /** If set, only populates the topic for the consumer benchmarks. */
     fill: { type: 'boolean', default: false },
     seconds: { type: 'string', default: '4' },
     messages: { type: 'string', default: '1000000' },

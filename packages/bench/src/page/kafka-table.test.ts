@@ -10,7 +10,7 @@ const row = rowOf(
   'synced',
 )
 
-test('lists a workload’s metrics and the broker’s CPU and memory, with missed requirements in bold', () => {
+test('lists a workload’s metrics and the broker’s CPU and memory, with missed targets in bold', () => {
   const samples = [
     sampleOf('ottla', { 'MB/s': 300, 'p99 ms': 10 }, measured),
     sampleOf('ottla', { 'MB/s': 330, 'p99 ms': 10, 'max ms': 12 }, measured),

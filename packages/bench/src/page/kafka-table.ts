@@ -5,7 +5,7 @@ import { markdownTable, numberText } from '../report.ts'
 import type { RowResult } from '../row.ts'
 import { rowTitle } from '../row-title.ts'
 
-/** Informational metrics. They appear once per row, in the last columns. */
+/** Informational metrics. They appear once per workload, in the last columns. */
 const CPU = 'broker CPU s/GB'
 const RESIDENT = 'resident MB'
 /** Ratios of this size or more are printed without decimals. */

@@ -5,7 +5,7 @@
 import type { Group, Row } from '../row.ts'
 import { rowTitle } from '../row-title.ts'
 
-/** Slow workloads run with fewer repetitions or against fewer brokers. */
+/** Per-workload overrides, which let slow workloads run with fewer repetitions or against fewer brokers. */
 interface Choice extends Pick<Row, 'repeatMax' | 'contestants'> {
   readonly titles: RegExp
   /**

@@ -14,7 +14,7 @@ import { checkSameSetup, mergeReports, readReport } from './saved-report.ts'
 const rows = pageGroups(allGroups(), { isTrial: false }).flatMap((group) => group.rows)
 const VALUES = { ottla: 3, kafka: 5, earlier: 777 }
 
-/** Every workload has one sample per broker, unless a key in `changes` is a prefix of the workload's name. */
+/** Builds a report with one sample per workload and broker. `changes` overrides results by workload name prefix. */
 function reportWith(changes: Record<string, Partial<RowResult>> = {}): Report {
   const names = ['ottla', 'kafka', 'earlier'] as const
   const results = rows.map((row) => {
@@ -27,7 +27,7 @@ function reportWith(changes: Record<string, Partial<RowResult>> = {}): Report {
   return reportOf(names, results)
 }
 
-test('the page has a table in every section, and omits the results of the earlier version', () => {
+test('results.md has a table in every section, and omits the results of the earlier Ottla version', () => {
   const page = renderPage(reportWith())
   const sections = page.split(/^## /m).slice(1)
   assert.deepEqual(
@@ -51,14 +51,14 @@ test('shows no rate and no ratio for a system that exceeds the latency limit at 
   assert.match(page, /lowest rate, 625 records\/s/)
 })
 
-test('the page lists workloads that failed or did not run, without local file paths', () => {
+test('results.md lists workloads that failed or did not run, without local file paths', () => {
   const failures = [{ contestant: 'kafka' as const, repetition: 1, reason: '/var/tmp/x/production failed: no\nmore' }]
   const page = renderPage(reportWith({ production: { samples: [], failures }, replicated: { samples: [] } }))
   assert.match(page, /^- A run of kafka failed: production.*: `production failed: no`$/m)
   assert.match(page, /^- Not measured: replicated/m)
 })
 
-test('saved samples render an identical page, and a merge replaces only the workloads that have new samples', () => {
+test('a saved report renders identically after reloading, and merging replaces only the workloads that were rerun', () => {
   const disk = new MemoryDisk()
   disk.replaceFile('/samples.json', Buffer.from(JSON.stringify(reportData(reportWith()))))
   const saved = readReport(disk, '/samples.json', rows)
@@ -69,7 +69,7 @@ test('saved samples render an identical page, and a merge replaces only the work
   assert.throws(() => readReport(disk, '/missing.json', rows), UsageError)
 })
 
-test('rejects a merge with samples from another machine', () => {
+test('rejects merging benchmark results from different machines', () => {
   const saved = reportWith()
   checkSameSetup(saved, reportOf(['ottla', 'kafka'], []))
   assert.throws(() => checkSameSetup(saved, { ...saved, machine: { ...saved.machine, cores: 64 } }), /64 cores/)

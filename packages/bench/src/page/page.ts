@@ -129,7 +129,7 @@ function productionTable(result: RowResult): string {
   return `${table}\n"None": the p99 was above the limit at every rate. That column shows the lowest rate, ${numberText(SEARCH.rates[0]!)} records/s.\n`
 }
 
-/** The columns are the metrics of a reference server ("floor") workload, in order. */
+/** Renders the comparison with the minimal reference servers, with one column per metric. */
 function floorTable(results: readonly RowResult[]): string {
   const unitOf = ({ name }: MetricLine): string => name.split(' ').at(-1)!
   const lines = results.map((result) => {

@@ -22,7 +22,7 @@ export function readReport(disk: Disk, path: string, rows: readonly Row[]): Repo
   }
 }
 
-/** A workload keeps its saved results until it has a new sample, so a run that fails or is interrupted loses nothing. */
+/** Merges new results into a saved report. Workloads without new samples keep their results, so a failed run loses no data. */
 export function mergeReports(saved: Report, fresh: Report): Report {
   const results = saved.results.map(
     (old) => fresh.results.find(({ row, samples }) => rowTitle(row) === rowTitle(old.row) && samples.length > 0) ?? old,

@@ -19,7 +19,7 @@ test('lists page-cache results before fsync results, and shows a dash for a miss
   ])
 })
 
-test('rejects an unknown system or an invalid number with the usage text', () => {
+test('reports a usage error for an unknown system name or an invalid numeric option', () => {
   for (const argv of [['--only', 'pulsar'], ['--repeat', '0'], ['--other']]) {
     assert.throws(() => parsePeersArguments(argv), UsageError)
   }

@@ -83,7 +83,7 @@ export function parsePeersArguments(argv: readonly string[]) {
   }
 }
 
-/** Each round runs every system once. */
+/** Benchmarks all systems in `repeat` rounds, each of which runs every system once. */
 async function measureAll(systems: readonly PeerSystem[], repeat: number, context: Context): Promise<Sample[]> {
   const samples: Sample[] = []
   for (let round = 1; round <= repeat; round++) {
@@ -141,7 +141,7 @@ function cpuSecondsOf({ pid }: Server, { disk }: BenchPorts): number {
   return sampleProcess(disk, pid)?.cpuSeconds ?? Number.NaN
 }
 
-/** One line per metric, and one column per system and durability level. */
+/** Renders a table with one row per metric, and one column per system and durability level. */
 export function renderPeers(samples: readonly Sample[]): string {
   const columns = [...Map.groupBy(samples, ({ system, durability }) => `${system}, ${durability}`)].toSorted(
     ([, [left]], [, [right]]) => left!.durability.localeCompare(right!.durability),

@@ -27,7 +27,7 @@ export interface PeerSystem {
 
 export interface Place {
   readonly ports: BenchPorts
-  /** An existing directory, which the caller removes. */
+  /** The data directory. It must exist, and the caller removes it afterwards. */
   readonly directory: string
 }
 
@@ -156,7 +156,7 @@ interface Launch {
   readonly environment?: Readonly<Record<string, string>>
 }
 
-/** Resolves when the port accepts connections. */
+/** Starts a server process, and resolves when its port accepts connections. */
 async function launch({ timers, clock }: BenchPorts, { port, command, environment = {} }: Launch): Promise<Server> {
   const [file, ...argv] = command
   const child = spawn(file!, argv, { stdio: 'ignore', env: { ...process.env, ...environment } })

@@ -1,4 +1,4 @@
-/** Renders the client comparison as Markdown: one table per metric, with a line per workload and a column per client. */
+/** Renders the client comparison as Markdown: one table per metric, with a row per workload and a column per client. */
 import { isCost, summariesOf } from '../comparison.ts'
 import { markdownTable, numberText } from '../report.ts'
 import type { RowResult } from '../row.ts'

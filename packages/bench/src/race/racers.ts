@@ -14,7 +14,7 @@ export type ForeignRacer = Exclude<Racer, 'ottla'>
 
 interface Installation {
   readonly packages: readonly string[]
-  /** Environment variables with which a failed installation is retried. */
+  /** Additional environment variables for retrying a failed installation. */
   readonly retryWith?: Readonly<Record<string, string>>
 }
 
@@ -48,7 +48,7 @@ async function install(disk: Disk, name: ForeignRacer): Promise<Built> {
   // Native modules are built for one version of Node, so the cache directory depends on that version.
   const version = packages[0]!.slice(packages[0]!.lastIndexOf('@') + 1)
   const path = join(cache, 'ottla', 'racers', `${name}-${version}-node${process.versions.modules}`)
-  // An empty marker directory. It is created last, so that an interrupted installation is repeated.
+  // An empty marker directory. It is created last, so that an interrupted installation is retried.
   const mark = join(path, 'complete')
   if (disk.exists(mark)) return { path }
   disk.makeDirectory(path)

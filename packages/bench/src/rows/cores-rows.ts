@@ -13,7 +13,7 @@ import { produceAtFullSpeed, RAW_VALUE_BYTES, type RawLoad } from './raw-load.ts
 
 /** The number of connections per broker. */
 const CONNECTIONS = 8
-/** With this many requests in flight, enough responses arrive together that the generator needs few system calls. */
+/** The number of requests in flight. Deep pipelining batches the responses, so the load generator makes few system calls. */
 const DEPTH = 50
 const WARM_UP = { warmUp: 0, run: 4 }
 const SECONDS = { full: { warmUp: 0.5, run: 4 }, quick: { warmUp: 0.5, run: 2 } }

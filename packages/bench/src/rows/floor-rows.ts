@@ -47,7 +47,7 @@ interface Server {
   readonly address: string
 }
 
-/** A server, and the generator that is connected to it. */
+/** A server under test and its load generator. */
 interface Driven {
   readonly pid: number
   readonly generator: GeneratorSession
@@ -93,7 +93,7 @@ const LOADS: readonly Load[] = [
   },
 ]
 const ROUNDS = { full: 9, quick: 5 }
-/** These rounds let V8 compile the code, and fill Ottla's cache of recent batches. */
+/** The number of warm-up rounds, which let V8 JIT-compile the code and fill Ottla's cache of recent batches. */
 const WARM_UP_ROUNDS = 3
 /**
  * Small requests are sent first, because the large requests are too few for V8 to optimize the request path as it would in a long-running
@@ -122,7 +122,7 @@ function rowOf(load: Load): Row {
     ],
     durability: load.durability,
     contestants: ['ottla', 'earlier'],
-    // Checking this program suffices, because the other programs of these workloads need no additional libraries.
+    // Only the C reference server is listed, because the other binaries of these workloads need no additional libraries.
     needs: 'floor',
     quick: true,
     run: async (run) => await measure(run, load),
@@ -164,7 +164,7 @@ async function measure(run: RowRun, load: Load): Promise<Outcome> {
   return { figures, messages: 0, bytes: 0, loadCpuPerMillion: null }
 }
 
-/** Returns the CPU seconds of each server. */
+/** Runs one round against all servers, and returns the CPU time of each in seconds. */
 async function runRound({ ports }: RowRun, servers: readonly Driven[], { requests }: Load): Promise<number[]> {
   const seconds: number[] = []
   for (const { pid, generator } of servers) {

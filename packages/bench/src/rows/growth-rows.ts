@@ -113,7 +113,7 @@ async function measureOperations(
   return figures
 }
 
-/** Repeats the operation, and resolves with the number of repetitions. */
+/** Runs the operation in a loop, and resolves with the number of iterations. */
 async function repeat(
   { run }: Operation,
   surrounding: Surrounding,

@@ -18,13 +18,13 @@ const PARTITIONS = 6
 const QUICK_GIGABYTES_MAX = 0.3
 const PRODUCED_MEGABYTES_PER_SECOND = 20
 const MESSAGES_PER_SECOND = Math.round((PRODUCED_MEGABYTES_PER_SECOND * 1e6) / LARGE.bytes)
-/** The timeout of one read. */
+/** The timeout for one pass over the historical data. */
 const SECONDS_MAX = 300
 const DROP_MS_MAX = 120_000
 /** The fraction of the historical data that may stay in the page cache after the kernel was asked to drop it. */
 const RESIDENT_SHARE_MAX = 0.01
 const GIGABYTE = 1e9
-/** Brokers that keep up with the rate-limited producer all reach the same rate, so a ratio down to this value is treated as noise. */
+/** The required throughput ratio. It is below 1 to allow for noise, because the producer's rate limit caps all brokers equally. */
 const PACED_REQUIRED = 0.95
 
 export function historyGroup({ gigabytes }: HistoryOptions): Group {

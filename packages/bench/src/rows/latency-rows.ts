@@ -64,7 +64,7 @@ function latencyRow(load: Load, figures: readonly Metric[]): Row {
   }
 }
 
-/** Measures the first partition of the workload's topic. The bootstrap broker must be its leader. */
+/** Measures latency on the first partition of the workload's topic. The bootstrap broker must be its leader. */
 export async function measureLatency(run: RowRun, { acks, spins }: Omit<Load, 'durability'>): Promise<Outcome> {
   const { warmUp, run: seconds } = run.quick ? SECONDS.quick : SECONDS.full
   const load = ['-r', `${RATE}`, '-w', `${warmUp}`, '-t', `${seconds}`, ...(spins ? ['-s'] : [])]

@@ -8,7 +8,7 @@ import { supplyWarmPages } from '../warm-pages.ts'
 export interface Size {
   readonly name: string
   readonly bytes: number
-  /** The unit for rates. */
+  /** The unit in which throughput is reported. */
   readonly figure: 'messages/s' | 'MB/s'
   /** The maximum number of messages in a full run, so that the data fits on a disk of modest size. */
   readonly messagesMax: number
@@ -33,9 +33,9 @@ export interface ProduceLoad {
   readonly partitions: number
   /** The number of producers, each of which is a separate librdkafka instance. Default: 1. */
   readonly producers?: number
-  /** Default: 5. */
+  /** The producer's `linger.ms`. Default: 5. */
   readonly lingerMs?: number
-  /** Default: none. */
+  /** The compression codec. Default: none. */
   readonly codec?: 'lz4' | 'zstd'
   /** The number of messages. Default: as many as can be produced in the available time. */
   readonly messages?: number

@@ -24,14 +24,14 @@ const OTHER_PARTITIONS = [1, 100, 1000]
 const MANY_PRODUCERS = 10
 /** The factor by which Ottla must be faster than other brokers when each record is sent in its own batch. */
 const NO_LINGER_REQUIRED = 2
-/** Targets for `figure` with acks=1 and few partitions. */
+/** The throughput targets for acks=1 and few partitions. */
 const TARGETS = new Map([
   [SMALL, 1_200_000],
   [LARGE, 350],
 ])
 /** The target for acks=all with an fsync before each acknowledgement, as a fraction of the target for acks=1. */
 const ACKS_ALL_SHARE = 0.8
-/** Workloads with more partitions have no target. */
+/** Throughput targets apply only to workloads with at most this many partitions. */
 const TARGET_PARTITIONS_MAX = 6
 /** The number of messages in a full run, chosen so that reading them takes two or three seconds. */
 const CONSUMED_MESSAGES = new Map([
@@ -120,7 +120,7 @@ function produceName({ size, acks, partitions, producers = 1, lingerMs, codec }:
   ].join(', ')
 }
 
-/** The records were just written, so they are read from memory. */
+/** Creates a consumer workload. It reads recently written records, which are served from memory. */
 function consumeRow(size: Size, partitions: number): Row {
   const messagesOf = ({ quick }: RowRun): number => CONSUMED_MESSAGES.get(size)! * (quick ? QUICK_SHARE : 1)
   return {

@@ -14,7 +14,7 @@ const printed = {
   cpuSeconds: 0.5,
 }
 
-test('computes the consume rate and the produce rate over separate durations', () => {
+test('computes consumer and producer throughput from their own elapsed times', () => {
   assert.deepEqual(mixedResult(printed, 1000), {
     consumedMegabytesPerSecond: 2,
     producedMegabytesPerSecond: 1,
@@ -25,7 +25,7 @@ test('computes the consume rate and the produce rate over separate durations', (
   })
 })
 
-test('fails the workload if the generator does not report the number of produced messages', () => {
+test('fails the workload if the load generator does not report the number of produced messages', () => {
   const { produced: _, ...rest } = printed
   assert.throws(() => mixedResult(rest, 1000), /no "produced"/)
 })

@@ -11,7 +11,7 @@ test('parses the result from the last line of kafka-producer-perf-test', () => {
   assert.deepEqual(parsePerfOutput(`${PROGRESS}\n${SUMMARY}\n`), expected)
 })
 
-test('returns no result for the output of an incomplete run', () => {
+test('returns null if the kafka-producer-perf-test output has no summary line', () => {
   assert.equal(parsePerfOutput(`${PROGRESS}\n`), null)
   assert.equal(parsePerfOutput(''), null)
 })

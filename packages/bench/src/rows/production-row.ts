@@ -25,7 +25,7 @@ interface MeasuredStep extends Step {
   readonly loadCpuPerMillion: number
 }
 
-/** The workload's first metric. It is 0 if no rate passes, in which case the other metrics are measured at the lowest rate. */
+/** The primary metric. It is 0 if no rate meets the latency limit, in which case the other metrics are measured at the lowest rate. */
 export const HIGHEST_RATE = 'highest records/s'
 export const SEARCH = { rates: Array.from({ length: 10 }, (_, i) => 625 * 2 ** i), p99MsMax: 50 }
 
@@ -39,7 +39,7 @@ const STEPS = { full: { warmUp: 0.5, seconds: 3, bisections: 3 }, quick: { warmU
 /** Three processes JIT-compile their code on the same cores, so a full warm-up takes longer than it does for one broker. */
 const FULL_WARM_UP_FACTOR = 3
 const WARM_UP_RATE = 10_000
-/** Under load, the compiler threads get little CPU time. They catch up in this pause after each step of the warm-up. */
+/** The pause after each warm-up step. It lets the JIT compiler threads catch up, because they get little CPU time under load. */
 const WARM_UP_PAUSE_MS = 2000
 const REQUIRED = 2
 const SYNC_MS_MAX = 120_000
@@ -92,8 +92,8 @@ async function measure(run: RowRun): Promise<Outcome> {
 }
 
 /**
- * The generator does not retry. A real producer therefore first writes one record to each partition, to wait until every partition has a
- * leader.
+ * Creates the topic, and waits for leader election by writing one record to each partition with a regular producer. This is needed
+ * because the load generator does not retry.
  */
 async function createTopic({ topic }: RowRun, bootstrap: string): Promise<void> {
   await using client = await openClient({ bootstrap })
@@ -108,7 +108,7 @@ async function startGenerator(run: RowRun, brokers: readonly ListeningBroker[], 
   const { topic, directory, ports } = run
   const records = batchOfValues(valuesOf(VALUE_BYTES).slice(0, RECORDS_PER_BATCH), { timestampMs: 0, codec: 'none' })
   const frameCount = PARTITIONS / BATCHES_PER_REQUEST
-  // The number of frames is a multiple of the number of brokers, so one broker leads all partitions of a frame.
+  // The number of prebuilt requests is a multiple of the broker count, so all partitions in a request have the same leader.
   const frames = Array.from({ length: frameCount }, (_, frame) => {
     const batches = Array.from({ length: BATCHES_PER_REQUEST }, (_, i) => ({ index: frame + i * frameCount, records }))
     return encodeProduce(topic, -1, batches)

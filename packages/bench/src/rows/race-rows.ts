@@ -1,6 +1,6 @@
 /**
- * Compares Ottla's client with other JavaScript clients on the same broker. Each client has one row per workload, adjacent to those of the
- * others, so that they alternate. These benchmarks run only on request: `npm run bench -- --only race`.
+ * Compares Ottla's client with other JavaScript clients on the same broker. Each workload runs with every client in turn, so that the
+ * clients alternate. These benchmarks run only on request: `npm run bench -- --only race`.
  */
 import { NODE26 } from '../../../../tests/support/processes.ts'
 import { numberOf, runGenerator } from '../child.ts'
@@ -62,7 +62,7 @@ function messagesOf({ bytes }: Workload, { quick }: RowRun): number {
   return (bytes === LARGE_BYTES ? MESSAGES.large : MESSAGES.small) * (quick ? QUICK_SHARE : 1)
 }
 
-/** All clients read the same records, written by the same producer. */
+/** Populates the topic. The same producer is used for every client, so that all clients consume identical records. */
 async function fill(run: RowRun, load: Workload): Promise<void> {
   const argv = argumentsOf(run, 'ottla', load)
   await runGenerator(NODE26, [...argv, '--fill'], { timeoutMs: RUN_MS_MAX })

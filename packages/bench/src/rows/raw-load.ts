@@ -38,7 +38,7 @@ export async function runRaw(
   return await runGenerator(programOf(run.generators, generator), argv, { timeoutMs: RUN_MS_MAX })
 }
 
-/** Each connection has up to `depth` requests in flight. */
+/** Produces without a rate limit. Each connection has up to `depth` requests in flight. */
 export async function produceAtFullSpeed(
   run: RowRun,
   load: RawLoad & { readonly depth: number },

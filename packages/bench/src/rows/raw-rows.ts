@@ -13,7 +13,7 @@ interface Traits {
 
 const CONNECTIONS = 8
 const SECONDS = { full: { warmUp: 1, run: 3 }, quick: { warmUp: 1, run: 2 } }
-/** Kafka's producers have up to 5 requests in flight (max.in.flight.requests.per.connection). */
+/** The number of requests in flight per connection. Matches the default of Kafka's max.in.flight.requests.per.connection. */
 const DEPTH = 5
 const SINGLE_RECORD_TARGET: Target = { atLeast: 80_000 }
 /** The factor by which Ottla must be faster than other brokers when each record is sent in its own batch. */

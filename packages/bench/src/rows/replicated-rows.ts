@@ -19,7 +19,7 @@ import { LARGE, type ProduceLoad, partitionsText, produce, type Size, SMALL } fr
 
 type Layout = 'one broker' | 'three brokers' | 'three brokers in one process'
 
-/** The properties of a benchmark other than its load. */
+/** The cluster layout and topic settings of a benchmark. */
 interface Setting {
   readonly layout: Layout
   readonly durability: Durability
@@ -77,7 +77,7 @@ function rowOf(setting: Setting, act: Act): Omit<Row, 'name' | 'figures'> {
   const { layout, durability } = setting
   return {
     durability,
-    // Kafka runs only with three brokers here, because the other groups already compare single brokers.
+    // Kafka runs only with three brokers here, because other benchmarks already compare single brokers.
     contestants: layout === 'three brokers' ? ['ottla', 'earlier', 'kafka'] : ['ottla', 'earlier'],
     quick: true,
     obstacle: (surroundings: Surroundings) => (layout === 'three brokers' ? missingEtcd(surroundings) : null),
@@ -125,9 +125,9 @@ async function onTopic(
   const { bootstrap, replicas } = cluster
   const assignments = assignmentsOf(replicas, setting.partitions)
   const configs = {
-    // Otherwise the kernel would write back a deleted topic's dirty pages during the next workload.
+    // Delete files immediately, so that the kernel does not write back their dirty pages during the next workload.
     'file.delete.delay.ms': '0',
-    // Otherwise a slow follower could leave the ISR, and only the remaining replicas would be measured.
+    // Require all replicas, so that a slow follower cannot drop out of the ISR and be excluded from the measurement.
     'min.insync.replicas': `${replicas.length}`,
     ...CONTESTANTS[run.contestant.name].topicConfigs[setting.durability],
   }

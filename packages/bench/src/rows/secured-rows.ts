@@ -16,7 +16,7 @@ type Security = (typeof SECURITY)[number]
 
 const PARTITIONS = 6
 const MESSAGES = { full: 1_500_000, quick: 300_000 }
-/** The number of ACLs for other topics and users, as in a typical company. */
+/** The number of ACLs for unrelated topics and users, to simulate a typical deployment. */
 const OTHER_ACLS = 1_000
 const GIGABYTE = 1e9
 const AUTHORIZER = {

@@ -46,7 +46,7 @@ function emptyRow(): Row {
   }
 }
 
-/** Measures startup on data that another broker process wrote before it shut down cleanly. */
+/** Measures broker startup with existing data after a clean shutdown. */
 function topicsRow(): Row {
   return {
     ...START_ROW,
@@ -76,7 +76,7 @@ function memoryRow(): Row {
   }
 }
 
-/** Measures several starts one after another. The last broker keeps running until it is idle. */
+/** Measures several consecutive broker startups. The last broker keeps running until it is idle. */
 async function measureStarts(run: RowRun, start: (which: Start) => Promise<LiveBroker>): Promise<Outcome> {
   const readyMs: number[] = []
   let idle = { residentBytes: Number.NaN, cpuMs: Number.NaN }

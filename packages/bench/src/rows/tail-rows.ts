@@ -12,9 +12,9 @@ const BYTES = 1024
 const MEGABYTES_PER_SECOND = 100
 const MESSAGES_PER_SECOND = Math.round((MEGABYTES_PER_SECOND * 1e6) / BYTES)
 const SECONDS = { full: 6, quick: 2 }
-/** The timeout. It leaves a slow broker time to catch up. */
+/** The timeout of the workload, which is long enough for a slow broker to catch up. */
 const SECONDS_MAX = 60
-/** Brokers that keep up with the rate-limited producer all reach the same rate, so a ratio down to this value is treated as noise. */
+/** The required throughput ratio. It is below 1 to allow for noise, because the producer's rate limit caps all brokers equally. */
 const PACED_REQUIRED = 0.95
 
 export function tailGroup(): Group {
@@ -53,7 +53,7 @@ async function measure(run: RowRun): Promise<Outcome> {
   }
 }
 
-/** The topic is empty, so a consumer that starts at the earliest offset is already at the log end. */
+/** Returns the load parameters. The topic starts empty, so consumers that start at the earliest offset read from the log end. */
 function loadOf(seconds: number): MixedLoad {
   const messages = MESSAGES_PER_SECOND * seconds
   return {

@@ -15,7 +15,7 @@ interface Load {
   readonly messages: number
   readonly producers: number
   readonly partitions: number
-  /** Whether the producers flush instead of using transactions, which is the baseline. */
+  /** Whether to run the non-transactional baseline, in which producers flush instead of committing. */
   readonly flushes?: boolean
 }
 

@@ -7,7 +7,7 @@ import { ClientHello, HANDSHAKES_PER_TURN_MAX, HandshakeQueue } from './handshak
 
 const CLIENTS = 30
 
-test('limits handshakes per event loop turn during a connection burst, without waiting for disconnected clients', async () => {
+test('limits handshakes per event loop iteration in a connection burst, and is not blocked by idle clients', async () => {
   const queue = new HandshakeQueue({ idleTimeoutMs: 60_000 })
   const [all, gone] = [deferred<void>(), deferred<void>()]
   let [started, inTurn, left] = [0, 0, 0]
@@ -48,7 +48,7 @@ function record(content: Uint8Array): Buffer {
   return Buffer.concat([Buffer.from([22, 3, 1, 0, content.length]), content])
 }
 
-/** Feeds the bytes one at a time, and returns how many it took to complete the message. */
+/** Feeds the bytes to a ClientHello one at a time, and returns the number of bytes after which it is complete. */
 function neededOf(sent: Buffer): number {
   const hello = new ClientHello()
   return (

@@ -35,7 +35,7 @@ export class HandshakeQueue {
 
   /** Queues the handshake of a socket. The socket must be paused, and nothing may have been read from it. */
   add(socket: Socket, { begin, failed }: AwaitedHandshake): void {
-    // A client may reset the connection, which also emits 'close'.
+    // Ignore errors such as a connection reset, because a 'close' event follows.
     socket.on('error', () => {})
     let code = 'ECONNRESET'
     const helloTimeout = realTime.setTimeout(() => {
@@ -60,7 +60,7 @@ export class HandshakeQueue {
   }
 }
 
-/** Closes the connection if the ClientHello is too long or truncated. */
+/** Reads the ClientHello and passes it to `complete`. Closes the connection if the message is too long or truncated. */
 function readHello(socket: Socket, complete: (hello: Buffer) => void): void {
   const hello = new ClientHello()
   const read = (): void => {

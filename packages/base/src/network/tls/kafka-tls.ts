@@ -17,13 +17,13 @@ export interface TlsSources {
   readonly readFile: (path: string) => Buffer
 }
 
-/** The TLS settings are invalid. The message names the setting and says what to do. */
+/** Thrown if the TLS settings are invalid. The message identifies the setting and explains how to fix it. */
 export class TlsSettingsError extends Error {
   override readonly name = 'TlsSettingsError'
 }
 
 const VERSIONS: readonly string[] = ['TLSv1.2', 'TLSv1.3'] satisfies TlsVersion[]
-/** Java recognizes these names but no longer supports the versions. Older Kafka configurations still list them alongside newer ones. */
+/** Obsolete protocol versions that Java recognizes but no longer supports. Older Kafka configurations often still list them. */
 const OLD_VERSIONS: readonly string[] = ['TLSv1.1', 'TLSv1', 'SSLv3', 'SSLv2Hello']
 /** A pseudo cipher suite in Java's lists. It only signals support for RFC 5746, which OpenSSL always has. */
 const NO_CIPHER = 'TLS_EMPTY_RENEGOTIATION_INFO_SCSV'
@@ -75,8 +75,8 @@ export function peerConnectionProblem({ identity, trusted, clientCertificate }: 
 }
 
 /**
- * Rejects an incomplete or empty truststore configuration. Without a truststore every public CA is trusted, which an operator who has
- * configured part of one cannot have intended.
+ * Rejects an incomplete or empty truststore configuration. Otherwise every public CA would be trusted, which is not what an operator who
+ * has partially configured a truststore intends.
  */
 function checkNoneMeant(sources: TlsSources): void {
   const why = 'so client certificates from any public CA would be accepted'
@@ -252,7 +252,7 @@ function storeFile(
   const isMissing = password === null
   if (isMissing && store === 'ssl.keystore') throw unusable(name, `${store}.password is missing`)
   try {
-    // Java writes its own CA truststore without a password.
+    // The password is optional, because Java's default CA truststore has none.
     return readPkcs12(file, password ?? '')
   } catch (error) {
     if (!(error instanceof Pkcs12Error)) throw error
@@ -269,7 +269,7 @@ function fileOf({ readFile }: TlsSources, name: string, path: string): Buffer {
   }
 }
 
-/** In a properties file the lines of a PEM block may be joined by spaces, so the line breaks are restored. */
+/** Extracts PEM blocks and restores their line breaks, because a properties file may join the lines with spaces. */
 function pemBlocks(text: string, kind: RegExp): string[] {
   const blocks = text.matchAll(/-----BEGIN ([A-Z0-9 ]+)-----([A-Za-z0-9+/=\s]+)-----END \1-----/g)
   return Array.from(blocks, ([, label, body]) => ({ label: label!, body: body!.replace(/\s+/g, '') }))

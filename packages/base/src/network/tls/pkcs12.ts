@@ -14,7 +14,7 @@ export interface Pkcs12Content {
   readonly certificates: readonly X509Certificate[]
   /**
    * The certificates to trust if the file is a truststore. As in Java, these include a key's own certificate but not the CAs in its chain,
-   * which only prove an identity: trusting a public CA would admit any client.
+   * because trusting a public CA from that chain would let any client authenticate.
    */
   readonly trusted: readonly X509Certificate[]
 }
@@ -25,7 +25,7 @@ interface Entry {
   readonly isNamed: boolean
 }
 
-/** The file cannot be parsed. The message is a sentence fragment and contains no secrets. */
+/** Thrown if the file cannot be parsed. The message is a sentence fragment and contains no secrets. */
 export class Pkcs12Error extends Error {
   override readonly name = 'Pkcs12Error'
 }

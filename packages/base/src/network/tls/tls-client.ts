@@ -17,7 +17,7 @@ export interface Handshake {
   readonly signal?: AbortSignal
 }
 
-/** Rejects with HandshakeError, NetworkError or the signal's reason, and closes the socket in that case. */
+/** Performs the TLS handshake. On failure, closes the socket and rejects with HandshakeError, NetworkError or the abort reason. */
 export async function securedSocket(socket: Socket, handshake: Handshake): Promise<TLSSocket> {
   const { host, port, tls, timeoutMs, signal } = handshake
   const what = `Cannot connect to ${host}:${port} with TLS`
@@ -57,7 +57,7 @@ export function tlsOptions(tls: ClientTls, host: string): ConnectionOptions {
     host,
     // SNI allows host names only, not IP addresses (RFC 6066).
     ...(isIP(host) === 0 ? { servername: host } : {}),
-    // Node's default depends on NODE_TLS_REJECT_UNAUTHORIZED, which may be set for another application.
+    // Set explicitly, because the default depends on NODE_TLS_REJECT_UNAUTHORIZED, which may have been set for another application.
     rejectUnauthorized: true,
     ...(tls.checksHostName ? {} : { checkServerIdentity: () => undefined }),
   }

@@ -66,7 +66,7 @@ export class TlsAcceptor {
     return this.#current.server
   }
 
-  /** The server never listens. It only receives connections that a TCP server has accepted. */
+  /** Creates a TLS server that does not listen on a port. It is handed connections that a TCP server has accepted. */
   #newServer(settings: ServerTls): Server {
     const server = createServer({ ...tlsOptions(settings), handshakeTimeout: this.#handshakeMsMax })
     server.on('secureConnection', (socket) => {
@@ -162,7 +162,7 @@ export class TlsConnection implements Connection {
     begin?.()
   }
 
-  /** Once the handshake has started, its outcome is always reported. */
+  /** Reports a close that occurs before the handshake starts. After that, the outcome of the handshake is reported instead. */
   #closedEarly(): void {
     if (this.#begin === null) return
     this.#isClosed = true

@@ -3,7 +3,7 @@
 export interface TlsIdentity {
   /** The private key, not encrypted. */
   readonly key: string
-  /** The key's certificate first, followed by its issuers. */
+  /** The certificate chain: the leaf certificate, followed by its issuers. */
   readonly chain: string
 }
 

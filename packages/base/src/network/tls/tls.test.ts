@@ -74,7 +74,7 @@ test('reports a TCP reset by the client to the server', () =>
     },
   ))
 
-/** Sends a text, and resolves with the response, or with null if the connection closes without one. */
+/** Sends a message, and resolves with the response, or with null if the connection closes without one. */
 async function talk(connection: Connection): Promise<string | null> {
   const response = deferred<string | null>()
   connection.handlers = { onData: (bytes) => response.resolve(bytes.toString()), onClose: () => response.resolve(null) }
@@ -120,7 +120,7 @@ test('NODE_TLS_REJECT_UNAUTHORIZED does not disable certificate verification', a
   }
 })
 
-test('a server that requires certificates rejects a client without one, and serves a trusted one', async () => {
+test('required client authentication rejects a client without a certificate, and accepts a trusted certificate', async () => {
   const tls = testServerTls(server, { clientCertificate: 'required', trusted: known.chain })
   await withServer(
     () => tls,
@@ -211,7 +211,7 @@ test('a plaintext client is disconnected immediately, with a descriptive error',
   }
 })
 
-test('a client gets a descriptive error from a plaintext server', async () => {
+test('a TLS client fails with a descriptive error when it connects to a plaintext server', async () => {
   const network = new NodeNetwork()
   for (const response of [null, Buffer.from('HTTP/1.1 400 Bad Request\r\n\r\n')]) {
     const accept = (connection: Connection): void => {

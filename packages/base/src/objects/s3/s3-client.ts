@@ -11,7 +11,7 @@ export interface S3Place {
   readonly bucket: string
   /** The prefix of all keys: empty, or ending with `/`. */
   readonly prefix: string
-  /** Null to resolve the region as the AWS tools do. */
+  /** The AWS region, or null to use the standard AWS region resolution. */
   readonly region: string | null
   /** The URL of an S3-compatible store. */
   readonly endpoint: string | null
@@ -25,7 +25,7 @@ export interface S3Place {
   readonly idleTimeoutMs: number
 }
 
-/** The backoff grows from 50 ms, or from 500 ms after `503 Slow Down`, up to 20 s. */
+/** The maximum number of attempts per request. The backoff starts at 50 ms (500 ms after `503 Slow Down`) and is capped at 20 s. */
 const ATTEMPTS_MAX = 5
 const CONNECT_MS_MAX = 5_000
 const CONNECTIONS_MAX = 64
@@ -45,7 +45,7 @@ export function makeClient(library: S3Library, place: S3Place): S3Client {
     // Checksums are unnecessary because the signature covers the content, and several S3-compatible stores reject the newer checksums.
     requestChecksumCalculation: 'WHEN_REQUIRED',
     responseChecksumValidation: 'WHEN_REQUIRED',
-    // `Expect: 100-continue` would need a new connection for each large request.
+    // Disable `Expect: 100-continue`, because it would require a new connection for each large request.
     expectContinueHeader: false,
     requestHandler: {
       connectionTimeout: Math.min(CONNECT_MS_MAX, idleTimeoutMs),
@@ -69,7 +69,7 @@ interface HttpRequest {
   readonly body: string | Uint8Array
 }
 
-/** For DeleteObjects, AWS accepts any checksum. Older versions of other stores support only MD5, which is unavailable in FIPS mode. */
+/** Switches DeleteObjects to an MD5 checksum, which AWS accepts and older S3-compatible stores require. Does nothing in FIPS mode. */
 function useMd5({ headers, body }: HttpRequest): void {
   if (getFips() === 1) return
   for (const name of Object.keys(headers)) if (/^x-amz-(sdk-)?checksum-/i.test(name)) delete headers[name]

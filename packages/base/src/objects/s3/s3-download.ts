@@ -80,7 +80,7 @@ export class S3Download {
   }
 }
 
-/** A store may ignore the Range header if the object is empty. */
+/** Returns the total size of the object. Content-Range may be missing, because a store may ignore Range for an empty object. */
 function sizeOf({ ContentRange, ContentLength }: GetObjectCommandOutput, position: number): number {
   const [, start, size] = /^bytes (\d+)-\d+\/(\d+)$/.exec(ContentRange ?? '') ?? []
   if (ContentRange === undefined && ContentLength === 0) return 0

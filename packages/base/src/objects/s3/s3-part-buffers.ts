@@ -14,7 +14,7 @@ export class PartBuffers {
   #free: Buffer[] = []
   #uploads = 0
 
-  /** Buffers are reused while any upload runs, and dropped when the last upload ends. */
+  /** Runs an upload. The buffers stay pooled while any upload is in progress, and are released when the last one finishes. */
   async during<T>(upload: () => Promise<T>): Promise<T> {
     this.#uploads++
     try {
@@ -24,7 +24,7 @@ export class PartBuffers {
     }
   }
 
-  /** The buffer is not reused if `send` has failed or retried: a request may still be reading it. */
+  /** Calls `send` with a pooled buffer. After a failure or a retry the buffer is discarded, because a request may still be reading it. */
   async lend<T extends { readonly wasRetried: boolean }>(send: (buffer: Buffer) => Promise<T>): Promise<T> {
     await this.#permits.acquire()
     try {

@@ -71,7 +71,7 @@ describe('S3ObjectStore', () => {
     }
   }
 
-  test('the outcome of a put is unknown if the object has changed after a lost response', async (t) => {
+  test('a put reports an unknown outcome if its response is lost and the object is then overwritten', async (t) => {
     const { server, store } = await fixture(t)
     const replaced = () => server.fill(['cluster-1/a'])
     server.failNext({ request: /^PUT.*\/a\?/, kind: 'lose', afterwards: replaced })
@@ -125,7 +125,7 @@ describe('S3ObjectStore', () => {
     await store.put('a', SMALL, { ifMatch: (await store.get('a', WHOLE)).version })
   })
 
-  test('an urgent upload does not wait while other uploads hold all buffers', async (t) => {
+  test('an urgent upload is not blocked when other uploads have exhausted the buffer pool', async (t) => {
     const { server, store } = await fixture(t)
     const hanging = Array.from({ length: 6 }, () => Promise.withResolvers<void>())
     server.failNext(
@@ -226,7 +226,7 @@ describe('S3ObjectStore', () => {
     })
   }
 
-  test('tolerates clock skew', async (t) => {
+  test('requests succeed despite clock skew between the client and the store', async (t) => {
     const { server, store } = await fixture(t)
     server.skewMs = -5 * 3_600_000
     await store.put('a', SMALL)

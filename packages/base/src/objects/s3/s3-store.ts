@@ -28,7 +28,7 @@ import { Upload, type UploadOptions } from './s3-upload.ts'
 /** How long disposal waits for aborted multipart uploads to clean up their parts. */
 const END_MS_MAX = 3_000
 
-/** No valid key contains this character. Earlier releases left an object named `~conditions`. */
+/** The key prefix of probe objects, which cannot collide with a valid key. Earlier releases left a probe object named `~conditions`. */
 const PROBE_PREFIX = '~'
 const NO_VERSION = '"00000000000000000000000000000000"'
 /** Bucket names of S3 Express One Zone and its access points. */
@@ -63,7 +63,7 @@ export class S3ObjectStore implements ObjectStore {
     await this.list(PROBE_PREFIX, { after: PROBE_PREFIX })
   }
 
-  /** No object is uploaded to a bucket that has not passed the probe. A failed probe is retried on the next upload. */
+  /** Ensures that the bucket has passed the write probe before an upload. A failed probe is retried on the next upload. */
   #writesProbed(): Promise<MatchFormat> {
     const { signal } = this.#ending
     const source = bytesSource(Buffer.alloc(1))

@@ -17,7 +17,7 @@ import { PART_BYTES, type PartBuffers } from './s3-part-buffers.ts'
 
 const PARTS_AT_ONCE_MAX = 3
 const ID_NAME = 'ottla-upload'
-/** S3 briefly rejects conditional writes while another request modifies the object. */
+/** The retry limit for conflicts: S3 briefly rejects conditional writes while another request modifies the object. */
 const CONFLICTS_MAX = 5
 /** Timeout for cleaning up after a failed upload. */
 const END_MS_MAX = 10_000
@@ -61,7 +61,7 @@ export class Upload {
     }
   }
 
-  /** Resolves with the version of the object. */
+  /** Uploads the object, and resolves with its version. */
   async run(): Promise<string> {
     const { source, isUrgent, buffers } = this.#options
     const isWhole = isUrgent || source.size <= PART_BYTES

@@ -6,7 +6,7 @@ export interface Place {
   readonly bootstrap: string
   readonly topic: string
   readonly partitions: number
-  /** The name of a new group. */
+  /** The id of an unused consumer group. */
   readonly group: string
   /** Returns the module of an installed package. */
   readonly load: (name: string) => unknown

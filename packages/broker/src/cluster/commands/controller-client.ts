@@ -61,11 +61,11 @@ export interface ControllerClient {
   alterConfigs(commands: readonly AlterConfig[], options: MutationOptions): Promise<Outcome<null>[]>
   /** Creates the ACLs. An ACL that already exists is left unchanged. */
   createAcls(acls: readonly Acl[]): Promise<Outcome<null>[]>
-  /** Returns the ACLs that each filter matched. */
+  /** Deletes ACLs, and returns the ACLs that each filter matched. */
   deleteAcls(filters: readonly AclFilter[]): Promise<Outcome<Acl[][]>>
   alterScramUsers(changes: readonly ScramChange[]): Promise<Outcome<null>[]>
   createToken(command: CreateToken): Promise<Outcome<TokenImage>>
-  /** Returns the token's new expiry time. */
+  /** Renews or expires a delegation token, and returns its new expiry time. */
   alterToken(command: AlterToken): Promise<Outcome<number>>
   /** Alters client quotas. Rejects an entity that is listed twice. */
   alterQuotas(alterations: readonly AlterQuotas[], options: MutationOptions): Promise<Outcome<null>[]>
@@ -118,9 +118,9 @@ export interface MutationOptions extends PaidOptions {
 
 export interface CreateTopic {
   readonly name: string
-  /** The value -1 selects the broker's default. */
+  /** The number of partitions, or -1 for the broker's default. */
   readonly partitionCount: number
-  /** The value -1 selects the broker's default. */
+  /** The replication factor, or -1 for the broker's default. */
   readonly replicationFactor: number
   /** The manual replica assignments. If the list is empty, the controller places the replicas. */
   readonly assignments: readonly ReplicaAssignment[]
@@ -221,6 +221,6 @@ export interface RegisterBroker {
   readonly protection?: ReadonlyMap<string, string>
   /** The machine id, which is the same for all brokers on one machine. Null if the system provides none. */
   readonly machine?: string | null
-  /** The log directories that the broker's configuration file cordons. */
+  /** The log directories that are cordoned in the broker's configuration file. */
   readonly cordoned?: readonly string[]
 }

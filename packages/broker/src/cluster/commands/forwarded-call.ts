@@ -63,7 +63,7 @@ export function encodeCall(call: ForwardedCall): Buffer {
   return Buffer.from(JSON.stringify({ v: VERSION, ...call }, withMaps))
 }
 
-/** Throws UNSUPPORTED_VERSION for an unknown method, and INVALID_REQUEST for malformed data. */
+/** Decodes a forwarded call. Throws UNSUPPORTED_VERSION for an unknown method, and INVALID_REQUEST for malformed data. */
 export function decodeCall(bytes: Buffer): ForwardedCall {
   const call = parse(bytes)
   const { method, args, caller } = call
@@ -91,7 +91,7 @@ function callerOf(value: unknown): Caller {
   return { principal, address }
 }
 
-/** The encoding depends on the method, not on the result, because a single outcome may also be a list. */
+/** Encodes a result. The format is chosen by method, because a single outcome can itself be an array. */
 export function encodeResult(method: ControllerMethod, result: Result): Buffer {
   const isOne = METHODS[method] === 'outcome'
   const body = isOne ? { outcome: written(result) } : { outcomes: (result as Outcome<unknown>[]).map(written) }

@@ -98,7 +98,7 @@ async function fixture(...responders: Responder[]) {
 
 const done: Responder = (_, [ids]) => (ids as unknown[]).map(() => null)
 
-test('a call is sent to the controller once, and its outcomes are returned in order', async () => {
+test('forwards a request to the controller once, and returns the results in request order', async () => {
   await using w = await fixture(() => [null, new ProtocolError('UNKNOWN_TOPIC_ID')])
   assert.deepEqual(await w.outcomeOf(['a', 'b'], 100), [null, 'UNKNOWN_TOPIC_ID'])
   assert.deepEqual([w.receivedCalls, w.local], [['deleteTopics'], []])
@@ -162,7 +162,7 @@ test('after a controller failover, only the commands that were not yet executed 
   assert.deepEqual(sent, [['a', 'b', 'c', 'd'], ['b', 'd'], ['b']])
 })
 
-test('a call whose response is lost times out and is never sent twice', async () => {
+test('a forwarded request whose response is lost times out and is never sent twice', async () => {
   for (const fault of ['hang-up', null] as const) {
     await using w = await fixture(() => fault, done)
     assert.deepEqual(await w.outcomeOf(['a', 'b']), ['REQUEST_TIMED_OUT', 'REQUEST_TIMED_OUT'], String(fault))
@@ -186,7 +186,7 @@ test('retries a read-only call after a lost response, and fails over if the cont
   assert.deepEqual(await listing, [])
 })
 
-test('a call to an unresponsive controller ends when a new controller is elected, without affecting other calls', async () => {
+test('stops waiting for an unresponsive controller when a new one is elected, without affecting other requests', async () => {
   await using w = await fixture(() => null)
   const successor = await FakeBroker.start(w.network.join('host-1'), PORT)
   successor.on(Envelope, () => ({ errorCode: 0, responseData: encodeResult('deleteTopics', [null]) }))
@@ -210,7 +210,7 @@ test('aborts the connection attempt to a controller when a new controller is ele
   assert.deepEqual([w.receivedCalls, w.local], [[], ['deleteTopics']])
 })
 
-test('keeps retrying an unsent call while the controller is unreachable', async () => {
+test('keeps retrying while the controller is unreachable and the request has not been sent', async () => {
   await using w = await fixture(done)
   w.network.cut('host-3', 'host-2')
   const calling = w.outcomeOf(['a'], CALL_TIMEOUT_MS)
@@ -245,7 +245,7 @@ test('caughtUp waits for all earlier commits, but does not block if the metadata
   await w.client.caughtUp()
 })
 
-test('calls waiting for a controller stay within the limit on metadata image waiters', async () => {
+test('requests that wait for a controller election do not exhaust the metadata watcher’s waiter limit', async () => {
   await using w = await fixture(done)
   await w.one.controller[Symbol.asyncDispose]()
   await w.one.store.commit({ ifRevision: [], puts: [], deletes: [CONTROLLER_KEY] })

@@ -59,14 +59,14 @@ const CATCH_UP_MS_MAX = 5_000
 /** This method is read-only, so it can be retried after a lost response. */
 const READ_ONLY_METHOD: ForwardedCall['method'] = 'listReassignments'
 
-/** Identifies the controller of one term. */
+/** Identifies an elected controller for the duration of its term. */
 interface Elected {
   readonly host: string
   readonly port: number
   readonly controllerEpoch: number
 }
 
-/** The connection to the controller that all calls of one term share. */
+/** The connection to the controller. All calls share it until a new controller is elected. */
 interface Line {
   readonly controllerEpoch: number
   /** The revision of the image that was current when the connection was opened. */
@@ -133,7 +133,7 @@ export class ForwardingClient implements AsyncDisposable {
     const image = watcher.image
     const broker = image.brokers.get(image.controllerId)
     const endpoint = broker && endpointOf(broker, image.controllerListener ?? this.#options.listener)
-    // If the image names this broker as the controller, then its election is not complete yet, or its term has just ended.
+    // If the metadata image lists this broker as the controller, it is either not yet active or has just lost the role.
     if (endpoint === undefined || image.controllerId === this.#options.brokerId) return failAll(call, notController())
     return this.#forward(call, { ...endpoint, controllerEpoch: image.controllerEpoch, timeoutMs: leftMs })
   }
@@ -177,7 +177,7 @@ export class ForwardingClient implements AsyncDisposable {
     return failAll(call, isOutdated ? notController() : new ProtocolError(error))
   }
 
-  /** Returns whether the wait ended before the timeout. Returns false immediately if too many calls are waiting. */
+  /** Runs `wait`, and returns whether it completed before the timeout. Returns false immediately if too many calls are waiting. */
   async #within(timeoutMs: number, wait: (signal: AbortSignal) => Promise<unknown>): Promise<boolean> {
     if (this.#waiting >= WAITING_MAX) return false
     this.#waiting += 1

@@ -22,7 +22,7 @@ export interface Bill {
   readonly pauseMs: number
 }
 
-/** An outcome with a throttle time. */
+/** A command result that includes a throttle time. */
 export interface Paused {
   readonly pauseMs?: number
 }

@@ -67,7 +67,7 @@ export interface WantedReplicas {
 export interface AlteredReassignment {
   readonly topic: string
   readonly index: number
-  /** Null on success, which means that the reassignment is in progress, has already completed, or was cancelled. */
+  /** The error, or null if the reassignment is in progress, has already completed, or was cancelled. */
   readonly error: { readonly name: ErrorName; readonly message: string } | null
 }
 

@@ -9,7 +9,7 @@ export class ProducerIds {
   readonly #controller: Pick<ControllerClient, 'allocateProducerIds'>
   #next = 0
   #left = 0
-  /** The block allocation in flight, which all callers that need a new block share. */
+  /** The in-flight request for a new producer id block. Concurrent callers share it. */
   #allocating: Promise<void> | null = null
 
   constructor(controller: Pick<ControllerClient, 'allocateProducerIds'>) {
