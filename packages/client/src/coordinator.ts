@@ -22,7 +22,7 @@ export interface CoordinatorCall<A extends AnyApi> {
   readonly api: A
   /** The request, or a function that builds it for the version that the coordinator supports. */
   readonly request: RequestInputOf<A> | ((version: number) => RequestInputOf<A>)
-  /** Returns the error codes of the response, to detect a coordinator that has moved. */
+  /** Returns the error codes of the response, which are checked to detect a coordinator change. */
   readonly codes: (response: ResponseOf<A>) => readonly number[]
   readonly lane?: Lane
   readonly versionMin?: number
@@ -129,7 +129,7 @@ export class Coordinator {
       if (!connections.brokers.has(this.#nodeId)) await metadata.refresh(abort)
       return await connections.to(this.#nodeId, lane, abort)
     } catch (error) {
-      // Another broker may be the coordinator by the next attempt.
+      // Invalidate the cached coordinator, because it may have moved by the next attempt.
       this.#nodeId = null
       throw error
     }

@@ -14,7 +14,7 @@ import { ProtocolError } from '@ottla/protocol'
  */
 export type Blame = 'record' | 'transient' | 'environment' | 'fatal'
 
-/** The application has used the client incorrectly, independently of any record. This error extends RangeError. */
+/** Indicates incorrect use of the client API that is unrelated to any particular record. Extends RangeError. */
 export class UsageError extends RangeError {
   readonly blame: Blame = 'fatal'
 }

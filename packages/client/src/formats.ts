@@ -60,10 +60,10 @@ interface SchemaIssue {
 
 const UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
-/** Raw bytes. */
+/** The format that passes raw bytes through unchanged. */
 const bytes: Format<RecordBytes, Buffer> = { encode: (value) => value, decode: (value) => value }
 
-/** UTF-8. */
+/** The format for UTF-8 strings. */
 const text: Format<string> = { encode: (value) => value, decode: (value) => UTF8.decode(value) }
 
 /**

@@ -4,7 +4,7 @@
  * buffer immediately. The buffer grows as bytes arrive, so a bogus size wastes no memory.
  */
 
-/** Returns memory for a frame, of at least this many bytes. The reader uses it until the next call. */
+/** Returns a frame buffer of at least the given size. The reader uses the buffer until the next call. */
 export type FrameMemory = (bytes: number) => Buffer
 
 const SIZE_BYTES = 4
@@ -14,7 +14,7 @@ const SIZE_BYTES = 4
  */
 const RESERVE_BYTES_MAX = 17 * 1024 * 1024
 
-/** The size of a frame is negative or above the maximum. The other side is probably not a Kafka broker. */
+/** The size of a frame is negative or above the maximum. The peer is probably not a Kafka broker. */
 export class FrameSizeError extends Error {
   constructor(size: number, sizeMax: number) {
     super(`Cannot read a frame of ${size} bytes: at most ${sizeMax} are allowed (is this a Kafka broker's port?)`)

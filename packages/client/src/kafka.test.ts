@@ -36,7 +36,7 @@ test('all objects created from one Kafka instance share a client, which is opene
   assert.equal(typeof create, 'function')
 })
 
-test('closing delivers the records of all producers, and then rejects further work', async () => {
+test('close() flushes all producers and then rejects further calls', async () => {
   const { time, kafka } = await fixture()
   const producer = await settled(time, kafka.producer({ lingerMs: 5000 }))
   const sending = producer.send('t', { value: 'x' })
@@ -85,7 +85,7 @@ test('closing aborts a pending connection attempt', async () => {
   assert.equal(time.pendingTimers, 0)
 })
 
-/** Starts a broker on a separate host that was not listening before. */
+/** Starts a broker on a separate host, whose address was unreachable until now. */
 async function startLate(network: MemoryNetwork): Promise<void> {
   const broker = await FakeBroker.start(network.join('late'), 9092)
   broker.on(Metadata, () => metadataResponse({ names: ['t'], partitions: 1 }))
@@ -101,7 +101,7 @@ test('an unused Kafka instance can be closed, and an instance that failed to con
   await settled(time, kafka.close())
 })
 
-test('requires the brokers option, and rejects alternative option names', () => {
+test('requires the brokers option, and rejects other names for it', () => {
   assert.throws(
     () => new Kafka({ bootstrap: 'a:1' } as unknown as KafkaOptions),
     /name the brokers with brokers: \['HOST:PORT'/,

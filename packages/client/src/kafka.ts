@@ -1,4 +1,4 @@
-/** The `Kafka` class: one client for a whole application, and its shutdown order. It wraps the classes and functions that take a client. */
+/** The `Kafka` class, a facade that shares one client across an application and shuts its components down in the right order. */
 import * as operations from './admin.ts'
 import { parseBootstrap } from './bootstrap.ts'
 import { type Client, type ClientOptions, openClient } from './client.ts'

@@ -1,4 +1,4 @@
-/** A slow request does not block a client's other concurrent requests. */
+/** Tests that a slow request does not block a client's other concurrent requests. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
@@ -28,7 +28,7 @@ test('records are acknowledged during a slow topic creation', async () => {
   assert.equal((await settled(time, creating))[0]?.error, null)
 })
 
-test('other records are acknowledged while a transaction’s first records wait for the coordinator', async () => {
+test('a transactional Produce that waits for the coordinator does not block other records', async () => {
   const { time, broker, client, producer } = await transactionFixture(2)
   const partitionResponses = [{ index: 0, errorCode: 0, baseOffset: 0 }]
   broker.on(Produce, async ({ transactionalId }) => {
@@ -41,7 +41,7 @@ test('other records are acknowledged while a transaction’s first records wait 
   await settled(time, new Producer(client).send('t', { partition: 0, value: 'y' }), 100)
 })
 
-test('commits and heartbeats on the main lane are not blocked by a Produce that waits for replicas', async () => {
+test('commits and heartbeats on the main connection are not blocked by a Produce that waits for replicas', async () => {
   const { time, broker, open } = await fakeCluster()
   broker.on(Produce, () => Promise.withResolvers<null>().promise)
   const client = await open()
@@ -53,7 +53,7 @@ test('commits and heartbeats on the main lane are not blocked by a Produce that 
 })
 
 for (const version of [1, 2] as const) {
-  test(`version ${version}: closing a producer aborts its transaction while its Produce waits for replicas`, async () => {
+  test(`version ${version}: closing a producer aborts its transaction even if a Produce request is still waiting for replication`, async () => {
     const { time, broker, client, producer } = await transactionFixture(version)
     broker.on(Produce, () => Promise.withResolvers<null>().promise)
     const before = client.connections.openCount
@@ -97,7 +97,7 @@ test('a slow admin request succeeds even if the advertised host differs from the
   assert.equal(created?.error, null)
 })
 
-test('a lane that is closed while connecting leaks no connection', async () => {
+test('closing a connection lane while it is connecting does not leak the connection', async () => {
   const { time, network, open } = await fakeCluster()
   const client = await open()
   const before = network.openEnds

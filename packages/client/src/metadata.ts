@@ -17,9 +17,9 @@ import { ConnectionClosedError, OverloadError } from './errors.ts'
 
 export interface PartitionMetadata {
   readonly partition: number
-  /** −1 if the partition has no leader at the moment. */
+  /** The broker id of the leader, or −1 if the partition currently has no leader. */
   readonly leaderId: number
-  /** −1 if the broker does not report it. */
+  /** The leader epoch, or −1 if the broker does not report it. */
   readonly leaderEpoch: number
   readonly replicas: readonly number[]
   readonly isr: readonly number[]
@@ -116,7 +116,7 @@ export class Metadata {
     return this.#ageMsMax
   }
 
-  /** Null until the first response, and if the brokers have no cluster id. */
+  /** The cluster id. Null before the first response, or if the brokers do not report one. */
   get clusterId(): string | null {
     return this.#clusterId
   }
@@ -126,7 +126,7 @@ export class Metadata {
     return this.#controllerId
   }
 
-  /** Returns the cached metadata of a topic. Also returns undefined for an evicted nonexistent topic: use `find` to request it again. */
+  /** Returns the cached metadata of a topic. Returns undefined if the topic is not cached or was evicted; use `find` to request it. */
   topic(name: string): TopicMetadata | undefined {
     const known = this.#topics.get(name)
     if (known?.error === GONE) this.#goneMs.set(name, this.#clock.monotonicMs())
@@ -173,7 +173,7 @@ export class Metadata {
   }
 
   /**
-   * Starts a refresh in the background if the metadata is stale. An error is reported when the metadata is next needed.
+   * Starts a refresh in the background if the metadata is stale. Errors surface the next time the metadata is needed.
    */
   refreshIfOld(): void {
     if (this.#clock.monotonicMs() - this.#refreshedMs <= this.#ageMsMax || this.#refreshing !== null) return
@@ -253,7 +253,7 @@ export class Metadata {
     }
   }
 
-  /** Returns null if the broker is unresponsive. */
+  /** Requests metadata with a timeout. Returns null if the broker is unresponsive. */
   async #requestWithTimeout(names: readonly string[], options: QueryOptions): Promise<MetadataResponse | null> {
     const timeout = new AbortController()
     const timer = this.#timers.after(FAILOVER_MS, () => timeout.abort())
@@ -295,7 +295,7 @@ export class Metadata {
     return known !== ZERO_UUID && topicId !== ZERO_UUID && topicId !== known
   }
 
-  /** Returns the topics whose new id most brokers confirm. The other topics are checked again at the next refresh. */
+  /** Returns the topics whose new id is confirmed by most brokers. The other topics are checked again at the next refresh. */
   async #confirmed(
     topics: readonly TopicMetadata[],
     signal: AbortSignal | undefined,

@@ -1,4 +1,4 @@
-/** Offset lookups and admin calls detect changes since a topic's metadata was cached. */
+/** Tests that offset lookups and admin calls detect changes made after a topic's metadata was cached. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { errorCode } from '@ottla/protocol'
@@ -39,7 +39,7 @@ test("a group's lag includes a partition that was added after the topic's metada
   assert.deepEqual([...ends.values()], [5])
 })
 
-test('records are deleted on the current leader, not on the cached one', async () => {
+test('a request to delete records goes to the current leader, even if the cached leader is stale', async () => {
   const { time, network, broker, open } = await fakeCluster()
   const other = await FakeBroker.start(network.join('b2'), 9092)
   let leaderId = 1

@@ -5,7 +5,7 @@ import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { listOffsets } from './offsets.ts'
 import { FakeBroker, fakeCluster, metadataResponse, settled } from './testing/fake-broker.ts'
 
-test('a lookup of offsets waits for a broker that is being restarted', async () => {
+test('an offset lookup waits for a broker that is being restarted', async () => {
   const { time, network, open } = await fakeCluster()
   const client = await open()
   await settled(time, client.metadata.find('t', { timeoutMs: 0, autoCreate: false }))
@@ -21,7 +21,7 @@ test('a lookup of offsets waits for a broker that is being restarted', async () 
   assert.equal((await settled(time, lookup, 5000))[0]?.offset, 7)
 })
 
-test('a timestamp before the Unix epoch finds the first record, not the end', async () => {
+test('looking up a timestamp before the Unix epoch returns the first offset rather than the end offset', async () => {
   const { time, broker, open } = await fakeCluster()
   const requested: number[] = []
   broker.on(ListOffsets, ({ topics }) => {

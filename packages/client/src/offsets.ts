@@ -36,11 +36,11 @@ export interface OffsetQuery {
 export interface OffsetAnswer {
   readonly topic: string
   readonly partition: number
-  /** −1 if all records are older than the requested time. */
+  /** The offset found, or −1 if all records are older than the requested time. */
   readonly offset: number
   /** The timestamp of the record found by a timestamp lookup, in ms since the Unix epoch. Otherwise −1. */
   readonly timestampMs: number
-  /** −1 if the broker does not report it. */
+  /** The leader epoch, or −1 if the broker does not report it. */
   readonly leaderEpoch: number
 }
 
@@ -78,7 +78,7 @@ export async function listOffsets(
   return queries.map((query) => results.get(query)!)
 }
 
-/** Checks the position at run time. Without this check, a null timestamp would mean the beginning. */
+/** Validates the offset spec at run time. Otherwise a null timestamp would resolve to the start of the log. */
 function checkSpec({ topic, partition, at }: OffsetQuery): void {
   if (typeof at === 'string' ? Object.hasOwn(NAMED, at) : !Number.isNaN(Number(at?.timestampMs ?? Number.NaN))) return
   const advice = "specify a named position such as 'beginning' or 'end', or { timestampMs } with a number"
@@ -140,7 +140,7 @@ export async function startOffsets(
   return found.map((offset, index) => (offset < 0 ? ends[index]! : offset))
 }
 
-/** If the metadata refresh fails, the next round uses the cached leaders. */
+/** Refreshes the metadata. If the refresh fails, the next attempt uses the cached leaders. */
 async function refreshed(client: Client, options: OffsetOptions): Promise<void> {
   try {
     await client.metadata.refresh(abortOf(options))

@@ -155,7 +155,7 @@ const HABITS: ReadonlyMap<string, string> = new Map([
   ['partitionsconsumedconcurrently', 'write concurrency'],
 ])
 
-/** The valid values of options that take one of a few. Any other value would silently select one of them. */
+/** The allowed values of each enum-like option. Without validation, an invalid value would silently act as one of them. */
 const CHOICES: ReadonlyMap<string, readonly unknown[]> = new Map<string, readonly unknown[]>([
   ['acks', ['all', 1, 0]],
   ['from', ['beginning', 'end', 'error']],
@@ -213,7 +213,7 @@ function adviceFor(
   if (BROKERS.includes(plain) && of === 'openClient') return "name the brokers with bootstrap: 'HOST:PORT,HOST:PORT'"
   const habit = HABITS.get(plain)
   if (habit !== undefined) return habit
-  // Prefixes are matched separately, because a name that lacks its unit suffix differs by too many letters for `nearest`.
+  // Prefixes are matched separately, because the edit distance of a name without its unit suffix is too large for `nearest`.
   const isBeginning = (of: string): boolean => plain.length >= BEGINNING_LENGTH_MIN && plainName(of).startsWith(plain)
   const meant = known.find(isBeginning) ?? nearest(name, known)
   return meant === null ? null : `did you mean "${meant}"?`

@@ -1,5 +1,5 @@
 /**
- * Tracks the pending requests of a connection, in order, and their timeouts. Sends nothing.
+ * Tracks the order and timeouts of a connection's pending requests. Performs no I/O.
  *
  * Requests do not time out while the broker is sending bytes or throttling the client.
  */
@@ -92,7 +92,7 @@ export class PendingRequests {
   /** Marks a fire-and-forget request as written to the socket. Returns false if the request has already failed. */
   taken(pending: Pending): boolean {
     if (!this.#leaving.delete(pending)) return false
-    // Writes also succeed while a broker hangs. So while a response is due, only received bytes prove liveness.
+    // Writes succeed even if the broker hangs, so only received bytes prove liveness while a response is outstanding.
     if (this.#inFlight.length === 0) this.#lastActivityMs = this.#nowMs
     return true
   }
@@ -121,7 +121,7 @@ export class PendingRequests {
     this.#readsAgainMs = this.#nowMs + throttleMs
   }
 
-  /** One timer serves all requests. It fires at the earliest deadline, and is restarted if no request has timed out. */
+  /** Arms the timer that all requests share. It fires at the earliest deadline, and is restarted if no request has timed out. */
   watch(deadlineMs: number): void {
     if (this.#timer !== null && this.#timerMs <= deadlineMs) return
     this.#timer?.cancel()
@@ -129,7 +129,7 @@ export class PendingRequests {
     this.#timer = this.#options.timers.after(Math.max(0, deadlineMs - this.#nowMs), () => this.#onTimer())
   }
 
-  /** Removes and returns all requests, for the caller to fail. */
+  /** Removes and returns all requests, so that the caller can fail them. */
   end(): Pending[] {
     this.#timer?.cancel()
     this.#timer = null

@@ -16,7 +16,7 @@ export const DEFAULT_BACKOFF: Backoff = { firstMs: 100, maxMs: 1000 }
 
 /** Delays vary randomly by up to this fraction. */
 const JITTER = 0.2
-/** The maximum number of doublings. The result is far above any maxMs, and the limit keeps the power finite. */
+/** The maximum backoff exponent. It prevents overflow, and still allows delays far above any maxMs. */
 const DOUBLINGS_MAX = 30
 
 /** Returns the backoff after this many failed attempts (1 or more), in ms. */
@@ -52,14 +52,14 @@ interface Requester {
 export interface RetryRequestOptions {
   /** The total timeout across all attempts, in ms. */
   readonly timeoutMs: number
-  /** Default: `isRetriable`. */
+  /** Decides whether an error is retried. Default: `isRetriable`. */
   readonly canRetry?: (error: unknown) => boolean
   /** Returns the backoff to use after the given error. Default: the client's backoff. */
   readonly backoffOf?: (error: unknown) => Backoff
   readonly signal?: AbortSignal | undefined
 }
 
-/** `retry` with the client's policy: exponential backoff with jitter, until a timeout. */
+/** Calls `retry` with the client's retry policy: exponential backoff with jitter, until a timeout. */
 export function retryRequest<T>(
   { backoff, ports: { clock, timers, random } }: Requester,
   attempt: () => Promise<T>,

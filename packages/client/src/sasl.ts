@@ -87,7 +87,7 @@ async function proveByScram(mechanism: ScramMechanism, user: SaslOptions, sendTo
   scram.verify(await sendToken(scram.final(await sendToken(scram.first()))))
 }
 
-/** A broker that rejects the token first returns the reason, and returns the error only after the client acknowledges it. */
+/** Performs the OAUTHBEARER exchange. On failure, the broker sends the reason first, and the error once the client acknowledges it. */
 async function showToken({ token, extensions = {} }: SaslTokenOptions, sendToken: SendToken): Promise<void> {
   const fields = Object.entries({ auth: `Bearer ${await token()}`, ...extensions })
   const rejection = await sendToken(`n,,\x01${fields.map(([name, value]) => `${name}=${value}\x01`).join('')}\x01`)

@@ -4,7 +4,7 @@ import type { ConsumerRecord } from './consumer/fetched-batch.ts'
 import type { ProducerRecord } from './producer/producer-record.ts'
 import { type OpenTelemetryApi, Tracing } from './tracing.ts'
 
-/** Each context is a span id. The active context is the one passed to the innermost enclosing call. */
+/** A fake OpenTelemetry API in which each context is a span id. The innermost enclosing call determines the active context. */
 function fakeApi() {
   const spans: Record<string, unknown>[] = []
   let active = 'none'

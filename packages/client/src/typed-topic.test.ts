@@ -51,7 +51,7 @@ test('a value round-trips through a typed topic, and the schema transforms it', 
   assert.equal(sent.length, 1)
 })
 
-test('decoding skips the value of a tombstone and the key of a keyless record', () => {
+test('null keys and null values are not passed to the deserializer', () => {
   const order = orders.decode(received(orders.encode({ value: null })))
   assert.deepEqual([order.error, order.key, order.value], [null, null, null])
 })

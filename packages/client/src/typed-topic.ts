@@ -21,7 +21,7 @@ export type Sends = Sender
 
 export interface TypedRecord<K, V> extends Omit<ProducerRecord, 'key' | 'value'> {
   readonly key?: K | null
-  /** Null is a tombstone, which deletes the key from a compacted topic. */
+  /** The record value. A null value is a tombstone, which deletes the key from a compacted topic. */
   readonly value: V | null
 }
 
@@ -60,7 +60,7 @@ export interface TopicFormats<KIn, KOut, VIn, VOut> {
 /** Whether a format's output type is a promise. `any` is treated as synchronous. */
 type IsAsync<Out> = 0 extends 1 & Out ? false : Out extends Promise<unknown> ? true : false
 
-/** A promise of the result if one of the formats is asynchronous. */
+/** The result type, wrapped in a promise if the key or value format is asynchronous. */
 export type Decoded<K, V, Result> = true extends IsAsync<K> | IsAsync<V> ? Promise<Result> : Result
 
 type Encoded = ProducerRecord | Promise<ProducerRecord>
@@ -71,7 +71,7 @@ export class TypedTopic<VIn, VOut = VIn, KIn = string, KOut = KIn> {
   readonly #key: AnyFormat<KIn, KOut>
   readonly #value: AnyFormat<VIn, VOut>
   readonly #isAsync: boolean
-  /** Settles when all earlier records are encoded. Null if they already are. */
+  /** Settles when all earlier records are encoded. Null if no encoding is in progress. */
   #earlier: Promise<void> | null = null
 
   constructor(name: string, { key, value }: TopicFormats<KIn, KOut, VIn, VOut>) {
@@ -81,7 +81,7 @@ export class TypedTopic<VIn, VOut = VIn, KIn = string, KOut = KIn> {
     this.#isAsync = [this.#key, value].some(({ isAsync, isLate }) => isAsync === true || isLate === true)
   }
 
-  /** For the streams library, which partitions by the key's bytes and avoids the copies that `encode` and `decode` make. @internal */
+  /** Exposes the formats to the streams library, which partitions by key bytes and avoids copying in `encode` and `decode`. @internal */
   get formats(): Required<TopicFormats<KIn, KOut, VIn, VOut>> & { readonly isAsync: boolean } {
     return { key: this.#key, value: this.#value, isAsync: this.#isAsync }
   }

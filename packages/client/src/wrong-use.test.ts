@@ -32,7 +32,7 @@ test('a misnamed brokers option does not fall back to localhost', async () => {
   }
 })
 
-test('brokers and topics of the wrong type are rejected with the expected form', async () => {
+test('brokers and topics of the wrong type are rejected with an error that shows the expected format', async () => {
   const bootstrap = ['kafka:9092'] as unknown as string
   await assert.rejects(openClient({ bootstrap }), /a string: 'HOST:PORT,HOST:PORT'/)
   const { open } = await fakeCluster()
@@ -97,14 +97,14 @@ type NamesOfTypes = { [Of in keyof OptionTypes]: Record<keyof OptionTypes[Of], b
 OPTION_NAMES satisfies NamesOfTypes
 OPTION_NAMES as NamesOfTypes satisfies typeof OPTION_NAMES
 
-test('the older API ignores unknown options, but the Kafka constructor rejects them', async () => {
+test('unknown producer and SASL options are ignored, but unknown options of the Kafka constructor are rejected', async () => {
   const { open } = await fakeCluster()
   checkOptions('sasl', { mechanism: 'PLAIN', username: 'ann', password: 'secret', ca: 'PEM', constructor: 1 })
   new Producer(await open(), { acks: 'all', tenant: 'a' } as object)
   assert.throws(() => new Kafka({ brokers: 'kafka:9092', tenant: 'a' } as never), /its options are .*brokers/)
 })
 
-test('malformed headers are rejected with the expected form', async () => {
+test('malformed headers are rejected with an error that shows the expected format', async () => {
   const { time, open } = await fakeCluster()
   const producer = new Producer(await open())
   for (const headers of [{ trace: '1' }, [{ key: 'n', value: 5 }], [['trace', '1']], [null]]) {
@@ -116,7 +116,7 @@ test('malformed headers are rejected with the expected form', async () => {
   }
 })
 
-test('a key or value of an invalid type fails its whole batch with a hint', async () => {
+test('a key or value of an invalid type fails the whole batch with an actionable error', async () => {
   const { time, open } = await fakeCluster()
   const producer = new Producer(await open())
   const rows: [record: object, told: RegExp][] = [
@@ -151,7 +151,7 @@ for (const [code, outcome, withinMs] of [
   ['ENOTFOUND', 'does not exist', 6000],
   ['EAI_AGAIN', 'cannot be resolved', 40_000],
 ] as const) {
-  test(`an advertised host name that ${outcome} is reported as such within ${withinMs} ms`, async () => {
+  test(`fails within ${withinMs} ms with a descriptive error if an advertised host name ${outcome}`, async () => {
     const { time, open, broker, ports } = await fakeCluster()
     const response = metadataResponse({ names: ['t'], partitions: 1 })
     broker.on(Metadata, () => ({ ...response, brokers: [{ nodeId: 1, host: 'kafka.invalid', port: 9092 }] }))
@@ -181,7 +181,7 @@ test('an admin function that is passed a kafkajs object or a single name fails w
   for (const [call, expected] of rows) await assert.rejects(call, expected)
 })
 
-test('an unknown value of an option is rejected with the choices', () => {
+test('an invalid option value is rejected with an error that lists the valid values', () => {
   assert.throws(
     () => checkOptions('GroupConsumer.join', { from: 'newest' }),
     /from 'newest': choose 'beginning', 'end'/,
@@ -192,7 +192,7 @@ test('an unknown value of an option is rejected with the choices', () => {
   checkOptions('GroupConsumer.join', { from: 'earliest', isolation: undefined })
 })
 
-test('a missing or invalid position is rejected', async () => {
+test('rejects a missing or invalid start offset or offset spec', async () => {
   const { time, open } = await fakeCluster()
   const client = await open()
   const place = { topic: 't', partition: 0 }

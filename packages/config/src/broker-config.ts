@@ -9,7 +9,7 @@ import type { Listener } from './listeners.ts'
 import { BROKER_KEYS, brokerSynonyms } from './tables.ts'
 import { items } from './values.ts'
 
-/** DescribeConfigs' codes for the source of a value. */
+/** The config source codes used in DescribeConfigs responses. */
 export const CONFIG_SOURCE = {
   topic: 1,
   dynamicBroker: 2,
@@ -108,12 +108,12 @@ export class BrokerConfig {
     return this.#override(name) !== undefined
   }
 
-  /** Null if there is neither a value nor a default. */
+  /** Returns the setting as a string, or null if it has neither a value nor a default. */
   text(name: string): string | null {
     return this.#override(name) ?? this.#parts.defaults?.get(name) ?? keyNamed(name).defaultValue
   }
 
-  /** Returns a listener's value for a setting. `listener.name.LISTENER.NAME` overrides NAME. Null if neither is set. */
+  /** Returns a listener's value for a setting. `listener.name.LISTENER.NAME` overrides NAME. Returns null if neither is set. */
   listenerText(listener: string, name: string): string | null {
     return this.ownListenerText(listener, name) ?? (BROKER_KEYS.has(name) ? this.text(name) : null)
   }
@@ -177,7 +177,7 @@ export class BrokerConfig {
     return value
   }
 
-  /** The comparison is case-insensitive, because values set by clients are stored verbatim. */
+  /** Returns a boolean setting. Parsing is case-insensitive, because values set by clients are stored verbatim. */
   boolean(name: string): boolean {
     return this.text(name)?.trim().toLowerCase() === 'true'
   }
@@ -231,7 +231,7 @@ export class BrokerConfig {
     return named.map((principal) => principal.trim()).filter((principal) => principal !== '')
   }
 
-  /** Whether consumers are sent to a replica in their own rack, as Kafka's RackAwareReplicaSelector does (KIP-392). */
+  /** Whether consumers are redirected to a replica in their own rack, as Kafka's RackAwareReplicaSelector does (KIP-392). */
   get selectsNearestReplica(): boolean {
     return (this.text('replica.selector.class') ?? '') !== ''
   }
@@ -276,7 +276,7 @@ export class BrokerConfig {
     return this.int('socket.request.max.bytes')
   }
 
-  /** −1 means that the broker's own memory budget for requests applies. */
+  /** The maximum size of queued requests, or −1 to use the broker's own memory budget for requests. */
   get queuedRequestBytesMax(): number {
     return this.int('queued.max.request.bytes')
   }
@@ -303,7 +303,7 @@ export class BrokerConfig {
     return new Map(this.list('max.connections.per.ip.overrides').flatMap(addressesAndLimit))
   }
 
-  /** Negative if idle connections are never closed. */
+  /** The idle timeout for connections. A negative value means that idle connections are never closed. */
   get connectionsIdleMsMax(): number {
     return this.int('connections.max.idle.ms')
   }
@@ -363,7 +363,7 @@ function keyNamed(name: string): ConfigKey {
   return key
 }
 
-/** Parses `address:limit`. IPv6 addresses also contain colons. `localhost` expands to two addresses. */
+/** Parses `address:limit`, where an IPv6 address may itself contain colons. `localhost` expands to two addresses. */
 function addressesAndLimit(item: string): [string, number][] {
   const at = item.lastIndexOf(':')
   const [host, limit] = [item.slice(0, at).trim(), Number(item.slice(at + 1))]

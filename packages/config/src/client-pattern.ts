@@ -17,7 +17,7 @@ export const PATTERN_SIZE_MAX = 20_000
 /** The maximum number of choices in an expression (see pattern-size.ts). With this many, a match takes about 20 ms. */
 export const PATTERN_CHOICES_MAX = 200
 
-/** Throws INVALID_REGULAR_EXPRESSION; `what` describes the expression in the error message. */
+/** Compiles the expression, or throws INVALID_REGULAR_EXPRESSION. `what` describes the expression in the error message. */
 export function clientPattern(regex: string, what: string): ClientPattern {
   // Without this limit, a few kilobytes of counted repetitions would keep the broker busy for minutes.
   if (regex.length > PATTERN_SIZE_MAX || isTooLarge(patternSize(regex))) {

@@ -1,10 +1,10 @@
-/** Checks that the connection limits admit at least some clients, and selects the limits that apply. */
+/** Checks that the connection limits allow at least some clients, and selects the limits that apply. */
 import { type BrokerConfig, CONFIG_SOURCE, type ConfigSetting, NO_OVERRIDES } from './broker-config.ts'
 
 const PER_ADDRESS = 'max.connections.per.ip'
 const OVERRIDES = 'max.connections.per.ip.overrides'
 
-/** Returns why no client could connect with these settings, or null if clients can connect. */
+/** Returns the reason why these settings would lock out all clients, or null if clients can connect. */
 export function lockedOutBecause(config: BrokerConfig): string | null {
   if (config.connectionsMax === 0) {
     return 'Cannot use max.connections=0: no client could connect; for no limit remove the setting'

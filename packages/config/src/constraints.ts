@@ -1,4 +1,4 @@
-/** Kafka's constraints between broker settings, and the limits of what Ottla supports. Both are checked at startup. */
+/** Startup validation of Kafka's constraints between broker settings, and of Ottla's own restrictions. */
 import { assignorName } from './assignor-names.ts'
 import type { BrokerConfig } from './broker-config.ts'
 import { lockedOutBecause } from './connection-limits.ts'

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seemsToProtect, settingsFromEnvironment } from './environment.ts'
 
-test('environment variables are read as in Apache Kafka’s container image', () => {
+test('environment variables are mapped to settings as in Apache Kafka’s container image', () => {
   const { settings, others } = settingsFromEnvironment({
     KAFKA_NUM_PARTITIONS: '6',
     KAFKA_LISTENERS: 'PLAINTEXT://:9092',

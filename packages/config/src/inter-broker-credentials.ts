@@ -38,7 +38,7 @@ export function brokerCredentials(
   )
 }
 
-/** Returns why brokers with this configuration could not authenticate to each other. Null if they can, or do not need to. */
+/** Returns why brokers with this configuration could not authenticate to each other. Returns null if they can, or do not need to. */
 export function problemBetweenBrokers(config: BrokerConfig): string | null {
   const listener = config.interBrokerListenerName
   const chosen = config.listeners.find(({ name }) => name === listener)
@@ -47,7 +47,7 @@ export function problemBetweenBrokers(config: BrokerConfig): string | null {
   return 'problem' in credentials ? `Cannot use listener ${listener} between brokers: ${credentials.problem}` : null
 }
 
-/** Error messages never include any part of the setting, because it contains passwords. */
+/** Reads the credentials from the JAAS configuration. Error messages never quote that setting, because it contains passwords. */
 function credentialsFor(
   mechanism: string,
   { config, listener }: { config: BrokerConfig; listener: string },

@@ -1,4 +1,4 @@
-/** The type of a row in the configuration tables, and functions that create rows. */
+/** The type of a setting definition, and helper functions that create definitions. */
 
 export type ConfigType = 'boolean' | 'string' | 'int' | 'short' | 'long' | 'double' | 'list' | 'class' | 'password'
 export type Importance = 'high' | 'medium' | 'low'
@@ -69,7 +69,7 @@ export type ValueForm =
   | 'share offset reset'
   | 'client metrics match'
 
-/** The properties of a row besides its name, type and default. */
+/** The properties of a setting definition other than its name, type and default. */
 export interface RowOptions {
   readonly importance?: Importance
   readonly update?: UpdateMode
@@ -123,6 +123,6 @@ export const long = row('long')
 export const double = row('double')
 export const list = row('list')
 export const className = row('class')
-/** Passwords are always sensitive. */
+/** Defines a password setting, which is always marked as sensitive. */
 export const password: Row = (name, defaultValue, options) =>
   row('password')(name, defaultValue, { ...options, sensitive: true })

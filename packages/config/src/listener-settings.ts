@@ -3,7 +3,7 @@ import type { BrokerConfig } from './broker-config.ts'
 import { items } from './values.ts'
 
 export const PREFIX = 'listener.name.'
-/** The HTTP endpoint is configured for TLS like a listener with this name. */
+/** The listener name under which the TLS settings of the HTTP endpoint are configured. */
 export const HTTP = 'http'
 /** The SASL mechanisms in lower case, as they appear in setting names. */
 export const MECHANISMS = ['plain', 'scram-sha-256', 'scram-sha-512', 'oauthbearer', 'gssapi']

@@ -10,12 +10,12 @@ import { items } from './values.ts'
 export interface Listener {
   readonly name: string
   readonly securityProtocol: SecurityProtocol
-  /** Empty for all interfaces. */
+  /** The host to bind to, or an empty string to bind to all interfaces. */
   readonly bindHost: string
-  /** 0 for any free port. */
+  /** The port to bind to, or 0 for an ephemeral port. */
   readonly bindPort: number
   readonly advertisedHost: string
-  /** 0 for the port that the broker listens on. */
+  /** The port to advertise, or 0 to advertise the bound port. */
   readonly advertisedPort: number
 }
 
@@ -44,7 +44,7 @@ const END_POINT = /^([A-Za-z0-9_.-]+):\/\/(?:\[([0-9A-Fa-f:.%]+)\]|([0-9A-Za-z\-
 const PROTOCOLS: readonly string[] = ['PLAINTEXT', 'SSL', 'SASL_PLAINTEXT', 'SASL_SSL'] satisfies SecurityProtocol[]
 const EVERY_ADDRESS: ReadonlySet<string> = new Set(['0.0.0.0', '::', '0:0:0:0:0:0:0:0'])
 
-/** Whether the host means all interfaces: a broker can listen on it, but clients cannot connect to it. */
+/** Whether the host is a wildcard address, which a broker can bind to but clients cannot connect to. */
 export function isEveryAddress(host: string): boolean {
   return host === '' || EVERY_ADDRESS.has(host)
 }
@@ -54,7 +54,7 @@ export function namesAnotherMachine(advertisedListeners: string): boolean {
   return endPoints('advertised.listeners', advertisedListeners, []).some(({ host }) => host !== '' && !isLoopback(host))
 }
 
-/** Whether only this machine can connect to the host. */
+/** Whether the host is a loopback address. */
 export function isLoopback(host: string): boolean {
   return host === '::1' || /^127\.\d+\.\d+\.\d+$|^(.+\.)?localhost$/i.test(host)
 }
@@ -122,7 +122,7 @@ function resolve(
     return null
   }
   const advertisedEndPoint = known.advertised === null ? endPoint : known.advertised.get(name)
-  // A listener that is not advertised is still opened. Responses to its clients contain its bind address.
+  // A listener that is missing from `advertised.listeners` is still opened, and advertises its bind address.
   const advertisedHost = advertisedEndPoint === undefined ? host : advertisedEndPoint.host
   if (EVERY_ADDRESS.has(advertisedHost)) {
     const where = known.advertised === null ? 'listeners' : 'advertised.listeners'

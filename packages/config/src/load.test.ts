@@ -45,7 +45,7 @@ function problems(sources: ConfigSources): string {
   return ''
 }
 
-test("Kafka's own server.properties loads, and its controller listener is not opened", () => {
+test("loads Kafka's stock server.properties without opening its controller listener", () => {
   const { config, ignored } = loadConfig(file(STOCK))
   assert.deepEqual(config.listeners, [
     {
@@ -69,7 +69,7 @@ test("Kafka's own server.properties loads, and its controller listener is not op
   for (const { reason } of ignored) assert.notEqual(reason, '')
 })
 
-test('the controller settings of a Kafka compose file are accepted when the brokers share an etcd', () => {
+test('accepts the KRaft controller settings of a Kafka Docker Compose file if metadata is stored in etcd', () => {
   const overrides = {
     'controller.quorum.voters': '1@a:1,2@b:1',
     'metadata.store': 'etcd://h:2379',
@@ -104,7 +104,7 @@ group.initial.rebalance.delay.ms=0
   assert.match(problems(file('host.name=here')), /Unknown configuration key "host\.name"/)
 })
 
-test('spaces after a value are removed, as in Kafka', () => {
+test('trailing whitespace is trimmed from values, as in Kafka', () => {
   const { config } = loadConfig(
     file('broker.rack=a \ncompression.type=producer\t\ninter.broker.listener.name=PLAINTEXT  \nnode.id=3 \n'),
   )
@@ -136,7 +136,7 @@ test('overrides take precedence over files, and files over defaults', () => {
   assert.deepEqual([config.numPartitions, config.defaultReplicationFactor, config.rack], [4, 2, 's'])
 })
 
-test('an unknown key is rejected with its line and a suggested name', () => {
+test('an unknown key is rejected with its line number and a spelling suggestion', () => {
   assert.equal(
     problems(file('\nlog.retention.hour=1')),
     'Unknown configuration key "log.retention.hour" (server.properties, line 2): did you mean "log.retention.hours"?',
@@ -260,7 +260,7 @@ test('rejects an empty console token, because it would grant access to everyone'
   assert.equal(problems(set({ 'console.token': 'x' })), '')
 })
 
-test('a listener on the wildcard address may be advertised by name', () => {
+test('a listener on the wildcard address can advertise a host name', () => {
   const { config } = loadConfig(
     set({ listeners: 'PLAINTEXT://0.0.0.0:0', 'advertised.listeners': 'PLAINTEXT://kafka.example:9092' }),
   )
@@ -305,7 +305,7 @@ test('listens on all interfaces if only an advertised address is set, as Kafka d
   }
 })
 
-test('an inter-broker listener that is not advertised gets the advertised host', () => {
+test('an inter-broker listener without an advertised address uses the host advertised to clients', () => {
   const text = `
 metadata.store=etcd://store:2379
 listeners=PLAINTEXT://:9092,REPLICATION://:9091
@@ -345,7 +345,7 @@ test('tiered storage without an object store causes a warning, and no topic can 
   assert.equal(config.hasTieredStorage, false)
 })
 
-test('super users that are separated by a comma cause a warning', () => {
+test('warns if super.users is separated by commas instead of semicolons', () => {
   const AUTHORIZER = 'org.apache.kafka.metadata.authorizer.StandardAuthorizer'
   const named = { 'authorizer.class.name': AUTHORIZER, 'super.users': 'User:root;User:a, User:b;User:CN=x,O=y' }
   const { ignored } = loadConfig(set(named))
@@ -355,7 +355,7 @@ test('super users that are separated by a comma cause a warning', () => {
   )
 })
 
-test('TLS settings without effect are reported, including listener-prefixed ones', () => {
+test('TLS settings that have no effect are reported, including listener-prefixed ones', () => {
   const listeners = {
     listeners: 'A.B://127.0.0.1:0,A://127.0.0.1:0',
     'listener.security.protocol.map': 'A.B:SSL,A:SSL',
@@ -404,7 +404,7 @@ const TWO_LISTENERS: Settings = {
 
 const OAUTH: Settings = { ...TWO_LISTENERS, 'sasl.enabled.mechanisms': 'OAUTHBEARER' }
 
-/** The outcome of starting with these settings. */
+/** Returns whether these settings cause a startup failure, a warning, or neither. */
 function outcome(settings: Settings): 'refused' | 'warned' | 'silent' {
   try {
     const { ignored } = loadConfig({ overrides: { ...TWO_LISTENERS, ...settings } })
@@ -534,7 +534,7 @@ test('rejects an empty value for a client authentication setting', () => {
   }
 })
 
-test('an empty value that disables a protection causes a warning', () => {
+test('warns if an empty value disables a security check', () => {
   for (const name of ['authorizer.class.name', 'console.masked.fields', 'console.shown.fields']) {
     assert.deepEqual([outcome({ [name]: ' ' }), outcome({ [name]: '' })], ['warned', 'warned'], name)
   }
@@ -545,7 +545,7 @@ test('a misspelt mechanism is reported with the correct name', () => {
   assert.throws(() => loadConfig({ overrides: { ...TWO_LISTENERS, [setting]: JAAS } }), /did you mean "plain"/)
 })
 
-/** In these cases, a setting lacks one of its prerequisites. */
+/** Test cases for missing prerequisites: a configuration, and the settings in it that should cause a warning. */
 const INCOMPLETE: readonly (readonly [Settings, warned: readonly string[]])[] = [
   [{ 'super.users': 'User:admin' }, ['super.users']],
   [{ 'super.users': 'User:admin', 'authorizer.class.name': AUTHORIZER }, []],
@@ -659,7 +659,7 @@ test('warns about a listener setting that does not apply to the listener’s sec
   }
 })
 
-test('a listener that is less secure than its name suggests causes a warning', () => {
+test('warns if the security protocol of a listener is weaker than its name implies', () => {
   const messages = (name: string, protocol: string): boolean => {
     const listener = { listeners: `${name}://127.0.0.1:0`, 'inter.broker.listener.name': name }
     const map = { 'listener.security.protocol.map': `${name}:${protocol}` }
@@ -715,7 +715,7 @@ test('rejects a password that references an unconfigured config provider', () =>
   assert.equal(outcome({ [jaas]: price }), 'silent')
 })
 
-test('warns about a config provider restriction that is misspelt or belongs to another provider', () => {
+test('warns about a config provider parameter that is misspelt or refers to an unknown provider', () => {
   const files = { 'config.providers': 'file', 'config.providers.file.class': 'FileConfigProvider' }
   assert.equal(outcome({ ...files, 'config.providers.file.param.allowed.paths': '/etc' }), 'silent')
   for (const name of ['file.param.allowed.path', 'file.allowed.paths', 'flie.param.allowed.paths']) {

@@ -27,7 +27,7 @@ export interface ConfigFile {
 }
 
 export interface ConfigSources {
-  /** In the order of the command line. */
+  /** The configuration files, in command-line order. */
   readonly files?: readonly ConfigFile[]
   readonly overrides?: { readonly [key: string]: string }
   /** Overrides of Kafka's defaults for this launch mode, such as a data directory and a replication factor of one. */
@@ -48,7 +48,7 @@ export interface LoadedConfig {
   readonly ignored: readonly IgnoredKey[]
 }
 
-/** Lists all problems, one sentence each, so that an operator can fix them at once. */
+/** Thrown for an invalid configuration. Lists all problems, so that an operator can fix them in one pass. */
 export class ConfigError extends Error {
   override readonly name = 'ConfigError'
   readonly problems: readonly string[]
@@ -65,7 +65,7 @@ const BETWEEN_BROKERS = ['inter.broker.listener.name', 'security.inter.broker.pr
 const NODE_ID_DEFAULT = 1
 const HOST_NAME_DEFAULT = 'localhost'
 
-/** Throws ConfigError. */
+/** Loads and validates the broker configuration. Throws ConfigError if it is invalid. */
 export function loadConfig(sources: ConfigSources): LoadedConfig {
   const problems: string[] = []
   const texts = gather(sources, problems)
@@ -257,7 +257,7 @@ function listenerSettingProblems(config: BrokerConfig, written: ReadonlyMap<stri
 
 /**
  * Rejects Java classes that authenticate clients, for example against a user directory. If such a class were ignored, the broker would
- * admit the users in the configuration file instead.
+ * authenticate the users in the configuration file instead.
  */
 function forbiddenClass(config: BrokerConfig, key: string, className: string): string | null {
   if (className === '' || BUILT_IN.test(className)) return null

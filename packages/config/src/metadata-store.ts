@@ -19,10 +19,10 @@ export interface EtcdPlace {
   readonly type: 'etcd'
   /** HOST:PORT of each member of the etcd cluster. */
   readonly addresses: readonly string[]
-  /** Starts with '/', and has no trailing slash. */
+  /** The etcd key prefix, with a leading slash and no trailing slash. */
   readonly prefix: string
   readonly compacts: boolean
-  /** File paths. */
+  /** The paths of the TLS certificate and key files. */
   readonly tls: { readonly ca: string | null; readonly cert: string | null; readonly key: string | null } | null
   readonly account: { readonly user: string; readonly password: { text: string } | { file: string } } | null
 }
@@ -39,7 +39,7 @@ const HOSTS_MAX = 16
 const URL_FORM = /^(etcds?):\/\/(?:([^/?@]*)@)?([^/?@]+)(\/[^?]*)?(?:\?(.*))?$/
 const OPTIONS = ['ca', 'cert', 'key', 'user', 'password-file', 'compact']
 
-/** Throws MetadataStoreProblem. */
+/** Parses a `metadata.store` value. Throws MetadataStoreProblem if it is invalid. */
 export function metadataStorePlace(text: string): MetadataStorePlace {
   if (text === 'embedded') return { type: 'embedded' }
   const match = URL_FORM.exec(text)

@@ -22,7 +22,7 @@ export type ObjectStorePlace = { readonly type: 'directory'; readonly path: stri
 
 export interface BucketPlace extends Omit<S3Place, 'authorities'> {
   readonly type: 's3'
-  /** A file path. */
+  /** The path of the PEM file with the trusted CA certificates. */
   readonly ca: string | null
 }
 
@@ -38,7 +38,7 @@ const PREFIX = /^[\w.=-]+(\/[\w.=-]+)*$/
 const PREFIX_LENGTH_MAX = 200
 const TIMEOUT_MS = { least: 100, most: 600_000, default: 10_000 }
 
-/** Throws ObjectStoreProblem. */
+/** Parses an `object.store` value. Throws ObjectStoreProblem if it is invalid. */
 export function objectStorePlace(text: string): ObjectStorePlace {
   if (text.startsWith('file:')) return { type: 'directory', path: pathOf(text) }
   const [, name, path = '', query = ''] = /^s3:\/\/([^/?]+)(\/[^?]*)?(?:\?(.*))?$/.exec(text) ?? []

@@ -7,7 +7,7 @@ import { secureContextProblem } from '@ottla/base/tls'
 import { ConfigError } from './load.ts'
 import { objectStorePlace } from './object-store-place.ts'
 
-/** Rejects with ConfigError. */
+/** Opens the object store at the given URL. Rejects with ConfigError. */
 export async function openConfiguredObjects(text: string): Promise<ObjectStore> {
   const place = objectStorePlace(text)
   if (place.type === 'directory') {
@@ -19,7 +19,7 @@ export async function openConfiguredObjects(text: string): Promise<ObjectStore> 
   return await S3ObjectStore.open({ ...place, authorities })
 }
 
-/** Throws ConfigError. */
+/** Reads the CA certificates from a PEM file. Throws ConfigError. */
 function caCertificatesIn(path: string): string {
   try {
     // Strip any byte order mark, which prevents OpenSSL from finding a certificate.

@@ -13,7 +13,7 @@ export interface PatternSize {
   readonly choices: number
 }
 
-/** `{3}`, `{3,}` or `{3,5}` */
+/** Matches a counted repetition: `{3}`, `{3,}` or `{3,5}`. */
 const COUNTED = /\{(\d{1,4})(?:(,)(\d{0,4}))?\}/y
 /** An escape sequence, optionally with a name: `\d`, `\p{Greek}`, `\x{10FFFF}` */
 const ESCAPED = /\\(?:[pPx]\{[^}]*\}|Q.*?(?:\\E|$)|.)/sy
@@ -23,7 +23,7 @@ const CLASS = /\[\^?\]?(?:\[:\^?\w+:\]|\\.|[^\]\\])*\]/sy
 /** The state of a partially parsed group. */
 interface Group {
   steps: number
-  /** The choices in the current alternative. */
+  /** The number of choices (optional or repeated parts) in the current alternative. */
   choices: number
   /** The maximum number of choices among the previous alternatives. */
   choicesBefore: number

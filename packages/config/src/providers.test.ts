@@ -18,7 +18,7 @@ const SOURCES = {
   environment: { TOKEN: 'from-the-environment', HOME: '/root' },
 }
 
-/** Replaces `@` with `$`, because the linter flags a string with `$` before a brace. */
+/** Replaces `@` with `$`, because the linter flags template placeholders in ordinary strings. */
 function named(text: string): string {
   return text.replaceAll('@{', '$' + '{')
 }
@@ -48,7 +48,7 @@ test('provider variables are resolved from files, directories and the environmen
   assert.equal(textOf('broker.rack', `broker.rack=${other}`), named(other), 'There is no such provider')
 })
 
-test('does not resolve provider variables in an overridden file entry', () => {
+test('does not resolve provider variables in a setting whose value is overridden', () => {
   assert.equal(textOf('console.token', 'console.token=@{env:GONE}', { 'console.token': 'given' }), 'given')
   assert.equal(textOf('console.token', 'console.token=@{env:GONE}\nconsole.token=last'), 'last')
 })
@@ -87,7 +87,7 @@ test('a variable that cannot be resolved fails startup', () => {
   }
 })
 
-test('an invalid resolved value is reported with the line of the setting', () => {
+test('an invalid value from a config provider is reported with the line number of the setting', () => {
   const text = 'console.schema.registry.url=@{env:HOME}'
   assert.throws(() => textOf('console.token', text), /Cannot use "console.schema.*\(server.properties, line 5\)$/)
 })

@@ -51,7 +51,7 @@ function entriesOf(text: string): [string, string][] {
   return propertiesOf(text).map(({ key, value }) => [key, value])
 }
 
-/** Ignores a file that cannot be parsed, because loading the configuration reports the error. */
+/** Parses a properties file. Syntax errors are ignored here, because they are reported when the configuration is loaded. */
 function propertiesOf(text: string): readonly Property[] {
   try {
     return parseProperties(text)

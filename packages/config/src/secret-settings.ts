@@ -2,7 +2,7 @@
 import { BROKER_KEYS } from './tables.ts'
 
 const OF_LISTENER = /^listener\.name\.[^.]+\.((plain|oauthbearer|scram-sha-\d+)\.)?/
-/** Kafka hides certificates like passwords, but they are public. */
+/** Certificate settings, which Kafka treats as passwords although their values are not secret. */
 const PUBLIC: readonly string[] = ['ssl.keystore.certificate.chain', 'ssl.truststore.certificates']
 const PASSWORD_IN_URL = /\/\/[^/@]*:[^/@]+@/
 
@@ -15,7 +15,7 @@ export function isSecret(name: string, value: string): boolean {
   if (hasPassword(value)) return true
   if (name === 'metadata.store') return false
   const key = BROKER_KEYS.get(name.replace(OF_LISTENER, ''))
-  // The settings of services are not in the broker's tables, so they are classified by name.
+  // Service settings have no definition in the broker's configuration tables, so they are classified by their name suffix.
   if (key === undefined) return /\.(token|password)$/.test(name)
   return key.sensitive === true && !PUBLIC.includes(key.name)
 }

@@ -12,7 +12,7 @@ import {
 import { ignoredBecause, rejectedBecause } from './unsupported.ts'
 import { violation } from './values.ts'
 
-test('every default is a legal value of its key', () => {
+test('the default value of every setting passes validation', () => {
   for (const table of [
     BROKER_KEYS,
     TOPIC_KEYS,
@@ -26,7 +26,7 @@ test('every default is a legal value of its key', () => {
   }
 })
 
-test('every synonym exists', () => {
+test('every config synonym refers to a defined setting', () => {
   for (const key of TOPIC_KEYS.values())
     for (const { name } of key.brokerSynonyms) assert.ok(BROKER_KEYS.has(name), name)
   for (const key of GROUP_RESOURCE_KEYS.values()) {

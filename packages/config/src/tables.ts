@@ -1,4 +1,4 @@
-/** All configuration tables. Their rows are defined in the other files of this directory. */
+/** Assembles the configuration tables from the setting definitions in the other files of this directory. */
 import { CLUSTER_KEYS, DYNAMIC_ONLY_KEYS } from './broker-keys-cluster.ts'
 import { COORDINATOR_KEYS } from './broker-keys-coordinators.ts'
 import { LOG_KEYS } from './broker-keys-log.ts'

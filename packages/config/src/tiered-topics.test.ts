@@ -43,7 +43,7 @@ const RULES: readonly (readonly [own: Values, told: RegExp | null])[] = [
   [{ 'diskless.enable': 'true', 'mirror.link': 'l', 'mirror.source.id': 'x' }, /^A mirror cannot be diskless$/],
 ]
 for (const [own, expected] of RULES) {
-  test(`a tiered topic may ${expected === null ? '' : 'not '}have ${JSON.stringify(own)}`, () => {
+  test(`a tiered topic may ${expected === null ? '' : 'not '}be configured with ${JSON.stringify(own)}`, () => {
     const problem = problemOf(own)
     if (expected === null) assert.equal(problem, null)
     else assert.match(problem ?? '', expected)

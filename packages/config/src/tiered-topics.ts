@@ -32,7 +32,7 @@ export function tieredProblem(topic: TopicSettings, broker: BrokerConfig): strin
   return limitProblem(topic, 'bytes') ?? limitProblem(topic, 'ms') ?? copyProblem(topic)
 }
 
-/** Local retention must not exceed total retention. */
+/** Checks that local retention does not exceed total retention. */
 function limitProblem(topic: TopicSettings, unit: 'bytes' | 'ms'): string | null {
   const [name, totalName] = [`local.retention.${unit}`, `retention.${unit}`]
   const [own, total] = [topic.number(name), topic.number(totalName)]
@@ -43,7 +43,7 @@ function limitProblem(topic: TopicSettings, unit: 'bytes' | 'ms'): string | null
   return lagProblem(topic, unit)
 }
 
-/** A segment must be uploaded before its local retention expires. */
+/** Checks that segments are uploaded before their local retention expires. */
 function lagProblem(topic: TopicSettings, unit: 'bytes' | 'ms'): string | null {
   const lag = topic.number(`remote.copy.lag.${unit}`)
   const limit = unit === 'ms' ? topic.localRetentionMs : topic.localRetentionBytes
@@ -107,7 +107,7 @@ export function formatAttachment({ topicId, leaderEpoch }: Attachment): string {
   return `${topicId}:${leaderEpoch}`
 }
 
-/** Returns null if the text is invalid. */
+/** Parses an `attach.objects` value. Returns null if it is invalid. */
 export function parseAttachment(text: string): Attachment | null {
   const [, topicId, leaderEpoch] = VALUE.exec(text) ?? []
   return topicId === undefined ? null : { topicId, leaderEpoch: Number(leaderEpoch) }

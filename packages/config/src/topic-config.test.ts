@@ -10,7 +10,7 @@ const broker = (overrides: { [key: string]: string } = {}): BrokerConfig => load
 const values = (object: { [key: string]: string }): ReadonlyMap<string, string> => new Map(Object.entries(object))
 const dynamic = (parts: Partial<DynamicOverrides>): DynamicOverrides => ({ ...NO_OVERRIDES, ...parts })
 
-test('a topic without overrides has the defaults', () => {
+test('a topic without overrides uses the default settings', () => {
   const topic = new TopicConfig(broker(), new Map())
   assert.deepEqual(
     [topic.retentionMs, topic.segmentBytes, topic.segmentMs, topic.deleted, topic.compacted],

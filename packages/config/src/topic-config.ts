@@ -22,7 +22,7 @@ export class TopicConfig {
     this.#own = own
   }
 
-  /** Null only for `internal.segment.bytes`, which has no default. */
+  /** Returns the setting as a string. The result is null only for `internal.segment.bytes`, which has no default. */
   text(name: string): string | null {
     const key = TOPIC_KEYS.get(name)
     assert(key !== undefined, `"${name}" is not a topic setting`)
@@ -39,7 +39,7 @@ export class TopicConfig {
     return Number(text)
   }
 
-  /** The comparison is case-insensitive, because values set by clients are stored verbatim. */
+  /** Returns a boolean setting. Parsing is case-insensitive, because values set by clients are stored verbatim. */
   boolean(name: string): boolean {
     return this.text(name)?.trim().toLowerCase() === 'true'
   }
@@ -69,7 +69,7 @@ export class TopicConfig {
     return Number(this.text('internal.segment.bytes') ?? this.text('segment.bytes'))
   }
 
-  /** A compacted topic rolls its segments early enough for `max.compaction.lag.ms`. */
+  /** The segment roll interval. For a compacted topic, it is capped at `max.compaction.lag.ms`. */
   get segmentMs(): number {
     const segmentMs = this.number('segment.ms')
     return this.compacted ? Math.min(this.number('max.compaction.lag.ms'), segmentMs) : segmentMs

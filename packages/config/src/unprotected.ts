@@ -126,8 +126,8 @@ function ofHttpEndpoint(config: BrokerConfig, written: ReadonlyMap<string, strin
 }
 
 /**
- * Security settings that protect nothing when they are empty, typically because a variable is unset. An empty value does not fail startup,
- * because it is the default of Kafka or of earlier releases.
+ * Security settings that provide no protection when they are empty, typically because a variable is unset. An empty value does not fail
+ * startup, because it is the default of Kafka or of earlier releases.
  */
 const PROTECTS_NOTHING: ReadonlyMap<string, string> = new Map([
   ['authorizer.class.name', 'it is empty, so every client may do everything'],

@@ -49,7 +49,7 @@ for (const [table, name, legal, illegal] of CASES) {
   })
 }
 
-test('lists and numbers are stored without spaces', () => {
+test('whitespace is stripped from list and numeric values', () => {
   assert.equal(canonical(TOPIC_KEYS.get('cleanup.policy')!, ' compact , delete '), 'compact,delete')
   assert.equal(canonical(BROKER_KEYS.get('sasl.enabled.mechanisms')!, 'PLAIN, PLAIN'), 'PLAIN')
   assert.equal(canonical(TOPIC_KEYS.get('retention.ms')!, ' 5 '), '5')

@@ -126,7 +126,7 @@ export type SettingChanges = Readonly<Record<string, string | null>>
 /** An entry in the response of `GET /topics/NAME/settings` and `GET /brokers/ID/settings`. */
 export interface Setting {
   readonly name: string
-  /** Null for a password, which is never shown. */
+  /** The value, or null for a password, which is never shown. */
   readonly value: string | null
   readonly isDefault: boolean
   /** Where the value comes from: topic, broker, cluster, file, default. */
@@ -138,7 +138,7 @@ export interface Setting {
   readonly explanation: string | null
 }
 
-/** `POST /topics/NAME/records/search` resumes a search. The cursor of a topic with thousands of partitions is too long for a URL. */
+/** The request body of `POST /topics/NAME/records/search`, which resumes a search. The cursor may be too long for a URL. */
 export interface SearchCursor {
   readonly cursor: string
 }
@@ -167,19 +167,19 @@ export interface JobCounts {
   readonly active: number
   /** The number of delayed jobs, or null while no member is connected. */
   readonly delayed: number | null
-  /** The number of dead jobs, or null if the group has no dead-letter topic. */
+  /** The number of dead-lettered jobs, or null if the group has no dead-letter topic. */
   readonly dead: number | null
   readonly deadTopic: string | null
 }
 
-/** `POST /groups/NAME/jobs/retry` moves dead letters back to their topics. */
+/** The response of `POST /groups/NAME/jobs/retry`, which moves dead letters back to their topics. */
 export interface RetriedJobs {
   readonly retried: number
   /** Dead letters that were not retried, because they have no value or the group does not consume their source topic. */
   readonly kept: number
 }
 
-/** `POST /groups/NAME/offsets/plan` returns the plan and changes nothing. */
+/** The request body of `POST /groups/NAME/offsets/plan`, which previews an offset reset without applying it. */
 export interface OffsetMove {
   readonly topic?: string
   readonly partition?: number

@@ -49,7 +49,7 @@ export class PageFiles {
     this.#disk = disk
   }
 
-  /** Returns the response to a GET of this path, which has no query. Null if there is no such asset. */
+  /** Returns the file for a GET request, or null if there is no such asset. The path must not include a query string. */
   find(path: string): PageFile | null {
     if (path.startsWith(ASSETS)) return this.#asset(path.slice(ASSETS.length))
     const page = this.#asset('index.html')

@@ -25,7 +25,7 @@ async function transactional(options: { groupInstanceId?: string } = {}) {
 }
 
 for (const concurrency of [1, 3, { keys: 3 }]) {
-  test(`concurrency ${JSON.stringify(concurrency)}: the context counts attempts, and commits only its partition`, async () => {
+  test(`concurrency ${JSON.stringify(concurrency)}: the handler context reports the attempt number and commits only its own partition`, async () => {
     const it = await classicFixture()
     const consumer = await it.join({ autoCommit: false })
     const attempts: number[] = []
@@ -47,7 +47,7 @@ for (const concurrency of [1, 3, { keys: 3 }]) {
 
 for (const autoCommit of [false, { everyMs: 1e6 }] as const) {
   for (const setAt of [-1, 0, 1]) {
-    test(`autoCommit ${autoCommit !== false}: a delayed commit scheduled at offset ${setAt} excludes the record in progress`, async () => {
+    test(`autoCommit ${autoCommit !== false}: a commit from a timer set at offset ${setAt} excludes the record being processed`, async () => {
       const it = await classicFixture()
       it.script.assigned = places(0)
       const consumer = await it.join({ autoCommit })
@@ -115,7 +115,7 @@ for (const from of ['context', 'consumer'] as const) {
     await settled(time, Promise.all([consumer.leave(), reading]), 1000)
   })
 
-  test(`with concurrency by key, sendOffsets(${from}) fails forEach immediately, without a dead letter`, async () => {
+  test(`with concurrency by key, sendOffsets(${from}) makes forEach reject immediately without dead-lettering the record`, async () => {
     const { consumer, producer, time, id } = await transactional()
     const reading = consumer.forEach(
       async (_, context) =>
@@ -147,7 +147,7 @@ test('a commit omits an offset that is part of an open transaction', async () =>
   await settled(time, Promise.all([consumer.leave(), reading]), 2000)
 })
 
-test('a transaction never commits output without offsets after leave has stopped the loop', async () => {
+test('a transaction does not commit its output without the consumed offsets after the consumer leaves the group', async () => {
   const { consumer, producer, time, id } = await transactional({ groupInstanceId: 'one' })
   const copying = producer.transaction(async (transaction) => {
     for await (const { value } of consumer.records()) void transaction.send('t', { partition: 1, value })
@@ -176,7 +176,7 @@ async function longRun() {
   return { it, consumer }
 }
 
-test("with a shared async context, leave waits for the running handler when called from an earlier handler's timer", async () => {
+test("leave() called from an earlier handler's timer waits for the running handler, even if they share an async context", async () => {
   const { it, consumer } = await longRun()
   const reading = consumer.forEach(async ({ offset }) => {
     if (offset === 10_003) void it.time.sleep(150).then(async () => await consumer.leave())
@@ -186,7 +186,7 @@ test("with a shared async context, leave waits for the running handler when call
   assert.equal(it.committed.get(0), 10_005)
 })
 
-test('with a shared async context, a timer’s commit excludes the current record, and a later handler’s commit includes it', async () => {
+test('a commit includes the current record if called by its handler, but not by a timer that shares the async context', async () => {
   const { it, consumer } = await longRun()
   const reading = consumer.forEach(async ({ offset }) => {
     if (offset === 10_003) void it.time.sleep(10).then(async () => await consumer.commit())
@@ -198,7 +198,7 @@ test('with a shared async context, a timer’s commit excludes the current recor
   await settled(it.time, Promise.all([consumer.leave(), reading]), 1000)
 })
 
-test("with concurrency by key, leave in a handler waits for the partition's other handlers and commits their records", async () => {
+test("with concurrency by key, calling leave() in a handler waits for the partition's other handlers and commits their records", async () => {
   const it = await classicFixture()
   it.script.assigned = places(0)
   const consumer = await it.join()

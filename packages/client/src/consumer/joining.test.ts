@@ -67,14 +67,14 @@ test('the later of two seeks takes effect, even if the earlier seek needs an off
   await settled(it.time, it.consumer.leave(), 1000)
 })
 
-test('ready resolves for a member with an empty assignment, but not for a member that has left', async () => {
+test('ready() resolves for a member with an empty assignment, but not for a member that has left', async () => {
   const it = await unassigned({ endOffset: END })
   await settled(it.time, it.consumer.ready(), 17_000)
   const rejected = assert.rejects(it.consumer.ready(), { name: 'DisposedError' })
   await settled(it.time, Promise.all([it.consumer.leave(), rejected]), 1000)
 })
 
-test('forEach resolves when the member has left, and a later call rejects', async () => {
+test('forEach() resolves when the consumer leaves the group, and rejects if called afterwards', async () => {
   const it = await nextFixture()
   const consumer = await it.join()
   const reading = consumer.forEach(() => {})

@@ -11,7 +11,7 @@ const CALLERS = ['the body', 'the code that started the loop', 'a timer of the p
 for (const loop of ['records', 'batches'] as const) {
   for (const caller of CALLERS) {
     for (const last of caller === 'a timer of the previous iteration' ? [1] : [0, 1]) {
-      test(`offsets match the output if ${caller} calls leave in iteration ${last} of a loop over ${loop}`, async () => {
+      test(`committed offsets match the transaction output if ${caller} calls leave() in iteration ${last} of a loop over ${loop}`, async () => {
         const it = await classicFixture()
         const { time } = it
         const { id } = serveTransactions(it, 2)

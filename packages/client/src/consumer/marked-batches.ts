@@ -1,5 +1,5 @@
 /**
- * Reads raw ranges of partitions, and reports for each batch whether its transaction was aborted or is still open.
+ * Reads raw batches from offset ranges of partitions, and reports for each batch whether its transaction was aborted or is still open.
  *
  * Up to the last stable offset, the broker lists the aborted transactions. Beyond it, only the transaction markers show the outcome, and a
  * marker comes after its records. That part of the log is therefore read twice, the first time to collect the markers.
@@ -26,7 +26,7 @@ export interface OffsetRange {
   readonly until: number
 }
 
-/** Null if the batch is non-transactional or committed. */
+/** The state of a batch's transaction, or null if the batch is non-transactional or committed. */
 export type UnfinishedState = 'aborted' | 'open' | null
 
 export interface MarkedBatch {

@@ -25,7 +25,7 @@ export interface AbortedTransaction {
   readonly firstOffset: number
 }
 
-/** What to deliver besides ordinary records. The fetcher's options have the same names. */
+/** Selects which batches are delivered in addition to regular records. The fields match the fetcher options of the same name. */
 interface ShownBatches {
   readonly marksAborted?: boolean
   readonly showsControl?: boolean
@@ -107,7 +107,7 @@ export class PartitionPosition {
     return this.topicId !== ZERO_UUID && topicId !== ZERO_UUID && topicId !== this.topicId
   }
 
-  /** Resets the position for a recreated topic, because the old position is no longer valid. */
+  /** Resets the position for a recreated topic, because the offsets of the deleted topic no longer apply. */
   beginAnew(topicId: string, offset: number): void {
     this.topicId = topicId
     this.offset = offset
@@ -115,7 +115,7 @@ export class PartitionPosition {
     this.leaderEpoch = -1
   }
 
-  /** Continues at an offset that the application has chosen. */
+  /** Seeks to an offset specified by the application. */
   moveTo(offset: number): void {
     assert(offset >= 0, 'A position must move to a non-negative offset')
     this.moves++
@@ -123,7 +123,7 @@ export class PartitionPosition {
     this.lastEpoch = -1
   }
 
-  /** Rewinds to this batch, because it and the following accepted batches were dropped. */
+  /** Rewinds the position to refetch the given batch, after it and all later batches were dropped. */
   fetchAgain(first: FetchedBatch): void {
     this.offset = first.fromOffset
     this.lastEpoch = first.leaderEpoch
@@ -172,7 +172,7 @@ export class PartitionPosition {
     let [at, next] = [0, nextBatchAt(part.records, 0)]
     for (let count = 1; next > 0 && !this.isFinished; count++) {
       const bytes = part.records.subarray(at, next)
-      // The batch with the requested offset may begin below it. After compaction it may also end below it.
+      // The batch with the requested offset may start before that offset. After compaction, it may even end before that offset.
       const isAhead = batchLastOffset(bytes, 0) >= this.offset
       if (isAhead && !checkCrc(bytes, 0)) break
       this.#takeBatch(bytes, aborted, batches)

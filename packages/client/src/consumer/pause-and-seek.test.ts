@@ -110,7 +110,7 @@ for (const [to, next] of [
   [{ timestampMs: 7 }, 3],
   [{ timestampMs: 99 }, END],
 ] as const) {
-  test(`seek to ${JSON.stringify(to)} in a handler continues at ${next}, and commits that position`, async () => {
+  test(`seek to ${JSON.stringify(to)} in a handler resumes consumption at offset ${next} and commits that position`, async () => {
     const it = await member()
     it.broker.on(ListOffsets, ({ topics }) => ({
       topics: topics.map(({ name, partitions }) => ({

@@ -46,7 +46,7 @@ test('concurrent calls receive records in call order', async () => {
   )
 })
 
-test('an early loop exit finishes the current batch, and closing an unread iterator never starts it', async () => {
+test('breaking out of the loop finishes the current batch, and an iterator closed before its first read never starts', async () => {
   const started = recordsOf([[1, 2], [3]])
   for await (const { offset } of started.records) if (offset === 1) break
   assert.deepEqual(started.ended, [0])

@@ -19,7 +19,7 @@ type Step = IteratorResult<ConsumerRecord, void>
 
 export class RecordIterator implements AsyncGenerator<ConsumerRecord, void, void> {
   readonly #sources: AsyncGenerator<RecordSource, void, void>
-  /** Call this between records. Returns null if the application may continue immediately. */
+  /** Yields to the event loop between records when necessary. Returns null if the application may continue immediately. */
   readonly #turn: () => Promise<void> | null
   #source: RecordSource | null = null
   /** The most recent call that could not complete synchronously. Later calls wait for it. */

@@ -1,4 +1,4 @@
-/** How a reader distinguishes a recreated topic from a broker with stale metadata. */
+/** Tests how a reader distinguishes a recreated topic from a broker with stale metadata. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { errorCode } from '@ottla/protocol'
@@ -73,7 +73,7 @@ function record(offset: number): Buffer {
   return bytes
 }
 
-test('a reader keeps its position if only one broker reports another topic id', async () => {
+test('a reader keeps its position if only one broker reports a different topic id', async () => {
   const { reportedIds, refresh, next } = await fixture()
   assert.equal(await next(), 0)
   for (const [offset, topicId] of [OTHER_ID, TOPIC_ID, OTHER_ID].entries()) {
@@ -83,7 +83,7 @@ test('a reader keeps its position if only one broker reports another topic id', 
   }
 })
 
-test('a reader resets its position when most brokers report another topic id', async () => {
+test('a reader resets its position when a majority of brokers report a different topic id', async () => {
   const { reportedIds, refresh, next } = await fixture()
   assert.deepEqual([await next(), await next()], [0, 1])
   Object.assign(reportedIds, [OTHER_ID, TOPIC_ID, OTHER_ID])
@@ -93,7 +93,7 @@ test('a reader resets its position when most brokers report another topic id', a
   assert.equal(await next(), 1)
 })
 
-test('a reader resets its position if the only remaining broker reports another topic id', async () => {
+test('a reader resets its position if the only remaining broker reports a different topic id', async () => {
   const { reportedIds, refresh, next } = await fixture([1])
   assert.deepEqual([await next(), await next()], [0, 1])
   reportedIds[0] = OTHER_ID
@@ -166,7 +166,7 @@ test('ignores an offset committed for a deleted topic of the same name', async (
   await settled(it.time, consumer.leave(), 10_000)
 })
 
-test('an offset without a topic id does not remove the topic id from the other offsets of a commit', async () => {
+test('offsets are committed with their topic id even if another offset in the same commit has none', async () => {
   const it = await classicFixture()
   it.script.assigned = places(0, 1)
   const sent: string[] = []

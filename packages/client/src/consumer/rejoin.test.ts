@@ -113,7 +113,7 @@ test('a paused consumer stays paused when it rejoins', async () => {
   await reading
 })
 
-/** The topics `t` and `u`, with the same partitions. */
+/** Makes the broker serve the topics `t` and `u`, which have the same partitions. */
 function serveTwoTopics({ broker }: Fixture): void {
   broker.on(Metadata, () => {
     const response = metadataResponse({ names: ['t'], partitions: 3 })
@@ -151,7 +151,7 @@ test('consumer protocol: subscribe sends the new topics in an immediate heartbea
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test('subscribe rejects a consumer with a pattern, and a string instead of an array', async () => {
+test('subscribe() fails if the consumer has a pattern subscription, or if it is passed a string instead of an array', async () => {
   const it = await classicFixture()
   const joining = GroupConsumer.join(it.client, { group: 'g', pattern: 't', protocol: 'classic' })
   const byPattern = await settled(it.time, joining, 1000)

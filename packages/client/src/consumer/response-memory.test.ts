@@ -24,7 +24,7 @@ function fetched(response: Buffer, at: number, end: number): FetchedBatch {
   return new FetchedBatch({ ...place, bytes: response.subarray(at, end) })
 }
 
-test('reuses a response buffer after its batches are consumed, unless the application received a batch', () => {
+test('reuses a response buffer after its batches are consumed, unless a whole batch was exposed to the application', () => {
   for (const isShown of [false, true]) {
     const memory = new ResponseMemory()
     const content = Buffer.concat([batchAt(0), batchAt(2)])

@@ -14,7 +14,7 @@ import type { FetchedBatch } from './fetched-batch.ts'
 const OWN_BYTES_MIN = 256 * 1024
 /** The pool keeps enough spare buffers for the next two responses. */
 const SPARES_MAX = 2
-/** A busy reader's responses vary slightly in size, so buffers come in a few size classes: two per power of two. */
+/** The number of buffer size classes per power of two. Size classes let responses of slightly different sizes reuse a buffer. */
 const SIZES_FOR_EACH_DOUBLING = 2
 
 export class ResponseMemory {

@@ -1,4 +1,4 @@
-/** Retries of failed records, and dead letters. */
+/** Tests retries and dead-lettering of failed records. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ProtocolError } from '@ottla/protocol'
@@ -67,7 +67,7 @@ test('a failed record is retried after a backoff, while other partitions continu
   await it.end(reading)
 })
 
-test('after the last attempt the call rejects with the error, and the record is redelivered', async () => {
+test('rejects with the handler error once all attempts are exhausted, and redelivers the record', async () => {
   const it = await member(classicFixture)
   let count = 0
   const fail = (): never => {

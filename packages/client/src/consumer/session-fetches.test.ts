@@ -13,7 +13,7 @@ function batchAt(baseOffset: number): Buffer {
   return Buffer.from(builder.build({ baseOffset, leaderEpoch: 0 }))
 }
 
-/** A broker with three partitions. It keeps a session, and its incremental responses contain only changes. */
+/** A broker with three partitions. It maintains a fetch session, and its incremental responses contain only changes. */
 async function fixture() {
   const it = await classicFixture()
   /** The end offset of each partition, and the reader's position in it. */

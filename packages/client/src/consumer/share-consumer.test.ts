@@ -1,4 +1,4 @@
-/** A share consumer whose broker rejects requests, loses its session, or fails. With a real broker: tests/e2e/share-consumer.test.ts. */
+/** Tests a share consumer against rejected requests, lost sessions and broker failures. See also tests/e2e/share-consumer.test.ts. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Deferred, deferred } from '@ottla/base'
@@ -125,7 +125,7 @@ test('acknowledgements that are retried after a lost session do not replace newe
   await settled(it.time, commit, 100)
 })
 
-test('leaves prefetched records to other members when the connection is lost', async () => {
+test('does not deliver prefetched records after the connection is lost', async () => {
   await using it = await fixture()
   const record = await it.next()
   record.accept()
@@ -207,7 +207,7 @@ test('a commit after leaving the group does not hang', async () => {
   await settled(it.time, it.consumer.commit(), 100)
 })
 
-test('disposing the client ends a consumer that is reading', async () => {
+test('disposing the client stops an active share consumer', async () => {
   await using it = await fixture()
   const handled = it.consumer.forEach(() => {})
   handled.catch(() => undefined)

@@ -28,7 +28,7 @@ export interface ShareConsumerOptions {
 }
 
 export interface ShareForEachOptions {
-  /** Rejects the call with the signal's reason, once the running handlers have finished. */
+  /** Cancels the call, which rejects with the abort reason once the running handlers have finished. */
   readonly signal?: AbortSignal
   /** How many handlers run at the same time. Default: 1. */
   readonly concurrency?: number
@@ -63,7 +63,7 @@ export class ShareConsumer {
   readonly #stopping = new AbortController()
   readonly #cutting = new AbortController()
   readonly #ready: ReadyRecords
-  /** The records whose handler has thrown and that wait for their backoff to end before they are released. */
+  /** The failed records that are in retry backoff. Each is released when its backoff expires. */
   readonly #backingOff = new Map<Delivery, { readonly timer: Timer; readonly isRepeated: boolean }>()
   /** The number of times that each delivery was retried after an error that the record did not cause. */
   readonly #retries = new WeakMap<Delivery, number>()
@@ -175,8 +175,8 @@ export class ShareConsumer {
   }
 
   /**
-   * Yields records one at a time. The application must accept, release or reject each before its lock expires. Ends and rejects like
-   * `forEach`.
+   * Yields records one at a time. The application must accept, release or reject each before its lock expires. Terminates in the same
+   * way as `forEach`.
    */
   async *records({
     signal = new AbortController().signal,

@@ -24,7 +24,7 @@ async function member<Fixture extends Awaited<ReturnType<typeof classicFixture>>
     seen.push(name)
     await gates.get(name)?.promise
   }
-  /** The handler waits at this record until the returned gate opens. */
+  /** Blocks the handler at the named record until the returned deferred is resolved. */
   const keepAt = (name: string): Deferred<void> => {
     const gate = deferred<void>()
     gates.set(name, gate)
@@ -215,7 +215,7 @@ test('a commit in a handler includes that handler’s record, but not the record
   ])
 })
 
-test('leave waits for all handlers except the calling handler', async () => {
+test('leave() called from a handler waits for all other handlers', async () => {
   for (const isInside of [false, true]) {
     const it = await member(classicFixture, { autoCommit: { everyMs: 1e6 } })
     const gates = [0, 1, 2].map((partition) => it.keepAt(`${partition}:1`))

@@ -4,7 +4,7 @@ import { ZERO_UUID } from '@ottla/protocol'
 import { assignOffset, BATCH_OVERHEAD, BatchBuilder, RecordFormatError } from '@ottla/protocol/records'
 import { type ConsumerRecord, FetchedBatch } from './fetched-batch.ts'
 
-/** Node adds a few bytes of overhead to the pool that small Buffers share. */
+/** The size of the shared pool from which Node allocates small Buffers, plus a few bytes of overhead. */
 const RETAINED_BYTES_MAX = 64 * 1024 + 64
 
 /** Builds a batch that is a view into a larger response buffer. */
@@ -48,7 +48,7 @@ for (const codec of ['none', 'lz4'] as const) {
 
 test('the records that precede a malformed record are delivered', () => {
   const batch = batchOf([10, 10, 10, 10], 'none')
-  // The length of the third record.
+  // Locate the length field of the third record.
   const third = batch.bytes.indexOf('key 2') - 5
   assert.ok(third > BATCH_OVERHEAD)
   batch.bytes[third] = 1

@@ -11,7 +11,7 @@ import { serveTransactions } from '../testing/transaction-fixture.ts'
 import { EventLoopShare } from './event-loop-share.ts'
 import type { HandlerContext } from './group/handler-call.ts'
 
-/** An application that collects records, and writes them in one transaction. */
+/** Simulates an application that buffers records and writes them in one transaction. */
 async function collecting(onRevoked = (flush: () => Promise<void>) => flush(), onLost = () => {}) {
   const it = await classicFixture()
   const served = serveTransactions(it, 2)
@@ -36,7 +36,7 @@ async function collecting(onRevoked = (flush: () => Promise<void>) => flush(), o
 }
 
 for (const isBusy of [false, true]) {
-  test(`onRevoked commits the collected records while the handler of another partition is ${isBusy ? 'running' : 'idle'}`, async () => {
+  test(`onRevoked commits the buffered records while the handler of another partition is ${isBusy ? 'running' : 'idle'}`, async () => {
     const { time, script, consumer, collected, id } = await collecting()
     consumer.pause(places(1))
     const reading = consumer.forEach(async ({ partition, offset }) => {
@@ -127,7 +127,7 @@ for (const cause of ['a rebalance', 'leave'] as const) {
   })
 }
 
-test('during leave, onRevoked commits no records that onLost has discarded', async () => {
+test('when leaving the group, onRevoked does not commit records that onLost has discarded', async () => {
   const { time, consumer, collected, id } = await collecting(undefined, () => void collected.splice(END))
   consumer.pause(places(1))
   const reading = consumer.forEach(async ({ partition, offset }) => {
@@ -161,7 +161,7 @@ test('onRevoked does not commit the record that the loop body is still processin
   await settled(time, Promise.all([consumer.leave(), reading]), 1000)
 })
 
-test('a seek between two attempts does not cause output to be committed without offsets', async () => {
+test('a seek between two commit attempts does not make the transaction commit its output without offsets', async () => {
   const { time, served, consumer, collected, flush, id } = await collecting(async () => {})
   const reading = consumer.forEach(({ partition, offset }) => void collected.push(`${partition}:${offset}`))
   await time.run(1000)
@@ -204,7 +204,7 @@ test('the context of a finished handler does not commit records that were delive
 })
 
 for (const loop of ['records', 'batches'] as const) {
-  test(`onRevoked commits the records that a loop over ${loop} finished before yielding to the event loop`, async (t) => {
+  test(`onRevoked commits the records that were already processed when a loop over ${loop} yields to the event loop`, async (t) => {
     const { time, consumer, collected, id } = await collecting()
     consumer.pause(places(1))
     t.mock.method(EventLoopShare.prototype, 'next', () => (collected.length > 0 ? time.sleep(3000) : null))
@@ -264,7 +264,7 @@ test('a slow handler’s context does not commit records that onLost has discard
   assert.match(String(outcome), /lost "t-0"/)
 })
 
-test('onRevoked commits the record of a handler that awaits leave', async () => {
+test('onRevoked commits the record of a handler that awaits leave()', async () => {
   const { time, consumer, id, collected } = await collecting()
   consumer.pause(places(1))
   const reading = consumer.forEach(async ({ partition, offset }) => {
@@ -276,7 +276,7 @@ test('onRevoked commits the record of a handler that awaits leave', async () => 
   assert.equal(id.offsets.get('g 0'), 3)
 })
 
-test('during leave, consumer.commit() in onRevoked omits the records that onLost has discarded', async () => {
+test('when leaving the group, consumer.commit() in onRevoked omits the records that onLost has discarded', async () => {
   const { time, consumer, committed } = await collecting(() => consumer.commit())
   consumer.pause(places(1))
   const reading = consumer.forEach(async ({ partition, offset }) => {
@@ -320,7 +320,7 @@ for (const cause of ['the session timeout', 'the processing timeout'] as const) 
 }
 
 for (const way of ['a handler', 'a loop'] as const) {
-  test(`onRevoked commits the last record of ${way} that stops without awaiting leave`, async () => {
+  test(`onRevoked commits the last record that ${way} processed before calling leave()`, async () => {
     const { time, consumer, id, collected } = await collecting()
     consumer.pause(places(1))
     const loop = async (): Promise<void> => {
@@ -337,7 +337,7 @@ for (const way of ['a handler', 'a loop'] as const) {
 
 for (const way of ['a transaction', 'consumer.commit()'] as const) {
   for (const first of ['a handler', 'other code'] as const) {
-    test(`${way} in onRevoked includes all concurrent handlers that await leave, if ${first} calls leave first`, async () => {
+    test(`${way} in onRevoked commits the records of all handlers that are awaiting leave() (first caller: ${first})`, async () => {
       const it = await collecting((flush) => (way === 'a transaction' ? flush() : it.consumer.commit()))
       const { time, consumer, collected } = it
       const handle = async ({ partition, offset }: { partition: number; offset: number }): Promise<void> => {

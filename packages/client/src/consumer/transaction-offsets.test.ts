@@ -1,4 +1,4 @@
-/** A group consumes records, and their output is sent in the transaction that commits their offsets. */
+/** Tests consume-transform-produce, where one transaction contains both the output records and the consumed offsets. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { errorCode, type RequestOf } from '@ottla/protocol'
@@ -23,7 +23,7 @@ async function fixture(protocol: 'classic' | 'consumer') {
 }
 
 for (const protocol of ['classic', 'consumer'] as const) {
-  test(`${protocol}: each batch is transformed once, even if transactions fail`, async () => {
+  test(`${protocol}: each batch is processed exactly once, even if transactions fail`, async () => {
     const { time, join, producer, id, happened } = await fixture(protocol)
     const consumer = await join({ autoCommit: false })
     let attempts = 0

@@ -1,4 +1,4 @@
-/** An application waits for unavailable brokers, rather than exiting because nothing keeps its process alive. */
+/** Tests that the process does not exit while the client is waiting for unavailable brokers. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
@@ -71,7 +71,7 @@ test('a producer without a producer id backs off before reconnecting to a broker
   let attempts = 0
   ports.network.connect = async (options) => {
     attempts++
-    // The latency of a refused connection.
+    // Simulate the latency of a refused connection.
     await time.sleep(1)
     return await connect(options)
   }
@@ -83,7 +83,7 @@ test('a producer without a producer id backs off before reconnecting to a broker
   assert.ok(attempts < 50, `${attempts} attempts in a second`)
 })
 
-test('waiting for the next heartbeat keeps the process alive until the wait is woken or aborted', async () => {
+test('the sleep between heartbeats keeps the process alive until it is interrupted or aborted', async () => {
   const { time } = await fakeCluster()
   const isHeld = heldBy(time)
   const sleeping = new WakeableSleep(time)

@@ -53,7 +53,7 @@ export class UnreadPartitions {
    */
   async truncated(position: PartitionPosition, { epoch, endOffset }: { epoch: number; endOffset: number }) {
     if (endOffset >= position.offset) {
-      // All records that were read still exist. The next request carries the epoch that the leader returned, so the leader will serve
+      // No consumed record was truncated. The next request carries the epoch that the leader returned, so the leader will serve
       // records.
       position.lastEpoch = epoch
       this.retryLater(position, new ProtocolError('UNKNOWN_LEADER_EPOCH'))
@@ -123,7 +123,7 @@ export class UnreadPartitions {
     this.#options.wakeAt(position.notBeforeMs)
   }
 
-  /** Requests the metadata of an evicted topic, which a refresh does not include. */
+  /** Requests the metadata of a topic that was evicted from the cache, because a regular refresh omits such topics. */
   #findTopic(topic: string): void {
     const options = { timeoutMs: 0, autoCreate: false, signal: this.#options.signal }
     this.#client.metadata.find(topic, options).catch(() => {})

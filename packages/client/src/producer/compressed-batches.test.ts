@@ -44,7 +44,7 @@ async function fixture(options: ProducerOptions, { seed = 1, newCompress, lostRe
   return { time, logs, producer: new Producer(client, { batchBytesMax: BATCH_BYTES_MAX, ...options }) }
 }
 
-/** `count` records for each partition. */
+/** Builds `count` records for each partition. */
 function records(count: number) {
   return Array.from({ length: count * PARTITIONS }, (_, index) => {
     const partition = index % PARTITIONS

@@ -6,7 +6,7 @@ import type { Delivery, Stored } from './producer-batch.ts'
 export interface RecordMetadata {
   readonly topic: string
   readonly partition: number
-  /** −1 with acks 0, or if the broker no longer has the offset. */
+  /** The offset of the record, or −1 if `acks` is 0 or the broker no longer knows the offset. */
   readonly offset: number
   /** The broker's timestamp in ms since the Unix epoch if the topic uses LogAppendTime, otherwise −1. */
   readonly logAppendTimeMs: number
@@ -15,7 +15,7 @@ export interface RecordMetadata {
 /** Consecutive records in one partition. */
 export interface StoredRange {
   readonly partition: number
-  /** −1 with acks 0. */
+  /** The offset of the first record, or −1 if `acks` is 0. */
   readonly firstOffset: number
   readonly count: number
 }
@@ -30,7 +30,7 @@ export interface Report<T> extends Delivery {
   readonly outcome: Promise<T>
 }
 
-/** Receives the outcome of a call: null, or its first error. The call's promise then need not be handled. */
+/** A completion callback that receives the first error of a send, or null. With it, the returned promise can be ignored. */
 export type OnSettled = (error: Error | null) => void
 
 export class RecordReport implements Report<RecordMetadata> {

@@ -1,4 +1,4 @@
-/** How a producer handles in-flight batches when the leader or the topic id changes. */
+/** Tests how a producer handles in-flight batches when the leader or the topic id changes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type ErrorName, errorCode } from '@ottla/protocol'
@@ -75,7 +75,7 @@ for (const outcome of ['refuses', 'hangs up'] as const) {
   })
 }
 
-test('an old leader that never responds delays its partition by at most the request timeout', async () => {
+test('an old leader that never responds delays sends to its partition by at most the request timeout', async () => {
   const { time, log, overtake } = await fixture()
   const { sending } = await overtake()
   await settled(time, sending, REQUEST_MS)

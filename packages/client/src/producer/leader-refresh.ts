@@ -21,7 +21,7 @@ export class LeaderRefresh {
   readonly #options: LeaderRefreshOptions
   #isRefreshing = false
   #rests = 0
-  /** Null if every partition with buffered records has a leader. */
+  /** The time since which a leader has been missing, or null if every partition with buffered records has a leader. */
   #missingSinceMs: number | null = null
 
   constructor(options: LeaderRefreshOptions) {

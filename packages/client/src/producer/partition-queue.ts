@@ -33,7 +33,7 @@ export interface PartitionQueueOptions {
    */
   readonly pendingMax: number
   readonly idempotent: boolean
-  /** With 0, an open batch is due as soon as no batch is pending. */
+  /** The linger time. If it is 0, an open batch is ready to send as soon as no batch is pending. */
   readonly lingerMs: number
 }
 
@@ -108,7 +108,7 @@ export class PartitionQueue {
     return false
   }
 
-  /** Starts a new open batch, which already has its first record. An empty batch could not be sent. */
+  /** Opens a new batch. It must already contain a record, because an empty batch cannot be sent. */
   begin(batch: ProducerBatch): void {
     assert(batch.recordCount > 0, 'A new batch must contain a record')
     assert(this.#open === null, 'The open batch must be closed before a new batch begins')
@@ -136,7 +136,7 @@ export class PartitionQueue {
 
   /**
    * Returns the batch to send to this broker now, or null, and marks it as in flight. `topicId` is the current id of
-   * the topic. With `flushing`, an open batch is due at once. With `isFull`, it does not linger.
+   * the topic. With `flushing`, an open batch is ready immediately. With `isFull`, it does not linger.
    */
   next(nowMs: number, options: NextOptions): ProducerBatch | null {
     const { nodeId, topicId } = options
@@ -266,7 +266,7 @@ export class PartitionQueue {
     return batch
   }
 
-  /** Without linger, a single record is sent immediately. Records that arrive while it is in flight accumulate in the next batch. */
+  /** Whether the open batch is ready. Without linger, a record is sent at once, and later records accumulate while it is in flight. */
   #isDue(open: ProducerBatch, nowMs: number, { flushing, isFull }: NextOptions): boolean {
     const lingerMs = isFull ? 0 : this.#options.lingerMs
     if (flushing) return true

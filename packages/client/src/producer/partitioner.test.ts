@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
 import { Partitioner, type PartitionView } from './partitioner.ts'
 
-test('keyless records switch partitions if the recreated topic lacks the sticky partition', () => {
+test('picks a new sticky partition if the topic is recreated with fewer partitions', () => {
   const before = {
     partitionCount: 6,
     metadata: {},
@@ -18,7 +18,7 @@ test('keyless records switch partitions if the recreated topic lacks the sticky 
   }
 })
 
-test('keyless records go only to partitions with a leader, even if only one partition has a leader', () => {
+test('records without a key are sent only to available partitions, even if just one is available', () => {
   for (const partitionCount of [2, 3, 6]) {
     const led = new Set([partitionCount - 1])
     const view = viewOf({ partitionCount, led, isOpen: false })
@@ -31,7 +31,7 @@ test('keyless records go only to partitions with a leader, even if only one part
   }
 })
 
-test('keyless records switch partitions if the sticky partition loses its leader, even with an open batch', () => {
+test('picks a new sticky partition if the current one loses its leader, even if it has an open batch', () => {
   const led = new Set([0, 1, 2, 3])
   const partitioner = new Partitioner(seededRandom(1))
   const lost = partitioner.partitionOf(null, viewOf({ partitionCount: 4, led, isOpen: true }))
@@ -41,7 +41,7 @@ test('keyless records switch partitions if the sticky partition loses its leader
   assert.notEqual(partitioner.partitionOf(null, after), lost)
 })
 
-test('keyless records stick to one partition while no partition has a leader', () => {
+test('keeps the same sticky partition while no partition has a leader', () => {
   const view = viewOf({ partitionCount: 4, led: new Set(), isOpen: true })
   const partitioner = new Partitioner(seededRandom(1))
   const chosen = partitioner.partitionOf(null, view)

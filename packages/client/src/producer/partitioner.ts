@@ -52,7 +52,7 @@ export class Partitioner {
     if (partition === this.#sticky) this.#isUsed = true
   }
 
-  /** Called when the partition's batch is full, so that the next keyless record goes to another partition. */
+  /** Called when the partition's batch is full, so that the next record without a key goes to another partition. */
   batchFull(partition: number): void {
     if (partition === this.#sticky) this.#sticky = -1
   }

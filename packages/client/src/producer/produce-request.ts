@@ -19,7 +19,7 @@ export interface ProduceTransactions {
 }
 
 export interface ProduceSettings {
-  /** −1: all in-sync replicas, 1: the leader, 0: no acknowledgement. */
+  /** The required acknowledgements: −1 for all in-sync replicas, 1 for the leader only, 0 for none. */
   readonly acks: -1 | 0 | 1
   readonly requestTimeoutMs: number
   readonly transactions: ProduceTransactions | null

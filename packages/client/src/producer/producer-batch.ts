@@ -41,7 +41,7 @@ interface Span {
 
 export interface ProducerBatchOptions {
   readonly builder: BatchBuilder
-  /** Null if the records are sent without compression. */
+  /** The compression function, or null if the records are sent without compression. */
   readonly compress: Compress | null
   /** Called when the asynchronous compression that `close` started has finished. */
   readonly onReady: () => void
@@ -58,7 +58,7 @@ export class ProducerBatch {
   /** Resolves when every record has been acknowledged or has failed. Never rejects. */
   readonly settled: Deferred<void> = deferred<void>()
   readonly #spans: Span[] = []
-  /** −1 until the batch has a sequence. */
+  /** The sequence number of the first record, or −1 until one is assigned. */
   baseSequence = -1
   isInFlight = false
   /** The number of later batches stored while this one is pending. After too many, the broker can no longer deduplicate this one. */
@@ -90,7 +90,7 @@ export class ProducerBatch {
     return this.builder.sizeBytes
   }
 
-  /** Returns false and leaves the batch unchanged if it is full. */
+  /** Appends the record. Returns false and leaves the batch unchanged if it is full. */
   append(record: NewRecord, delivery: Delivery): boolean {
     assert(this.#state === 'open', 'Records must not be appended to a closed batch')
     const index = this.builder.recordCount
@@ -107,7 +107,7 @@ export class ProducerBatch {
     return this.#state === 'ready'
   }
 
-  /** Assigns the sequence. Called once, and again after each epoch bump. */
+  /** Assigns the producer id, epoch and base sequence. Called once, and again after each epoch bump. */
   place(identity: ProducerIdentity | null, baseSequence: number): void {
     assert(!this.isInFlight, 'The sequence of an in-flight batch must not change')
     this.baseSequence = identity === null ? -1 : baseSequence

@@ -2,12 +2,12 @@
 import type { NewRecordHeader, RecordBytes } from '@ottla/protocol/records'
 
 export interface ProducerRecord {
-  /** By default, the partition is derived from the key. Records without a key are spread evenly. */
+  /** The target partition. By default, it is derived from the key. Records without a key are spread evenly. */
   readonly partition?: number
   readonly key?: RecordBytes | null
   readonly value: RecordBytes | null
   readonly headers?: readonly NewRecordHeader[]
-  /** An integer, in ms since the Unix epoch, or −1 for no timestamp. Default: the current time. */
+  /** The record timestamp as an integer in ms since the Unix epoch, or −1 for no timestamp. Default: the current time. */
   readonly timestampMs?: number
 }
 
@@ -51,7 +51,7 @@ export function checkTypes(topic: string, { key = null, value, headers }: Produc
   throw new TypeError(`Cannot send ${what} to "${topic}": ${advice}`)
 }
 
-/** Returns the error for a batch that is not an array. Its records cannot be counted, so the call would never settle. */
+/** Creates the error for a batch argument that is not an array. Without this check, the send promise would never settle. */
 export function notAnArray(topic: string): TypeError {
   return new TypeError(`Cannot send to "${topic}": sendBatch takes an array of records`)
 }

@@ -146,7 +146,7 @@ test('a non-retriable error fails the records with a message that gives the caus
   )
 })
 
-test('after a batch has failed, the next one is still stored', async () => {
+test('a failed batch does not prevent the next batch from being stored', async () => {
   const { time, producer, script, logs } = await fixture()
   await settled(time, producer.send('t', { value: 'a' }))
   script.intercept = () => rejection('INVALID_RECORD')
@@ -199,7 +199,7 @@ test('with acks 0, a send completes once the bytes are written', async () => {
   assert.deepEqual(logs[0]!.values, ['x'])
 })
 
-test('lingerMs delays a record so that others can join its batch, and flush ends the delay', async () => {
+test('lingerMs delays a batch to accumulate more records, and flush() sends it immediately', async () => {
   const { time, producer, broker } = await fixture({ lingerMs: 50 })
   await settled(time, producer.send('t', { value: 'a' }), 60)
   const second = producer.send('t', { value: 'b' })
@@ -239,7 +239,7 @@ test('flush waits until the records for a nonexistent topic have failed', async 
   await settled(time, Promise.all([failure, flushing]), 200)
 })
 
-test('keyless records stick to one partition per batch, and switch partitions between batches', async () => {
+test('records without a key use one sticky partition, which changes with each new batch', async () => {
   const { time, producer, logs } = await fixture({ partitions: 4 })
   for (let round = 0; round < 40; round++) {
     const result = await settled(time, producer.sendBatch('t', values(5)))
@@ -269,7 +269,7 @@ test('a full buffer blocks callers, and a send is rejected if too many callers a
   assert.deepEqual([producer.bufferedBytes, producer.hasCapacity, producer.hasRoom], [0, true, true])
 })
 
-test('records that await topic metadata occupy the buffer until they fail', async () => {
+test('records waiting for topic metadata count against the buffer limit until they fail', async () => {
   const { time, producer } = await fixture({ bufferBytesMax: 500, topicTimeoutMs: 1000 })
   const failure = assert.rejects(producer.send('nope', { value: Buffer.alloc(600) }), /does not exist/)
   const writable = producer.writable()
@@ -356,7 +356,7 @@ test('records that are sent together share a batch, with every compression codec
   }
 })
 
-test('discarding fails pending records and leaves no timer', async () => {
+test('discarding a producer fails its pending records and cancels all timers', async () => {
   const { time, producer, client, script } = await fixture()
   script.intercept = () => null
   const failure = assert.rejects(producer.send('t', { value: 'x' }), DisposedError)
@@ -369,7 +369,7 @@ test('discarding fails pending records and leaves no timer', async () => {
   assert.equal(time.pendingTimers, 0)
 })
 
-test('closing delivers pending records without lingering, and rejects further sends', async () => {
+test('close() delivers pending records without lingering, and rejects further sends', async () => {
   const { time, producer, logs, client } = await fixture({ lingerMs: 5000 })
   const sends = values(10).map((record) => producer.send('t', record))
   const closing = producer[Symbol.asyncDispose]()
@@ -381,7 +381,7 @@ test('closing delivers pending records without lingering, and rejects further se
   assert.equal(time.pendingTimers, 0)
 })
 
-test('closing times out after 10 seconds, or after the given timeout', async () => {
+test('close() times out after 10 seconds, or after the given timeout', async () => {
   for (const [options, beforeMs] of [
     [{}, 10_000],
     [{ timeoutMs: 300 }, 300],
@@ -406,7 +406,7 @@ test('a producer does not wait for pending records once its client is closed', a
   await settled(time, producer.close())
 })
 
-test('a custom partitioner chooses partitions, or defers to the default', async () => {
+test('a custom partitioner can choose a partition or fall back to the default partitioner', async () => {
   const { time, producer, logs } = await fixture({
     partitions: 3,
     partitioner: ({ key }, { name, partitionCount }) => {

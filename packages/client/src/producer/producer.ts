@@ -52,7 +52,7 @@ export class Producer {
     checkOptions('Producer', options)
     this.#client = client
     const settings = withDefaults(PRODUCER_DEFAULTS, options)
-    // Other clients write −1 for `all`.
+    // Accept −1 as an alias for `all`, as other Kafka clients do.
     this.#options = (settings.acks as unknown) === -1 ? { ...settings, acks: 'all' } : settings
     checkCompression(this.#options)
     const { acks, requestBytesMax, requestTimeoutMs, deliveryTimeoutMs, transactionalId } = this.#options
@@ -234,7 +234,7 @@ export class Producer {
     return new Transactions({ protocol, records, waitingMax: this.#options.waitingSendsMax })
   }
 
-  /** This function is deliberately not async, which would allocate another promise per record. */
+  /** Deliberately not declared async, to avoid allocating an extra promise per record. */
   #deliver<T>(
     topic: string,
     records: readonly ProducerRecord[],

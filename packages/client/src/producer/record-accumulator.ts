@@ -19,13 +19,13 @@ const NO_TIMESTAMP_MS = -1
 /** The maximum number of batch builders pooled for reuse. */
 const SPARE_BUILDERS_MAX = 64
 
-/** One call of send or sendBatch. */
+/** The state of a single call to `send` or `sendBatch`. */
 export interface SendCall {
   readonly records: readonly ProducerRecord[]
   readonly delivery: Delivery
   /** The number of records that have been appended to a batch or have failed. */
   taken: number
-  /** When the call was made, if it was queued. Null means the current time. */
+  /** The time of the call if it had to be queued. If null, the current time is used. */
   readonly sinceMs: number | null
   /** Whether the metadata was refreshed since the call was made, to discover new partitions. */
   hasRefreshed: boolean
@@ -138,7 +138,7 @@ export class RecordAccumulator {
     return null
   }
 
-  /** Returns false if the record was not accepted, because its partition is unknown and the metadata may be stale. */
+  /** Appends one record. Returns false if its partition is unknown and the metadata may be stale. */
   #append(topic: TopicRecords, record: ProducerRecord, context: { call: SendCall; nowMs: number }): boolean {
     const { key = null, value, headers } = record
     const { call, nowMs } = context

@@ -21,7 +21,7 @@ const WORK_MS_MAX = 12
 
 type Fixture = Awaited<ReturnType<typeof transactionFixture>>
 
-/** Ends when the producer is fenced, or the client closed. */
+/** Runs transactions in a loop until the producer is fenced or the client is closed. */
 function work({ time, client }: Fixture, producer: Producer, random: Random): { committed: number; isFenced: boolean } {
   const state = { committed: 0, isFenced: false }
   const run = async (): Promise<void> => {

@@ -40,7 +40,7 @@ export interface SenderOptions {
   readonly lane: Lane
   /** Adds partitions to the open transaction; null for a producer without transactions. */
   readonly transactions: SenderTransactions | null
-  /** −1: all in-sync replicas, 1: the leader, 0: no acknowledgement. */
+  /** The required acknowledgements: −1 for all in-sync replicas, 1 for the leader only, 0 for none. */
   readonly acks: -1 | 0 | 1
   readonly requestBytesMax: number
   readonly requestTimeoutMs: number
@@ -152,7 +152,7 @@ export class Sender {
   }
 
   /**
-   * Sends at most one batch of each partition, because a request cannot hold more. Returns true if there may be more to
+   * Sends at most one batch of each partition, which is the limit for one Produce request. Returns true if there may be more to
    * send.
    */
   #sendRound(nowMs: number): boolean {
@@ -175,7 +175,7 @@ export class Sender {
       if (group === undefined) groups.set(leader, [{ queue, batch, topicId }])
       else group.push({ queue, batch, topicId })
       bytes.set(leader, (bytes.get(leader) ?? 0) + batch.bytes().length)
-      // Moves the queue to the end, so that a full request does not always leave out the same partitions.
+      // Move the queue to the end of the list, so that the same partitions are not starved whenever a request is full.
       this.#active.delete(queue)
       this.#active.add(queue)
     }

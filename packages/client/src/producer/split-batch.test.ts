@@ -1,4 +1,4 @@
-/** How a producer handles batches that exceed the topic's size limit although each record fits. */
+/** Tests how a producer handles batches that exceed the topic's size limit although each record fits. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { errorCode } from '@ottla/protocol'
@@ -30,7 +30,7 @@ async function fixture(options: ProducerOptions = {}) {
 const values = (count: number) => Array.from({ length: count }, (_, index) => `${index} ${'x'.repeat(50)}`)
 
 for (const acks of ['all', 1] as const) {
-  test(`an oversized batch is split, and stored in order and once (acks ${acks})`, async () => {
+  test(`an oversized batch is split, and its records are stored in order without duplicates (acks ${acks})`, async () => {
     const { time, producer, log } = await fixture({ acks, batchBytesMax: 5000 })
     const sends = values(300).map(async (value) => await producer.send('t', { value }))
     const flushing = producer.flush()
@@ -45,7 +45,7 @@ for (const acks of ['all', 1] as const) {
   })
 }
 
-test('no record is stored twice if the responses to the smaller batches are lost', async () => {
+test('no record is duplicated if the responses for the parts of a split batch are lost', async () => {
   const { time, producer, log, script } = await fixture({ batchBytesMax: 5000 })
   script.lostAnswers = 20
   await settled(
@@ -59,7 +59,7 @@ test('no record is stored twice if the responses to the smaller batches are lost
   assert.deepEqual(log.values, values(300))
 })
 
-test('after MESSAGE_TOO_LARGE, new batches are no larger than the topic accepts', async () => {
+test('after MESSAGE_TOO_LARGE, new batches stay within the size limit of the topic', async () => {
   const { time, producer, script } = await fixture({ batchBytesMax: 5000 })
   const records = values(300).map((value) => ({ value }))
   await settled(time, producer.sendBatch('t', records), 60_000)

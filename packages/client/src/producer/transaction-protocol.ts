@@ -97,7 +97,7 @@ export class TransactionProtocol {
   #isVersion2 = false
   /** Whether the coordinator may have an open transaction for this producer. */
   #isStarted = false
-  /** With version 1: the partitions that are already in the transaction, and the partitions that still have to be added. */
+  /** For transaction version 1: the partitions that are already in the transaction, and the partitions that still have to be added. */
   readonly #added = new Set<PartitionQueue>()
   readonly #toAdd = new Set<PartitionQueue>()
   /**
@@ -303,7 +303,7 @@ export class TransactionProtocol {
     this.#identity = { producerId: response.producerId, epoch: response.producerEpoch, isTransactional: true }
   }
 
-  /** Adds all waiting partitions with one request. Partitions that come later go into the next request. */
+  /** Adds all waiting partitions with one request. Partitions that are queued meanwhile go into the next request. */
   async #addPartitions(): Promise<void> {
     this.#isAdding = true
     const { signal } = this.#adding

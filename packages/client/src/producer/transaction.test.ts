@@ -26,7 +26,7 @@ test('a transaction waits for all its sends, including sends issued after a fail
   assert.equal((await first).offset, 5)
 })
 
-test('a batch that is not an array fails the transaction', async () => {
+test('passing a non-array to sendBatch fails the transaction', async () => {
   for (const records of [null, { value: 'a' }]) {
     const transaction = new Transaction({ take: () => {}, commitOffsets: async () => {} })
     const sending = transaction.sendBatch('t', records as never)

@@ -77,7 +77,7 @@ export class Transaction {
     return outcome
   }
 
-  /** Like `send`, for many records with one promise. */
+  /** Like `send`, but sends multiple records and returns a single promise. */
   sendBatch(topic: string, records: readonly ProducerRecord[]): Promise<BatchResult> {
     if (this.#isOver) return rejectAfterEnd()
     if (this.#failure !== null) return handledRejection(this.#failure)
@@ -86,7 +86,7 @@ export class Transaction {
       return handledRejection(this.#failure)
     }
     this.#openCount++
-    // An empty batch completes its report immediately.
+    // The delivery report of an empty batch completes immediately.
     return this.#take(topic, records, new BatchReport(records.length, this.#onSettled))
   }
 

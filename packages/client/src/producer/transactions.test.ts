@@ -79,7 +79,7 @@ for (const version of [1, 2] as const) {
     assert.deepEqual(id.committed, ['a', 'b'])
   })
 
-  test(`version ${version}: a throwing callback aborts the transaction with its error, and the next transaction commits`, async () => {
+  test(`version ${version}: an error thrown by the callback aborts the transaction and is rethrown, and the next transaction commits`, async () => {
     const { time, producer, id } = await transactionFixture(version)
     const own = new Error('no')
     const failing = producer.transaction(async (tx) => {
@@ -156,7 +156,7 @@ for (const version of [1, 2] as const) {
     assert.equal(id.committed.length, 9)
   })
 
-  test(`version ${version}: a producer that is fenced mid-transaction commits nothing, and fails at the end`, async () => {
+  test(`version ${version}: a producer that is fenced mid-transaction fails when the transaction ends and commits nothing`, async () => {
     const { time, producer, newProducer, id } = await transactionFixture(version)
     const old = producer.transaction(async (tx) => {
       await tx.send('t', { partition: 0, value: 'old' })

@@ -85,7 +85,7 @@ export class Transactions {
     return result
   }
 
-  /** Returns the function's result when all of its calls have succeeded. */
+  /** Runs the transaction callback, and returns its result once all of its sends and offset commits have succeeded. */
   async #do<T>(transaction: Transaction, act: (transaction: Transaction) => T | Promise<T>): Promise<T> {
     try {
       const result = await this.#inFunction.run(async () => await act(transaction))
@@ -100,7 +100,7 @@ export class Transactions {
     }
   }
 
-  /** Returns the error for the caller: the fencing error if calls failed because the producer was fenced, otherwise `error`. */
+  /** Aborts the transaction and returns the error to throw: the fencing error if fencing caused the failure, otherwise `error`. */
   async #abort(transaction: Transaction, error: unknown): Promise<unknown> {
     const { protocol, records } = this.#options
     const { failure } = transaction

@@ -1,4 +1,4 @@
-/** How a producer handles records for topics and partitions that are missing from its metadata. */
+/** Tests how a producer handles records for topics and partitions that are missing from its metadata. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { errorCode } from '@ottla/protocol'
@@ -82,7 +82,7 @@ test('records that wait for buffer space do not fail if their topic is briefly m
   )
 })
 
-test('the first record for a topic waits for a restarting broker, like records for cached topics', async () => {
+test('a send to a topic without cached metadata waits for a restarting broker instead of failing', async () => {
   const { time, network, producer, restart, logs } = await fixture()
   network.crash('broker')
   const sending = producer.send('t', { value: 'a' })
@@ -92,7 +92,7 @@ test('the first record for a topic waits for a restarting broker, like records f
   assert.deepEqual(logs[0]!.values, ['a'])
 })
 
-test('the first record of a topic fails if no broker recovers within deliveryTimeoutMs', async () => {
+test('a send to a topic without cached metadata fails if no broker recovers within deliveryTimeoutMs', async () => {
   const { time, network, producer } = await fixture({ deliveryTimeoutMs: 3000 })
   network.crash('broker')
   await assert.rejects(settled(time, producer.send('t', { value: 'a' }), 4000), /Cannot reach any broker/)
@@ -129,7 +129,7 @@ test('deliveryTimeoutMs includes the time spent waiting for buffer space, regard
   assert.equal(producer.bufferedBytes, 0)
 })
 
-test('keyless records avoid a partition only while its leader rejects writes', async () => {
+test('records without a key avoid a partition only while its leader rejects writes', async () => {
   const { time, producer, broker, logs, state } = await fixture({ deliveryTimeoutMs: 5000 })
   state.partitions = 2
   let isRejecting = true
@@ -204,13 +204,13 @@ test('rejects with RangeError if a record or a partitioner supplies a partition 
   }
 })
 
-test('an option that is undefined or null has its default', async () => {
+test('an undefined or null option falls back to its default', async () => {
   const { time, producer, logs } = await fixture({ lingerMs: undefined, acks: null } as never)
   await settled(time, producer.send('t', { value: 'a' }))
   assert.deepEqual(logs[0]!.values, ['a'])
 })
 
-test("acks −1 is idempotent, like 'all'", async () => {
+test("acks −1 enables idempotence, like acks 'all'", async () => {
   const { time, broker, producer } = await fixture({ acks: -1 as never })
   let hasProducerId = false
   broker.on(InitProducerId, () => {

@@ -13,7 +13,7 @@ import type { ProducerSettings } from './producer-options.ts'
 import { copyOf, sizeOf } from './producer-record.ts'
 import type { RecordAccumulator, SendCall } from './record-accumulator.ts'
 
-/** The default reasons in the error message when a call times out. */
+/** The default reasons that are included in the error message when a send times out. */
 const NO_METADATA = 'no broker has returned metadata for the topic'
 const BUFFER_FULL = 'the buffer is full (bufferBytesMax) with earlier records'
 
@@ -115,7 +115,7 @@ export class WaitingSends {
     await retryRequest(client, attempt, { timeoutMs: Number.POSITIVE_INFINITY, canRetry, signal })
   }
 
-  /** One timer is enough, because the calls time out in arrival order. */
+  /** Arms the timer for the oldest call. One timer is enough, because calls time out in arrival order. */
   #armTimer(): void {
     const oldest = this.#calls.peek()
     if (this.#timer !== null || oldest === undefined) return

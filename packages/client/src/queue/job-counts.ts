@@ -19,9 +19,9 @@ export interface JobCounts {
   readonly waiting: number
   /** Jobs held by a worker: running, or in the backoff after a failed attempt. */
   readonly active: number
-  /** Jobs that are not due yet, counted only as far as the workers have read. Null while no worker is connected. */
+  /** Jobs that are not due yet, counted only up to the offset that the workers have reached. Null while no worker is connected. */
   readonly delayed: number | null
-  /** Dead jobs. Null if the group has no dead-letter topic. */
+  /** The number of dead-lettered jobs, or null if the group has no dead-letter topic. */
   readonly dead: number | null
 }
 

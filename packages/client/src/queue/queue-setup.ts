@@ -13,7 +13,7 @@ import { Coordinator } from '../coordinator.ts'
 import { retryRequest } from '../retry.ts'
 
 export interface GroupSettings {
-  /** Null if the group has no dead-letter topic. */
+  /** The name of the dead-letter topic, or null if the group has no dead-letter topic. */
   readonly deadTopic: string | null
   /** Whether the dead letters that the broker writes include the content of the original records. */
   readonly copiesRecords: boolean
@@ -44,7 +44,7 @@ const NEW_TOPIC_MS_MAX = 2_000
  */
 const RETENTION_MS = 30 * 24 * 3_600_000
 
-/** Idempotent. Rejects with ProtocolError, for example if an ACL is missing. */
+/** Creates and configures the queue's topics and share group. Idempotent. Rejects with ProtocolError, for example if an ACL is missing. */
 export async function setUpQueue(client: Client, topic: Pick<NewTopic, 'name' | 'partitions'>): Promise<QueueSettings> {
   const { name } = topic
   const settings = await groupSettings(client, name)
@@ -70,7 +70,7 @@ export async function requireTopic(client: Client, name: string, denial: Protoco
   try {
     await client.metadata.find(name, { timeoutMs: NEW_TOPIC_MS_MAX, autoCreate: false })
   } catch (error) {
-    // The producer retries or reports the other errors.
+    // Other errors are left to the producer, which retries or reports them.
     if (!isUnknownTopic(error)) return
     const acls =
       'Create and DescribeConfigs on its topic and its dead-letter topic, and DescribeConfigs and AlterConfigs on its group'
@@ -123,7 +123,7 @@ export async function groupSettings(client: Client, name: string, options: Admin
   }
 }
 
-/** Rejects with ProtocolError if the count exceeds the broker's `group.share.max.delivery.count.limit`. */
+/** Raises the delivery count limit. Rejects with ProtocolError if the count exceeds `group.share.max.delivery.count.limit`. */
 export async function allowDeliveries(client: Client, name: string, count: number): Promise<void> {
   await set(client, { type: 'group', name }, { [DELIVERIES_MAX]: String(count) })
 }

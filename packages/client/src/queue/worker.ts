@@ -19,7 +19,7 @@ import { type Backoff, backoffMs } from '../retry.ts'
 import type { DecodedRecord, DecodingError } from '../typed-topic.ts'
 import { letterOf } from './dead-job.ts'
 
-/** The argument of a queue's handler. */
+/** A job as it is passed to a queue handler. */
 export interface Job<Value> {
   readonly value: Value
   readonly headers: readonly RecordHeader[]
@@ -38,7 +38,7 @@ export interface WorkOptions {
   /** How many handlers run at the same time. Default: 1. */
   readonly concurrency?: number
   /**
-   * The maximum number of attempts, after which the job is dead. Default: the group's `share.delivery.count.limit`, 5 by default. A larger
+   * The maximum number of attempts before the job is dead-lettered. Default: the group's `share.delivery.count.limit` (5). A larger
    * number raises that setting, up to the broker's `group.share.max.delivery.count.limit`, 10 by default.
    */
   readonly attempts?: number
@@ -65,7 +65,7 @@ export interface WorkerParts<Value> {
 type Decoding<Value> = DecodedRecord<unknown, Value>
 
 const BACKOFF: Backoff = { firstMs: 1_000, maxMs: 60_000 }
-/** Only handlers that take microseconds reach this limit: see ShareConsumerOptions.recordsMax. */
+/** The maximum number of jobs per fetch, which only very fast handlers reach. See ShareConsumerOptions.recordsMax. */
 const RECORDS_MAX = 500
 /** How long `kafka.close` waits for running handlers. Kubernetes kills a pod after 30 s by default. */
 const CLOSE_MS_MAX = 20_000
@@ -145,7 +145,7 @@ export class Worker<Value> {
     let isLast = record.deliveryCount >= this.#options.attempts
     try {
       const { error, value } = await this.#parts.decode(record)
-      // A retry would fail to decode the job as well.
+      // A job that cannot be decoded is not retried, because it would fail again.
       isLast ||= error === null ? record.value === null : !isSchemaUnknown(error)
       if (error !== null) throw error
       if (record.value === null) throw new TypeError('The job has no value')
@@ -201,7 +201,7 @@ class DeliveredJob<Value> implements Job<Value> {
   readonly attempt: number
   readonly #record: ShareRecord
   readonly #timeout: AbortSignal | null
-  /** Few handlers use the signal, so it is created on demand. */
+  /** Created lazily, because few handlers use the abort signal. */
   #signal: AbortSignal | null = null
 
   constructor(record: ShareRecord, { value, timeout }: { value: Value; timeout: AbortSignal | null }) {

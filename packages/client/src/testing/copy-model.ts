@@ -310,7 +310,7 @@ export class CopyModel {
     return 'hang-up'
   }
 
-  /** Returns true with a probability of one in the given number. */
+  /** Returns true with probability `1 / oneIn`. */
   #strikes(oneIn: number): boolean {
     return !this.#isCalm && this.#random.below(oneIn) === 0
   }

@@ -163,7 +163,7 @@ export async function settled<T>(time: FakeTime, promise: Promise<T>, forMs = 0)
   return await time.until(promise, { withinMs: 0 })
 }
 
-/** Checks sequences as Kafka does for idempotent producers, and recognizes duplicates. */
+/** A fake partition log that validates sequence numbers and detects duplicates, as Kafka does for idempotent producers. */
 export class FakeLog {
   readonly values: string[] = []
   readonly #known: { first: number; last: number; offset: number }[] = []

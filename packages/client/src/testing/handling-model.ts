@@ -276,7 +276,7 @@ export class HandlingModel {
     },
   }
 
-  /** Every committed record must be processed. */
+  /** Checks that every committed record has been processed. */
   #onCommit(): ErrorName {
     const request = this.#fixture.broker.requests.findLast(({ name }) => name === 'OffsetCommit')!.value as {
       topics: { partitions: { partitionIndex: number; committedOffset: number }[] }[]
@@ -383,7 +383,7 @@ export class HandlingModel {
     })
   }
 
-  /** Records the first violation. Throwing in a handler would look like just another handler failure. */
+  /** Records the first violation. It does not throw, because that would be treated as an ordinary handler failure. */
   #expect(isTrue: boolean, otherwise: string): void {
     if (isTrue || this.#error !== null) return
     this.#note(`WRONG: ${otherwise}`)
@@ -394,7 +394,7 @@ export class HandlingModel {
     if (this.#error !== null) throw this.#error
   }
 
-  /** Returns true with a probability of one in the given number. */
+  /** Returns true with probability `1 / oneIn`. */
   #strikes(oneIn: number): boolean {
     return !this.#isCalm && this.#random.below(oneIn) === 0
   }

@@ -166,7 +166,7 @@ export class FakeTransactionalId {
 
 export type TransactionCluster = Awaited<ReturnType<typeof fakeCluster>>
 
-/** Makes the cluster's broker serve transactions. `script` may respond instead, before or after the coordinator acts. */
+/** Makes the cluster's broker serve transactions. `script` can override a response, before or after the coordinator acts. */
 export function serveTransactions({ broker }: TransactionCluster, version: 1 | 2) {
   broker.features.set('transaction.version', version)
   const id = new FakeTransactionalId()
@@ -270,7 +270,7 @@ export async function transactionFixture(version: 1 | 2, options: ProducerOption
   const served = serveTransactions(cluster, version)
   const client = await cluster.open()
   const newProducer = () => new Producer(client, { transactionalId: 'orders-1', ...options })
-  /** Returns the requests since the last call with their versions, excluding lookup requests. */
+  /** Returns the name and version of each request received since the last call, excluding lookups. */
   const takeRequests = (): string[] =>
     cluster.broker.requests
       .splice(0)

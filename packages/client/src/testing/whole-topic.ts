@@ -5,7 +5,7 @@ import { AssignedConsumer, type AssignedConsumerOptions } from '../consumer/assi
 import type { ConsumerRecord } from '../consumer/fetched-batch.ts'
 
 export interface WholeTopicOptions extends Pick<AssignedConsumerOptions, 'isolation'> {
-  /** Default: all. */
+  /** The partitions to read. Default: all. */
   readonly partitions?: readonly number[]
 }
 

@@ -59,7 +59,7 @@ function Frame({ state, preferences, change }: FrameProps): JSX.Element {
     h(
       'main',
       { id: 'content', tabIndex: -1 },
-      // The server may reject every request from an unauthenticated or remote user.
+      // The server may reject all requests, for example if the user is unauthenticated or connects remotely.
       failure === null
         ? null
         : h(

@@ -10,7 +10,7 @@ import { usePageTitle } from './title.ts'
 
 const DISK_SHARE_LOW = 0.15
 
-/** Only the id of an unreachable broker is known. */
+/** A row of the brokers table. For an unreachable broker, only the id is known. */
 type BrokerRow = Omit<BrokerSummary, 'replicas'> & { readonly replicas: number | null }
 
 const UNKNOWN = { address: '–', rack: null, leaders: 0, replicas: null, logBytes: null, disks: [] }

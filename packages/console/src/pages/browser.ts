@@ -16,7 +16,7 @@ export function after(ms: number, action: () => void): () => void {
 }
 
 /**
- * The `max` attribute for datetime-local inputs. Without it the year field accepts six digits, and swallows the hour that the user types
+ * The `max` attribute for datetime-local inputs. Without it the year field accepts six digits, and captures the hour that the user types
  * next.
  */
 export const LAST_INPUT_TIME = '9999-12-31T23:59:59'
@@ -48,7 +48,7 @@ export async function fetchApi(path: string, { method = 'GET', body, signal }: A
 }
 
 /**
- * Browsers offer the Clipboard API only over TLS or on localhost. Otherwise the page issues a copy command and handles the event itself.
+ * Copies text to the clipboard. Falls back to a copy command, because the Clipboard API is available only over TLS or on localhost.
  */
 export async function copyText(text: string): Promise<void> {
   if ('clipboard' in navigator) return await navigator.clipboard.writeText(text)

@@ -114,7 +114,7 @@ function keep(responses: Map<string, unknown>, path: string, data: unknown): voi
 }
 
 /**
- * Calls the action after the delay, or when the page next becomes visible if it is hidden then, so that a hidden page sends no requests.
+ * Runs the action after the delay. If the page is hidden, defers the action until it is visible, so that hidden pages send no requests.
  */
 export function whenVisible(ms: number, action: () => void): () => void {
   const shown = (): void => {

@@ -4,7 +4,7 @@ import { Format, ottlaCommand, shellQuote } from './format.ts'
 
 const format = new Format({ language: 'en', isUtc: true })
 
-test('formats times with all components, in the time zone of the page', () => {
+test('formats the full date and time in the selected time zone', () => {
   assert.equal(format.time(1_767_225_600_007), '2026-01-01 00:00:00.007')
   assert.equal(format.zone(0), 'UTC')
   assert.equal(format.time(-1), '–')
@@ -26,7 +26,7 @@ test('quotes an argument so that a shell reads it unchanged', () => {
   assert.equal(shellQuote(hostile), "$'a\\u001b[201~\\u000a\\\\\\'\\u202e'")
 })
 
-test('inserts -- before a name that looks like an option', () => {
+test('a generated CLI command has -- before a name that looks like an option', () => {
   assert.equal(ottlaCommand('topic delete', 'orders'), 'ottla topic delete orders')
   assert.equal(ottlaCommand('topic alter', 'orders', '--set a=b'), 'ottla topic alter orders --set a=b')
   assert.equal(ottlaCommand('topic alter', '--all', '--set a=b'), 'ottla topic alter --set a=b -- --all')

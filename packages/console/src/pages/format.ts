@@ -96,7 +96,7 @@ export class Format {
   }
 }
 
-/** A terminal would interpret these control characters when the command is pasted, and any client can include them in a group id. */
+/** Control characters that a terminal would interpret in a pasted command. They can occur in group ids, which clients choose. */
 const CONTROL_CHARACTERS = /[\p{Cc}\u202a-\u202e\u2066-\u2069]/gu
 
 /** Quotes an argument for a shell. */

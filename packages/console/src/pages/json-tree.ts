@@ -12,9 +12,9 @@ const OPEN_DEPTH_MAX = 3
 const OPEN_CHILDREN_MAX = 30
 const OPEN_SIBLINGS_MAX = 10
 
-/** A field is identified by its path, such as `customer.id`. */
+/** The actions available on a JSON field, which is identified by its path, such as `customer.id`. */
 export interface FieldActions {
-  /** The URL of a search for `customer.id=17`. */
+  /** Returns the URL of a search for records with the same field value, such as `customer.id=17`. */
   readonly findSame?: (field: string) => string
   readonly addColumn?: (path: string) => void
 }
@@ -31,7 +31,7 @@ interface NodeProps {
   readonly actions: FieldActions
 }
 
-/** Only expanded nodes are in the DOM, so a one-megabyte value costs no more than its visible part. */
+/** Renders a tree node. Only expanded nodes are added to the DOM, so large values stay cheap to render. */
 function Node({ node, path, siblings, actions }: NodeProps): JSX.Element {
   const { t } = useConsole()
   const children = childrenOf(node)

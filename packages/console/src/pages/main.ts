@@ -1,4 +1,4 @@
-/** Starts the console in the page. */
+/** The browser entry point of the console. */
 import { h, render } from 'preact'
 import { App } from './app.ts'
 

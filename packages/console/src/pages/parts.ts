@@ -224,7 +224,7 @@ export function Field({
   )
 }
 
-/** The value of the input that fired the event. */
+/** Returns the value of the input element that fired the event. */
 export function inputOf(event: Event): string {
   return (event.currentTarget as HTMLInputElement | HTMLSelectElement | HTMLTextAreaElement).value
 }

@@ -83,7 +83,7 @@ export function RecordBar({ topic, partitions, query, isLive, rows, show }: Reco
           ...(part === 'field' ? { pattern: '[^=]+=.*', title: t.fieldForm } : {}),
         },
         onInput: (event: Event) => setText(inputOf(event)),
-        // The input's clear button also ends the search.
+        // Clicking the input's clear button also resets the search.
         onSearch: (event: Event) => {
           if ((event.currentTarget as HTMLInputElement).value === '' && query.text !== '') show({ ...query, text: '' })
         },
@@ -159,7 +159,7 @@ function Start({ query, show }: Pick<RecordBarProps, 'query' | 'show'>): JSX.Ele
   )
 }
 
-/** The props of an input that shows `given` until the user types. The typed text survives a re-render. */
+/** Returns props for an input that shows `given` until the user edits it. The edited text is preserved across re-renders. */
 function useTyped(given: string): { value: string; onInput: (event: Event) => void } {
   const [value, setValue] = useState(given)
   useLayoutEffect(() => setValue(given), [given])

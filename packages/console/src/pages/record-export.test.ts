@@ -40,7 +40,7 @@ test('CSV export distinguishes null, an empty string and the string "null"', () 
   assert.deepEqual(cells, ['2,4411,now,,,""', '2,4411,now,,"",""', '2,4411,now,,null,""'])
 })
 
-test('JSON Lines preserve every digit and byte, in the format that ottla produce reads', () => {
+test('JSON Lines export is lossless and uses the input format of ottla produce', () => {
   assert.deepEqual(JSON.parse(jsonLine('orders', ROW)), {
     ...{ topic: 'orders', partition: 2, offset: 4_411, timestamp: 0, key: null },
     value: '{"id":9223372036854775807}',
@@ -61,13 +61,13 @@ test('a value with a schema is exported with its raw bytes, and CSV contains the
   assert.equal(canSendAgain({ ...row, key: { ...content('***'), masked: true } }), false)
 })
 
-test('a record of an aborted transaction is neither downloaded nor resent', async () => {
+test('a record of an aborted transaction cannot be exported or resent', async () => {
   const aborted = { ...ROW, offset: 4_412, transaction: 'aborted' } as const
   assert.deepEqual(await wholeRecords('orders', [ROW, aborted]), [ROW])
   assert.deepEqual([canSendAgain(ROW), canSendAgain(aborted)], [true, false])
 })
 
-test('a resent record stays in its partition, unless its topic or key has changed', () => {
+test('a record is resent to its original partition, unless its topic or key has changed', () => {
   const row = { ...ROW, key: content('customer-17') }
   const own = (target: string, key: string) => ownPartition(row, { topic: 'orders', target, key: { text: key } })
   assert.equal(own('orders', 'customer-17'), '2')
@@ -81,7 +81,7 @@ test('a hex dump shows 16 bytes per row', () => {
   assert.match(lines[1]!, /^000010 {2}4f 74 74 6c 61 +Ottla$/)
 })
 
-test('exports a value with many spaces without slowing down', { timeout: 5_000 }, () => {
+test('export stays fast for a value with a long run of spaces', { timeout: 5_000 }, () => {
   const padded = 'x'.padEnd(1_000_000)
   assert.equal(csvCell(padded), padded)
   assert.equal(csvCell(`${' '.repeat(1_000_000)}=1+1`).slice(-5), "'=1+1")

@@ -162,7 +162,7 @@ export function useLiveView(topic: string, query: string | null): LiveView {
   const isClosed = useClosing(isPaused)
   useEffect(() => setPaused(false), [topic, query])
   useEffect(() => {
-    // The rows already shown are retained.
+    // While the view is closed, keep the rows that are already displayed.
     if (isClosed) return
     setDrawn({ rows: [], waiting: 0, skipped: 0 })
     setPaused(false)
@@ -198,7 +198,7 @@ export function useLiveView(topic: string, query: string | null): LiveView {
       else if (rows.length > 0 || skipped > 0) {
         came.current = { rows: [], skipped: 0 }
         setDrawn((last) => ({
-          // Records of several partitions do not arrive in timestamp order.
+          // Sort by timestamp, because records from different partitions arrive out of order.
           rows: [...rows.toReversed().sort((a, b) => b.timestampMs - a.timestampMs), ...last.rows].slice(
             0,
             LIVE_ROWS_MAX,
@@ -256,7 +256,7 @@ async function follow(path: string, { came, signal, opened }: Followed): Promise
   throw noResponseError()
 }
 
-/** Merges the live view with the first page of results, and removes the records that both contain. */
+/** Merges the live view with the first page of results, and removes duplicates. */
 export function newestRows(live: readonly RecordRow[], found: readonly RecordRow[]): readonly RecordRow[] {
   if (live.length === 0) return found
   const known = new Set(live.map(placeName))

@@ -25,13 +25,13 @@ export interface OwnedPartitionsOptions {
   readonly identity: () => MemberIdentity
   readonly isolation: Isolation
   readonly from: 'beginning' | 'end' | 'error'
-  /** If `from` is `end`, the end offsets at the time the consumer joined. */
+  /** The end offsets at the time the consumer joined. Used only if the `from` option is `end`. */
   readonly atStart: PartitionsAtStart | null
   readonly onError: (error: Error) => void
   readonly signal: AbortSignal
 }
 
-/** These errors clear when the member receives its new epoch. If the group has removed the member, it will lose the partition. */
+/** Rebalance errors, which last until the member receives its new epoch or, if it was removed from the group, loses the partition. */
 const REBALANCING: readonly ErrorName[] = ['STALE_MEMBER_EPOCH', 'UNKNOWN_MEMBER_ID', 'ILLEGAL_GENERATION']
 
 /**
@@ -65,7 +65,7 @@ export class OwnedPartitions {
     this.#options = options
   }
 
-  /** Takes over the state that outlives a membership, when the consumer rejoins after an error. */
+  /** Carries over state from the previous membership when the consumer rejoins the group after an error. */
   inherit(last: OwnedPartitions): void {
     this.handedOver = last.handedOver
     this.#former = last.#former
@@ -113,7 +113,7 @@ export class OwnedPartitions {
     return true
   }
 
-  /** Pauses these partitions, or all, including those that are assigned later. */
+  /** Pauses the given partitions. If null is passed, pauses all partitions, including those that are assigned later. */
   pause(some: readonly OwnedPartition[] | null): void {
     if (some === null) this.isPaused = true
     for (const owned of some ?? this.all) owned.pause()
@@ -124,7 +124,7 @@ export class OwnedPartitions {
     for (const owned of some ?? this.all) owned.resume()
   }
 
-  /** Moves the partitions to the target. Among concurrent calls, the last one takes effect. */
+  /** Seeks the partitions to the target position. If calls overlap, the last one takes effect. */
   async seek(some: readonly OwnedPartition[], to: SeekTarget): Promise<void> {
     const { client, isolation } = this.#options
     const mine = {}
@@ -141,7 +141,7 @@ export class OwnedPartitions {
     this.changes.notifyAll()
   }
 
-  /** Stops delivering records of the partitions. */
+  /** Stops delivering records from the given partitions. */
   stop(going: readonly OwnedPartition[]): void {
     for (const owned of going) owned.stop()
     this.#options.fetcher.remove(going.map(({ position }) => position).filter((position) => position !== null))
@@ -152,7 +152,7 @@ export class OwnedPartitions {
     this.handedOver ??= going.find((owned) => owned.progress.hasUncommittedRecords) ?? null
   }
 
-  /** Removes stopped partitions immediately, so that no caller can commit them any more. Returns them. */
+  /** Removes stopped partitions immediately, so that their offsets can no longer be committed. Returns the removed partitions. */
   lose(lost: readonly OwnedPartition[]): readonly OwnedPartition[] {
     this.handOver(lost)
     for (const owned of lost) owned.lose()
@@ -172,7 +172,7 @@ export class OwnedPartitions {
     this.changes.notifyAll()
   }
 
-  /** Returns the offsets to commit for these partitions, except those that an open transaction contains. */
+  /** Returns the offsets to commit for these partitions, excluding offsets that are part of an open transaction. */
   uncommitted(partitions: readonly OwnedPartition[] = this.all): NewOffset[] {
     const free = partitions.filter(({ progress }) => progress.group.transactionCount === 0)
     return free.map((owned) => owned.uncommitted()).filter((offset) => offset !== null)
@@ -215,7 +215,7 @@ export class OwnedPartitions {
   }
 
   /**
-   * Ties a start position that `seek` has set to the current topic, because its first fetch may be far off. The cached metadata is not
+   * Looks up the topic id for a position set by `seek`, because the first fetch may happen much later. The cached metadata is not
    * enough: it may describe a deleted topic, and the fetcher would then discard the position.
    */
   async #learnTopicId(position: PartitionPosition): Promise<void> {
@@ -223,7 +223,7 @@ export class OwnedPartitions {
     try {
       await metadata.refresh()
     } catch {
-      // The position gets its topic id with the first fetch.
+      // The first fetch will set the topic id instead.
       return
     }
     if (position.topicId === ZERO_UUID) position.topicId = metadata.topic(position.topic)?.topicId ?? ZERO_UUID
@@ -270,7 +270,7 @@ export class OwnedPartitions {
     const lookup = new Map((await this.#committed(open)).map((row) => [partitionKey(row), row]))
     const isKnown = (owned: OwnedPartition): boolean => (lookup.get(partitionKey(owned))?.offset ?? -1) >= 0
     this.#start(open.filter(isKnown), lookup, lookup)
-    // A partition may have been sought or revoked during the lookup.
+    // A seek or a revocation may have happened during the lookup.
     const unknown = open.filter(needsStart)
     if (unknown.length > 0) await this.#startByPolicy(unknown, lookup)
   }

@@ -21,7 +21,7 @@ function doubted(progress: PartitionProgress, batch = span(2, 4)): void {
   assert.equal(progress.needsLookup, true)
 }
 
-test('resuming a partition does not revive an interrupted lease, whose remaining records are redelivered', () => {
+test('a batch interrupted by a pause stays interrupted after resume, and its remaining records are redelivered', () => {
   const progress = started()
   const lease = progress.begin(span(5, 9))!
   progress.pause()
@@ -63,7 +63,7 @@ test('records processed out of order are committed without gaps and are not rede
   assert.equal(progress.doneOffset, 9)
 })
 
-test("advances past a transaction marker with the marker's leader epoch, but never past a leased batch", () => {
+test('the offset skips a transaction marker and takes its leader epoch, but never skips a batch in progress', () => {
   const progress = started()
   progress.drained({ offset: 6, leaderEpoch: 8 })
   assert.deepEqual(progress.uncommitted(), { offset: 6, leaderEpoch: 8 })

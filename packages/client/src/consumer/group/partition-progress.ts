@@ -26,7 +26,7 @@ export class Lease {
   /** For out-of-order processing: the claimed offsets, and the index of the first claimed offset that is not processed yet. */
   readonly claimed: number[] = []
   firstClaimed = 0
-  /** Whether a handler has succeeded after the lease became void. */
+  /** Whether a handler completed successfully after the lease was invalidated. */
   isProcessedLate = false
 
   constructor(fromOffset: number, { nextOffset, leaderEpoch }: Span) {
@@ -47,7 +47,7 @@ export class PartitionProgress {
   #leaderEpoch = -1
   /** The offset after the records yielded to a `for await` loop. They are marked as processed once the loop continues or commits. */
   #handed: StoredOffset | null = null
-  /** There are no records between the committed offset and this offset. */
+  /** The offset up to which no record is uncommitted: there are no records between the committed offset and this one. */
   #cleanOffset: number | null = null
   #hasRest = false
   /** The offsets in the current batch that are processed although an earlier record is still unprocessed. */
@@ -96,7 +96,7 @@ export class PartitionProgress {
     return this.#doneOffset !== null && this.group.isBelowTransaction(this.#doneOffset)
   }
 
-  /** Continues at the group's committed offset. */
+  /** Resumes consumption at the group's committed offset. */
   startAt(committed: StoredOffset): void {
     this.seek(committed.offset)
     this.#leaderEpoch = committed.leaderEpoch
@@ -104,7 +104,7 @@ export class PartitionProgress {
   }
 
   /**
-   * Moves to this offset or, with null, to wherever the next batch begins. The current batch is neither marked as processed nor
+   * Seeks to the offset, or to the start of the next batch if the offset is null. The current batch is neither marked as processed nor
    * redelivered.
    */
   seek(offset: number | null): void {

@@ -8,7 +8,7 @@ const OTHER_ID = 'bbbbbbbbbbbbbbbbbbbbbA'
 const place = (partition: number, topic = 't') => ({ topic, partition })
 
 for (const subscription of [{ topics: ['t', 'later'] }, { pattern: '.*' }])
-  test(`subscribed by ${Object.keys(subscription)}: partitions and topics created later are treated as added`, async () => {
+  test(`partitions and topics created after the join are read from the beginning (subscription by ${Object.keys(subscription)})`, async () => {
     const { time, open } = await fakeCluster({ partitions: 2 })
     const atStart = await settled(time, PartitionsAtStart.load(await open(), subscription), 10_000)
     assert.notEqual(atStart.startOf(place(1), TOPIC_ID), 'beginning')
@@ -17,7 +17,7 @@ for (const subscription of [{ topics: ['t', 'later'] }, { pattern: '.*' }])
     assert.equal(atStart.startOf(place(0, 'later'), OTHER_ID), 'beginning')
   })
 
-test('no partition is treated as added if its topic could not be described', async () => {
+test('partitions are not treated as newly created if their topic could not be described at join time', async () => {
   const { time, open, broker } = await fakeCluster()
   broker.on(Metadata, () => metadataResponse({ names: ['t'], partitions: 0, error: 'TOPIC_AUTHORIZATION_FAILED' }))
   const atStart = await settled(time, PartitionsAtStart.load(await open(), { topics: ['t'] }), 100)

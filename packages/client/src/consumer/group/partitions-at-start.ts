@@ -51,7 +51,7 @@ export class PartitionsAtStart {
       : listTopics(client, abort))
     const existing = topics.filter(({ error }) => error?.error !== 'UNKNOWN_TOPIC_OR_PARTITION')
     for (const { name, topicId, error, partitions } of existing) {
-      // If a topic cannot be described now, none of its partitions is treated as added.
+      // If a topic cannot be described now, none of its partitions is treated as newly created.
       const count = error === null ? partitions.length : Number.POSITIVE_INFINITY
       this.#known.set(name, { topicId, count, time })
     }

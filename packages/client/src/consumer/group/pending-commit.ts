@@ -12,7 +12,7 @@ import type { PartitionProgress } from './partition-progress.ts'
  */
 export type CommitKind = 'processed' | 'given' | 'transaction'
 
-/** A call of `transaction.sendOffsets`. */
+/** Describes a call to `transaction.sendOffsets`. */
 export interface SendOffsets {
   /** Adds the offsets to the transaction. */
   readonly send: (group: GroupOffsets) => Promise<void>
@@ -20,7 +20,7 @@ export interface SendOffsets {
   readonly given: readonly NewOffset[] | undefined
 }
 
-/** A consumer, or the context of a handler. */
+/** A source of offsets for a transaction: either a consumer or a handler context. */
 export interface OffsetSource {
   /** Resolves when the offsets have been added to the transaction. The transaction reports its outcome later. */
   commitInTransaction(sending: SendOffsets): Promise<PendingCommit>

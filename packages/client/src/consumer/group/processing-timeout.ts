@@ -30,7 +30,7 @@ export class Work {
 
 export interface ProcessingTimeoutOptions {
   readonly timeoutMs: number
-  /** Returns the work in progress. There is no such work while the application waits for records, so waiting never times out. */
+  /** Returns the work in progress. Time spent waiting for records is not work, so it never triggers the timeout. */
   readonly works: () => Iterable<Work>
   readonly onExceeded: () => void
 }

@@ -63,7 +63,7 @@ export class Retries {
 
   /**
    * Returns true if the delivery must end, so that its unprocessed records are redelivered after a backoff. Returns false if the record has
-   * become a dead letter. Throws the error if it ends `forEach`.
+   * been sent to the dead-letter topic. Rethrows the error if it is fatal for `forEach`.
    */
   async comesAgain(failed: FailedCall): Promise<boolean> {
     const { call, error } = failed

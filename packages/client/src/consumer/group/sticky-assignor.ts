@@ -143,7 +143,7 @@ function balanceOnce(shares: readonly Share[], rules: Rules): boolean {
   return moved
 }
 
-/** Prefers a partition that the member did not own before, and then one that is rack-local only to the new member. */
+/** Selects the partition to move. Prefers one that the source member did not own before, then one that is rack-local only to the target. */
 function indexToMove(rich: Share, poor: Share, { subscribers, near }: Rules): number {
   const { partitions, retainedCount } = rich
   const newest = partitions.findLastIndex(({ topic }) => subscribers.has(poor, topic))

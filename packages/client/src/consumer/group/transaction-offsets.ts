@@ -45,7 +45,7 @@ export class TransactionOffsets {
     this.#options = options
   }
 
-  /** Sends the offset of the handler call's record or batch. */
+  /** Sends the offset of the record or batch that the handler is processing. */
   async ofCall(call: HandlerCall, sending: SendOffsets): Promise<PendingCommit> {
     const { owned } = call.delivery
     this.#checkUsage({ isKeyed: call.isKeyed, ...sending })
@@ -68,7 +68,7 @@ export class TransactionOffsets {
     this.#checkUsage({ isKeyed: reader.isKeyed, ...sending })
     if (handler === undefined && sending.given === undefined && reader.concurrency === 1) this.#checkNoHandlerRuns()
     if (sending.given === undefined) this.#checkNoneIsDiscarded(partitions.all)
-    // A rebalance callback may run concurrently with a loop body, as with a handler.
+    // A rebalance callback may run concurrently with the body of a `for await` loop, just as it may with a handler.
     const inProgress = isInCallback() ? deliveries.inProgress : []
     const callOf = new Map(calls.map((call) => [call.delivery.owned, call]))
     // Another handler's open transaction, on another producer, may contain a later offset, which this transaction would overwrite.

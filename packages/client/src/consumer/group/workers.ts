@@ -86,7 +86,7 @@ export class Workers {
     try {
       await process(delivery)
     } catch (error) {
-      // The workers are stopped before the batch is put back, because a waiting worker would otherwise take it.
+      // The workers are stopped before the batch is requeued, because a waiting worker would otherwise take it.
       this.#stop(error)
     } finally {
       deliveries.end(delivery)

@@ -73,7 +73,7 @@ export class Acknowledgements {
     return taken
   }
 
-  /** Completes the record: nothing more is sent for it. `error` is null if the broker has stored its acknowledgement. */
+  /** Marks the record as complete, so that nothing more is sent for it. `error` is null if the broker has stored its acknowledgement. */
   end(held: HeldRecord, error: Error | null): void {
     this.#unsent.delete(held)
     if (this.#open.delete(held)) this.#error ??= error
@@ -106,7 +106,7 @@ export class Acknowledgements {
   }
 }
 
-/** Converts one partition's acknowledgements to their wire form. Consecutive offsets with the same type form one batch. */
+/** Converts one partition's acknowledgements to the wire format. Consecutive offsets with the same type form one batch. */
 export function batchesOf(acknowledgements: readonly Acknowledgement[]) {
   const batches: { firstOffset: number; lastOffset: number; acknowledgeTypes: number[] }[] = []
   for (const { held, type } of acknowledgements.toSorted((a, b) => a.held.offset - b.held.offset)) {

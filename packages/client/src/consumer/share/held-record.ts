@@ -20,11 +20,11 @@ export class HeldRecord {
   renewalMs = Number.NEGATIVE_INFINITY
   /** Whether the consumer renews the lock automatically. If false, the application must renew it. */
   isRenewed = true
-  /** Whether the record has its final acknowledgement, which may not be sent yet. */
+  /** Whether the record has been accepted, released or rejected. The acknowledgement may not have been sent yet. */
   isSettled = false
   /** The reason why the lock was lost, or null. */
   loss: Error | null = null
-  /** Few handlers use the signal, so it is created on demand. */
+  /** Created lazily, because few handlers use the abort signal. */
   #aborting: AbortController | null = null
 
   constructor({ place, key, offset, lock }: Pick<HeldRecord, 'place' | 'key' | 'offset' | 'lock'>) {

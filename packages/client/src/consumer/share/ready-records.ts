@@ -4,7 +4,7 @@
  * Kafka does not support such a return, so records from Apache Kafka brokers keep waiting for one of this member's handlers.
  *
  * The fastest broker would always occupy the idle handlers, and starve the partitions on other brokers. A broker whose records were
- * returned therefore gets a head start the next time a handler is idle.
+ * returned therefore gets priority the next time a handler is idle.
  */
 import { type Deferred, deferred } from '@ottla/base'
 import type { Clock, Timer, Timers } from '@ottla/base/time'
@@ -29,7 +29,7 @@ export interface ReadyRecordsOptions {
 
 /** How long a record waits for a handler. */
 const READY_MS_MAX = 100
-/** How long the other sessions wait for a session that has a head start, in ms. */
+/** How long the other sessions wait for a session that has been given priority, in ms. */
 const HEAD_START_MS_MAX = 100
 
 export class ReadyRecords {
@@ -39,7 +39,7 @@ export class ReadyRecords {
   #ready: { readonly delivery: Delivery; readonly sinceMs: number }[] = []
   /** The idle handlers. */
   readonly #waiting = new Set<Deferred<Delivery>>()
-  /** The sessions whose records were returned to the broker and that have not had their head start yet, oldest first. */
+  /** The sessions whose records were returned to the broker and that have not been given priority yet, oldest first. */
   readonly #passedOver = new Set<ShareSession>()
   #headStart: { readonly session: ShareSession; readonly timer: Timer } | null = null
   #timer: Timer | null = null
@@ -170,7 +170,7 @@ class Prefetch {
     this.handled(Number.MAX_SAFE_INTEGER)
   }
 
-  /** The result never exceeds the number of consecutive fast handler calls, so that a few fast calls do not cause a large fetch. */
+  /** Returns the prefetch count. It is capped at the number of consecutive fast handler calls, so that prefetching ramps up slowly. */
   count(freeHandlers: number): number {
     const perHandler =
       this.#totalMs === 0 ? Number.POSITIVE_INFINITY : Math.floor((HORIZON_MS * this.#count) / this.#totalMs)

@@ -1,5 +1,5 @@
 /**
- * One member of a share group (KIP-932): sends the heartbeats that join, stay in and leave the group. Assignments and revocations take
+ * One member of a share group (KIP-932): sends heartbeats to join the group, stay in it and leave it. Assignments and revocations take
  * effect immediately, because partitions are not owned exclusively.
  */
 import { randomUuid } from '@ottla/base'

@@ -55,7 +55,7 @@ export interface ShareSessionOptions extends Pick<HeldRecordsOptions, 'onFailed'
   readonly onDenied: (topic: string) => void
 }
 
-/** How long a broker waits for records, in ms. */
+/** The maximum time that the broker blocks a fetch while waiting for records, in ms. */
 const WAIT_MS = 500
 const BYTES_MAX = 16 * 1024 * 1024
 /** How long an idle session sleeps before it checks for work again, in ms. It is woken earlier when work arrives. */
@@ -321,7 +321,7 @@ interface AcquiredOffset {
   readonly offset: number
   readonly deliveryCount: number
   /**
-   * The record or, if there is none, the acknowledgement for the offset: `gap` for gaps left by compaction and transactions, and `release`
+   * The record at this offset, or else the acknowledge type to send: `gap` for gaps left by compaction and transactions, and `release`
    * for a corrupt record.
    */
   readonly record: ConsumerRecord | 'gap' | 'release'
