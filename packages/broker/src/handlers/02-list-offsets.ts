@@ -14,15 +14,16 @@
  * requests for the end of the log, or beyond the high watermark, fail with OFFSET_NOT_AVAILABLE (KIP-207). Otherwise a consumer could see
  * the end offset move backwards. The same applies until the leader of a tiered partition has compared its log with the object store.
  *
- * A leader whose session may have expired returns the end offset only after its followers have confirmed that it is still the leader. A
- * deposed leader would return an offset below acknowledged records, and a client that reads to the end would miss them.
+ * A leader returns the end offset only after it has confirmed its leadership (partition/leader/leadership-confirmations.ts). A deposed
+ * leader would return an offset below acknowledged records, and a client that reads to the end would miss them.
  *
  * A lookup by timestamp reads the log. The lookups of one request run sequentially.
  */
 
+import { deferred } from '@ottla/base'
 import { type ErrorName, errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
-import { UNRESPONSIVE_FOLLOWER_MS } from '../partition/leader/leader-epoch-state.ts'
+import { CONFIRMATION_TIMEOUT_MS } from '../partition/leader/leadership-confirmations.ts'
 import type { Partition } from '../partition/partition.ts'
 import { findPartition, readError } from './partitions/partition-errors.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
@@ -31,7 +32,7 @@ import { type ServedApi, serve } from './request/served-api.ts'
 
 type Request = RequestOf<typeof ListOffsets>
 type Response = ResponseInputOf<typeof ListOffsets>
-type Parts = Pick<BrokerParts, 'image' | 'partitions' | 'clock' | 'timers'>
+type Parts = Pick<BrokerParts, 'image' | 'partitions' | 'clock'>
 type RequestedPartition = Request['topics'][number]['partitions'][number]
 type PartitionResponse = Response['topics'][number]['partitions'][number]
 
@@ -57,7 +58,6 @@ const NOT_AVAILABLE_FROM = 5
 /** The replica id that debugging tools use to query any replica, not only the leader. */
 const DEBUG_REPLICA = -2
 const CONSUMER = -1
-const CONFIRMATION_CHECK_MS = 20
 
 interface Lookup {
   readonly name: string
@@ -135,6 +135,17 @@ function responseOf(
   return { partitionIndex, errorCode: 0, offset, timestamp, leaderEpoch }
 }
 
+/** The partitions of a request are confirmed one after another, so the request stops waiting once it has exceeded the timeout. */
+function isConfirmed({ clock }: Parts, { leaderRole }: Partition, startMs: number): boolean | Promise<boolean> {
+  // A follower rejects the request later, with the error that matches the client's leader epoch.
+  if (leaderRole === null) return true
+  if (leaderRole.wasLeaderAt(startMs)) return true
+  if (clock.monotonicMs() - startMs >= CONFIRMATION_TIMEOUT_MS) return false
+  const { promise, resolve } = deferred<boolean>()
+  leaderRole.confirmLeadership(startMs, resolve)
+  return promise
+}
+
 async function listOne(
   parts: Parts,
   context: RequestContext,
@@ -149,10 +160,7 @@ async function listOne(
   const partition = findPartition(parts.partitions, topic, requested.partitionIndex)
   if (typeof partition === 'string') return partition
   const isEndForConsumer = timestamp === LATEST && request.replicaId === CONSUMER
-  while (isEndForConsumer && partition.leaderRole?.wasLeaderAt(startMs) === false) {
-    if (parts.clock.monotonicMs() - startMs >= UNRESPONSIVE_FOLLOWER_MS) return 'NOT_LEADER_OR_FOLLOWER'
-    await parts.timers.sleep(CONFIRMATION_CHECK_MS)
-  }
+  if (isEndForConsumer && !(await isConfirmed(parts, partition, startMs))) return 'NOT_LEADER_OR_FOLLOWER'
   const epochError = partition.checkLeaderEpoch(requested.currentLeaderEpoch)
   if (epochError) return epochError
   if (!partition.isLeader && request.replicaId !== DEBUG_REPLICA) return 'NOT_LEADER_OR_FOLLOWER'

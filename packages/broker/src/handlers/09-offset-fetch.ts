@@ -92,7 +92,7 @@ async function fetchAll(
   context: RequestContext,
   { request: { requireStable }, group }: GroupFetch,
 ): Promise<GroupReply> {
-  const fetched = await groups.read(group.groupId, (machine) =>
+  const fetched = await groups.readLatest(group.groupId, (machine) =>
     machine.fetchOffsets({ ...group, topics: null, requireStable }),
   )
   const visible = fetched.topics.filter(({ name }) => context.authorize('describe', 'topic', name ?? ''))
@@ -111,7 +111,7 @@ async function fetchNamed(
 ): Promise<GroupReply> {
   const checked = (group.topics ?? []).map((requested) => checkTopic(image(), context, requested))
   const topics = checked.filter(({ error }) => error === null).map(({ topic }) => topic)
-  const fetched = await groups.read(group.groupId, (machine) =>
+  const fetched = await groups.readLatest(group.groupId, (machine) =>
     machine.fetchOffsets({ ...group, topics, requireStable }),
   )
   if (fetched.errorCode !== errorCode('NONE')) return fetched

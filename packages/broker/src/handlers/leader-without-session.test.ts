@@ -13,7 +13,6 @@ import { call } from '../testing/admin-fixture.ts'
 import { broker, FetchFixture } from '../testing/fetch-fixture.ts'
 import { LEADER } from '../testing/partition-fixture.ts'
 import { produce } from './00-produce.ts'
-import { listOffsets } from './02-list-offsets.ts'
 import { metadata } from './03-metadata.ts'
 
 const REPLICATED: PartitionImage = { ...LEADER, replicas: [1, 2], isr: [1, 2] }
@@ -43,28 +42,6 @@ test('a leader whose broker session has expired keeps committing records while i
   await fixture.fetch({ version: 18, follower: 2, offset: 1 })
   assert.equal((await fixture.log.finished(waiting)).error, 'NONE')
   assert.equal(fixture.partition.highWatermark, 1)
-})
-
-test('a leader whose broker session has expired returns the end offset only after its followers confirm its leadership', async () => {
-  const fixture = await open()
-  const request = { replicaId: -1, topics: [{ name: 't', partitions: [{ partitionIndex: 0, timestamp: -1 }] }] }
-  const listEnd = async () => {
-    const { topics } = await call(listOffsets(fixture.parts), { version: 7, request })
-    return errorName(topics[0]!.partitions[0]!.errorCode)
-  }
-  await fixture.fetch({ version: 18, follower: 2, offset: 0 })
-  assert.equal(await listEnd(), 'NONE')
-  fixture.hasSession = false
-  const unconfirmed = listEnd()
-  await fixture.log.time.run(1_000)
-  assert.equal(await unconfirmed, 'NOT_LEADER_OR_FOLLOWER')
-  const confirmed = listEnd()
-  await fixture.log.time.run(100)
-  const sentAfterMs = fixture.log.time.monotonicMs()
-  const fetch = { replicaId: 2, brokerEpoch: 2, fetchOffset: 0, logStartOffset: 0, sentAfterMs }
-  fixture.partition.leaderRole!.observeFollower(fetch)
-  await fixture.log.time.run(1_000)
-  assert.equal(await confirmed, 'NONE')
 })
 
 test('a leader whose broker session has expired rejects writes if it is the only in-sync replica', async () => {

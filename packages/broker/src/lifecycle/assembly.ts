@@ -16,7 +16,7 @@ import { Controller } from '../cluster/controller/controller.ts'
 import { ReplicaLogQueries } from '../cluster/controller/replica-log-queries.ts'
 import { LeasedSession } from '../cluster/membership/broker-session.ts'
 import { PeerNetwork } from '../cluster/membership/peer-network.ts'
-import { confirmSession } from '../cluster/membership/session-confirmation.ts'
+import { confirmSession, ImageFreshness } from '../cluster/membership/session-confirmation.ts'
 import { SessionRevocation } from '../cluster/membership/session-revocation.ts'
 import { UnresponsiveLeaders } from '../cluster/membership/unresponsive-leaders.ts'
 import { GroupCoordinator } from '../coordinator/group/group-coordinator.ts'
@@ -144,12 +144,13 @@ export async function assemble(
     for (const partition of partitions.all()) partition.sessionExpired()
   }
   const session = new LeasedSession({ clock, timers, onExpired })
+  const confirm = (): Promise<boolean> => confirmSession(brokerId, { store, watcher, session })
   const logs: Logs = makeLogs(basis, {
     makeRemoteStorage: await loadRemoteStorage(storage.config, ports),
     hasTopic: async (topicId) => (await storage.store.read(topicKey(topicId))).entries.length > 0,
     previousIncarnation: () => previousIncarnation,
     isController: () => controller.isActive,
-    session: { isLive: () => session.isLive, confirm: () => confirmSession(brokerId, { store, watcher, session }) },
+    session: { isLive: () => session.isLive, confirm },
     ask: async (places, which) => {
       const byTopic = Map.groupBy(places, ({ topicId }) => topicId)
       const requested = new Map(Array.from(byTopic, ([topicId, own]) => [topicId, own.map(({ index }) => index)]))
@@ -162,6 +163,7 @@ export async function assemble(
     cluster: {
       network,
       session,
+      imageFreshness: new ImageFreshness(confirm, clock),
       controller: {
         alterPartitions: (request) => forwarding.client.alterPartitions(request),
         reportFailedLogs: (failed) => forwarding.client.reportFailedLogs(failed),

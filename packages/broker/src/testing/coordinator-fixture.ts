@@ -154,6 +154,7 @@ export class CoordinatorFixture {
   machines: { readonly index: number; readonly machine: ToyMachine }[] = []
   makeMachine: (index: number) => ToyMachine = () => new ToyMachine()
   readonly session = { epoch: 1, isLive: true, isExpired: false }
+  readonly imageFreshness = { currentAtMs: Number.POSITIVE_INFINITY, refresh: () => {} }
   partitions!: Partitions
   coordinator!: Coordinator<ToyMachine>
   #directory: LogDirectory | null = null
@@ -187,7 +188,7 @@ export class CoordinatorFixture {
     this.machines = []
     this.#image = emptyImage
     const partitions = new Partitions({
-      cluster: { ...noCluster(), session: this.session },
+      cluster: { ...noCluster(), session: this.session, imageFreshness: this.imageFreshness },
       brokerId: 1,
       disk,
       directories: [this.#directory],

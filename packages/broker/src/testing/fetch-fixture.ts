@@ -84,6 +84,9 @@ export class FetchFixture {
   isHere = true
   /** Whether the broker has a session in the metadata store. Without a session, it is treated as expired immediately. */
   hasSession = true
+  /** See `ImageFreshness`. If null, the image is current whenever the broker has a session. */
+  imageCurrentAtMs: number | null = null
+  imageRefreshes = 0
   /** The number of times that a fetch has checked the partition. */
   checks = 0
   /** The ISRs that the partition has proposed. */
@@ -150,6 +153,14 @@ export class FetchFixture {
         logStartMoved: () => {},
         epochNeeded: () => {},
         propose: ({ proposal }) => void fixture.proposed.push(proposal.isr.map(({ id }) => id)),
+        imageFreshness: {
+          get currentAtMs() {
+            return (
+              fixture.imageCurrentAtMs ?? (fixture.hasSession ? Number.POSITIVE_INFINITY : Number.NEGATIVE_INFINITY)
+            )
+          },
+          refresh: () => void fixture.imageRefreshes++,
+        },
         session: {
           epoch: 1,
           get isLive() {

@@ -5,6 +5,7 @@ import type { PartitionCluster } from '../partition/partition.ts'
 import type { ClusterPorts } from '../partition/replication/replication.ts'
 
 export const LIVE_SESSION: BrokerSession = { epoch: 1, isLive: true, isExpired: false }
+const CURRENT_IMAGE = { currentAtMs: Number.POSITIVE_INFINITY, refresh: unexpected }
 
 function unexpected(): never {
   throw new Error('Unexpected inter-broker call from a partition with one replica')
@@ -14,6 +15,7 @@ export function noCluster(): ClusterPorts {
   return {
     network: new NodeNetwork(),
     session: LIVE_SESSION,
+    imageFreshness: CURRENT_IMAGE,
     controller: { alterPartitions: unexpected, reportFailedLogs: unexpected },
     onRefused: unexpected,
     onUnresponsive: unexpected,
@@ -24,6 +26,7 @@ export function noCluster(): ClusterPorts {
 export function aloneInCluster(): PartitionCluster {
   return {
     session: LIVE_SESSION,
+    imageFreshness: CURRENT_IMAGE,
     brokers: { eligibleEpoch: () => null },
     propose: unexpected,
     lagMaxMs: () => 30_000,

@@ -69,6 +69,12 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: overtaken(0),
   },
   {
+    name: 'session-confirms-leadership',
+    focus: 'groups',
+    what: 'A live session is taken as proof of leadership, so a deposed coordinator returns a stale committed offset',
+    edits: [{ file: LEADER_ROLE, from: 'this.#cluster.imageFreshness.currentAtMs >= ms', to: 'this.hasLease' }],
+  },
+  {
     name: 'uneven-replicas',
     focus: 'packages/broker/src/cluster/controller/placement.test.ts',
     what: 'Rounds are counted from the random start instead of the first partition, so brokers get unequal numbers of replicas',

@@ -6,11 +6,11 @@ import type { LeaderRole } from '../../partition/leader/leader-role.ts'
 import { CommittedResponses, GIVEN_AT_ONCE_MAX } from './committed-responses.ts'
 import { respond } from './state-machine.ts'
 
-/** `sure.untilMs` is the latest time at which the broker is known to have been the leader. */
-function fixture() {
+/** `confirmations` has a callback for each step that waits for a leadership confirmation. */
+function fixture({ hasLease }: { hasLease: boolean }) {
   const time = new FakeTime()
-  const sure = { untilMs: Number.POSITIVE_INFINITY }
-  const leaderRole = { wasLeaderAt: (ms: number) => ms <= sure.untilMs } as LeaderRole
+  const confirmations: ((isConfirmed: boolean) => void)[] = []
+  const leaderRole = { hasLease, confirmLeadership: (_, done) => void confirmations.push(done) } as LeaderRole
   const committed = new CommittedResponses({ clock: time, timers: time, partition: { leaderRole } })
   const outcomes: string[] = []
   const responses = (...names: string[]) =>
@@ -19,11 +19,11 @@ function fixture() {
       const reject = ({ error }: ProtocolError) => void outcomes.push(`${name} ${error}`)
       return respond({ resolve, reject }, 'given')
     })
-  return { time, sure, committed, outcomes, responses }
+  return { time, confirmations, committed, outcomes, responses }
 }
 
 test('spreads a step’s responses over several event loop turns, even if the state machine is unloaded in between', () => {
-  const { time, committed, outcomes, responses } = fixture()
+  const { time, committed, outcomes, responses } = fixture({ hasLease: true })
   const names = Array.from({ length: 2 * GIVEN_AT_ONCE_MAX + 1 }, (_, member) => `m${member}`)
   committed.send(responses(...names))
   assert.equal(outcomes.length, GIVEN_AT_ONCE_MAX)
@@ -39,43 +39,26 @@ test('spreads a step’s responses over several event loop turns, even if the st
   assert.equal(time.pendingTurn, false)
 })
 
-test('delays a response until the broker has confirmed its leadership of the coordinator partition', async () => {
-  const { time, sure, committed, outcomes, responses } = fixture()
-  sure.untilMs = time.monotonicMs() - 1
-  committed.send(responses('early'))
-  await time.run(100)
-  committed.send(responses('late'))
-  sure.untilMs = time.monotonicMs() - 1
-  await time.run(100)
-  assert.deepEqual(outcomes, ['early given'])
-  sure.untilMs = time.monotonicMs()
-  await time.run(100)
-  assert.deepEqual(outcomes, ['early given', 'late given'])
-  assert.equal(time.pendingTimers, 0)
+test('without a session, sends a response only if leadership is confirmed', () => {
+  const { time, confirmations, committed, outcomes, responses } = fixture({ hasLease: false })
+  for (const name of ['a', 'b', 'c']) committed.send(responses(name))
+  time.turn()
+  assert.deepEqual(outcomes, [])
+  confirmations[0]!(true)
+  time.turn()
+  confirmations[1]!(false)
+  committed.rejectAll()
+  confirmations[2]!(true)
+  time.turn()
+  assert.deepEqual(outcomes, ['a given', 'b NOT_COORDINATOR', 'c NOT_COORDINATOR'])
 })
 
-test('spreads the responses released by one leadership confirmation over several event loop turns', async () => {
-  const { time, sure, committed, outcomes, responses } = fixture()
-  sure.untilMs = time.monotonicMs() - 1
+test('spreads the responses released by one leadership confirmation over several event loop turns', () => {
+  const { time, confirmations, committed, outcomes, responses } = fixture({ hasLease: false })
   for (let step = 0; step <= GIVEN_AT_ONCE_MAX; step++) committed.send(responses(`a${step}`))
-  sure.untilMs = time.monotonicMs()
-  time.advance(20)
+  for (const done of confirmations) done(true)
+  time.turn()
   assert.equal(outcomes.length, GIVEN_AT_ONCE_MAX)
   time.turn()
   assert.equal(outcomes.length, GIVEN_AT_ONCE_MAX + 1)
-})
-
-test('fails a request if leadership is not confirmed within a second, so that the client rediscovers the coordinator', async () => {
-  const { time, sure, committed, outcomes, responses } = fixture()
-  sure.untilMs = time.monotonicMs() - 1
-  committed.send(responses('a'))
-  await time.run(500)
-  committed.send(responses('b'))
-  await time.run(499)
-  assert.deepEqual(outcomes, [])
-  await time.run(21)
-  assert.deepEqual(outcomes, ['a NOT_COORDINATOR'])
-  committed.rejectAll()
-  assert.deepEqual(outcomes, ['a NOT_COORDINATOR', 'b NOT_COORDINATOR'])
-  assert.equal(time.pendingTimers, 0)
 })

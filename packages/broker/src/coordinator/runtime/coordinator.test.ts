@@ -214,6 +214,7 @@ test('a leader without a broker session does not serve possibly stale in-memory 
   fixture.publish({ replicas: [1, 2], isr: [1, 2] })
   await fixture.time.run(10)
   fixture.session.isLive = false
+  fixture.imageFreshness.currentAtMs = Number.NEGATIVE_INFINITY
   const doubtful = fixture.submit(readOnly)
   await fixture.time.run(900)
   assert.equal(doubtful.outcome, 'waiting')

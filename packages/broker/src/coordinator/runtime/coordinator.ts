@@ -141,6 +141,14 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
     return this.ask(key, reading(query))
   }
 
+  /** Like `read`, but the reply includes everything that any coordinator had committed before the call, even if this one was deposed. */
+  async readLatest<Reply>(key: string, query: (machine: M) => StateRead<Reply>): Promise<Reply> {
+    const runner = this.#runnerOf(key)
+    if (typeof runner === 'string') throw new ProtocolError(runner)
+    if (!(await runner.confirmLeadership())) throw new ProtocolError('NOT_COORDINATOR')
+    return this.read(key, query)
+  }
+
   /**
    * Reads from all partitions that this broker leads. A partition whose leadership moves during the call is skipped, because the client
    * also queries the new leader. A partition whose log is offline is skipped too, so that it does not hide the others.

@@ -6,7 +6,7 @@
  * request, therefore waits until the high watermark has reached the end of its own records, or the offset that its step specifies. A
  * response that has to wait is parked until everything that had been appended when the response was computed is committed.
  *
- * `committed-responses.ts` sends the responses once it has confirmed that this broker was the coordinator when it computed them.
+ * `committed-responses.ts` then sends the responses. Without a live session, it first confirms that this broker is still the coordinator.
  *
  * After `commitTimeoutMs`, a parked request fails with COORDINATOR_NOT_AVAILABLE. The state is not rolled back. Either the records are
  * committed later, or the log fails, or this broker loses leadership. In the last two cases the machine is unloaded, and the next
@@ -149,6 +149,15 @@ export class MachineRunner<M extends Machine> {
       return { ...decided, requiredHighWatermark: this.machine.requiredHighWatermark?.(key) ?? null }
     }
     this.#handle('request', handle, ticket)
+    return promise
+  }
+
+  /** Resolves with true once it is proven that no other broker had taken over the partition before this call. */
+  confirmLeadership(): Promise<boolean> {
+    const { leaderRole } = this.#partition
+    const { promise, resolve } = deferred<boolean>()
+    if (leaderRole === null) resolve(false)
+    else leaderRole.confirmLeadership(this.#options.clock.monotonicMs(), resolve)
     return promise
   }
 

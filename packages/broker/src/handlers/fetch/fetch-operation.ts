@@ -38,6 +38,7 @@ import {
 import {
   extendFetch,
   type FetchRequest,
+  isConfirmationDue,
   isIdle,
   type PartitionFetch,
   type Reading,
@@ -213,7 +214,9 @@ export class FetchOperation implements PartitionFetch {
 
   /** Whether this partition's result alone completes the fetch. */
   #isDue(result: PartitionResult): boolean {
-    return isUrgent(result) || this.#hasMore(result) || this.#owesHighWatermark(result)
+    return (
+      isUrgent(result) || this.#hasMore(result) || this.#owesHighWatermark(result) || isConfirmationDue(this, result)
+    )
   }
 
   /**

@@ -373,13 +373,23 @@ function resultOf(
  */
 export function isIdle(fetch: PartitionFetch, result: PartitionResult): boolean {
   const { partition, target } = result
-  if (partition === null || isUrgent(result)) return false
+  if (partition === null || isUrgent(result) || isConfirmationDue(fetch, result)) return false
   // Use the current values, because the partition may have changed since it was read.
   const { highWatermark, logStartOffset, logEndOffset } = partition
   if (highWatermark !== target.highWatermark || logStartOffset !== target.logStartOffset) return false
   const { follower } = fetch.request
   if (follower === null) return target.requested.fetchOffset >= highWatermark && !mayBeRedirected(fetch, partition)
   return target.requested.fetchOffset === logEndOffset && partition.leaderRole?.isDoneWith(follower.replicaId) === true
+}
+
+/**
+ * Whether the leader needs another fetch from this follower to confirm its leadership. Only the next fetch of a session proves that it was
+ * sent after this response.
+ */
+export function isConfirmationDue({ request }: PartitionFetch, { partition }: PartitionResult): boolean {
+  const { follower, session } = request
+  if (follower === null || session.sessionId === 0) return false
+  return session.partitions.sentAfterMs < (partition?.leaderRole?.confirmationNeededMs ?? Number.NEGATIVE_INFINITY)
 }
 
 /** Whether the consumer will be redirected to a preferred read replica once that replica is online and has caught up. */

@@ -318,9 +318,9 @@ test('wasLeaderAt is true only if every follower has acknowledged a response sen
   const claim = { caughtUpMs: 5_000, sentAfterMs: 100 }
   leader.observeFetch({ ...fetch, replicaId: 2, sentAfterMs: 100, claim })
   leader.observeFetch({ ...fetch, replicaId: 3, sentAfterMs: 300 })
-  assert.deepEqual([leader.wasLeaderAt(99), leader.wasLeaderAt(100)], [true, false])
+  assert.deepEqual([leader.wasLeaderAt(100), leader.wasLeaderAt(101)], [true, false])
   claim.sentAfterMs = 400
-  assert.deepEqual([leader.wasLeaderAt(299), leader.wasLeaderAt(300)], [true, false])
+  assert.deepEqual([leader.wasLeaderAt(300), leader.wasLeaderAt(301)], [true, false])
 })
 
 test('an out-of-sync follower counts as catching up until it has made no progress for an hour', () => {

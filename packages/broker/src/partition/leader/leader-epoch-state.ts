@@ -224,11 +224,11 @@ export class LeaderEpochState {
 
   /**
    * Whether this broker was certainly still the leader at the given time, barring an unclean election. That is proven if each electable
-   * replica has received a response sent after that time, and has then fetched from this leader again. The clock is used only to order two
+   * replica has received a response sent since that time, and has then fetched from this leader again. The clock is used only to order two
    * events of this process, so clock drift does not matter.
    */
   wasLeaderAt(ms: number): boolean {
-    return this.#possibleLeaders.every((id) => id === this.#localId || sentAfterMsOf(this.#followers.get(id)) > ms)
+    return this.#possibleLeaders.every((id) => id === this.#localId || sentAfterMsOf(this.#followers.get(id)) >= ms)
   }
 
   /** The replicas that the controller could elect, including after a partition change that this broker has not received yet. */

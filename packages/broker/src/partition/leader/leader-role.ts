@@ -12,6 +12,7 @@ import type { PartitionImage, Uuid } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'
 import type { Log } from '@ottla/storage'
 import type { BrokerSession } from '../../cluster/membership/broker-session.ts'
+import type { ImageFreshness } from '../../cluster/membership/session-confirmation.ts'
 import type { CopiedRange, RemovedTombstones, ReplicaProcess } from '../storage/removed-tombstones.ts'
 import { unlessFailing } from '../storage/unless-failing.ts'
 import { Acknowledgements } from './acknowledgements.ts'
@@ -20,11 +21,13 @@ import type { HighWatermark } from './high-watermark.ts'
 import type { ProposedIsr } from './isr-changes.ts'
 import { LeaderAppends, type LeaderAppendsOptions, type LeaderRules } from './leader-appends.ts'
 import { type IsrProposal, type JoiningRules, type KnownBrokers, LeaderEpochState } from './leader-epoch-state.ts'
+import { LeadershipConfirmations } from './leadership-confirmations.ts'
 import type { AckRequest, FollowerProgress } from './partition-requests.ts'
 
 /** The cluster services that the leader of a partition depends on. */
 export interface LeaderCluster extends WithProbes {
   readonly session: BrokerSession
+  readonly imageFreshness: Pick<ImageFreshness, 'currentAtMs' | 'refresh'>
   readonly brokers: KnownBrokers
   readonly propose: (proposed: ProposedIsr) => void
   /** `replica.lag.time.max.ms` */
@@ -60,11 +63,14 @@ export class LeaderRole {
   readonly #fetches: FetchWaiters
   readonly #cluster: LeaderCluster
   readonly #clock: Clock
+  readonly #timers: Timers
   readonly #removedTombstones: RemovedTombstones
   readonly #acknowledgements: Acknowledgements
   #image: PartitionImage
   #rules: LeaderRules
   #term: LeaderEpochState
+  /** Created on first use. */
+  #confirmations: LeadershipConfirmations | null = null
   /** Whether this broker no longer hosts the partition. */
   #isResigned = false
   #isOver = false
@@ -80,6 +86,7 @@ export class LeaderRole {
     this.#fetches = options.fetches
     this.#cluster = options.cluster
     this.#clock = options.clock
+    this.#timers = options.timers
     this.#removedTombstones = options.removedTombstones
     this.appends = new LeaderAppends(this, options)
     this.#acknowledgements = new Acknowledgements(options)
@@ -141,12 +148,34 @@ export class LeaderRole {
     return this.mayHaveNewLeader && !this.#term.isFollowed(this.#clock.monotonicMs())
   }
 
-  /**
-   * Whether this broker led the partition at the given monotonic time. Without a live session, the broker knows this only once all
-   * electable replicas have confirmed it: see `LeaderEpochState.wasLeaderAt`.
-   */
+  /** Whether the controller cannot have replaced this leader on the assumption that it is dead. */
+  get hasLease(): boolean {
+    return this.#term.isAlone || this.#cluster.session.isLive
+  }
+
+  /** Whether it is already proven that no other broker had taken over by the given monotonic time (leadership-confirmations.ts). */
   wasLeaderAt(ms: number): boolean {
-    return this.#term.isAlone || this.#cluster.session.isLive || this.#term.wasLeaderAt(ms)
+    if (this.#isOver || this.#isResigned) return false
+    return this.#term.wasLeaderAt(ms) || this.#cluster.imageFreshness.currentAtMs >= ms
+  }
+
+  /** Calls `done` with true as soon as `wasLeaderAt(ms)` is true, possibly synchronously, or with false on a timeout or a leader change. */
+  confirmLeadership(ms: number, done: (isConfirmed: boolean) => void): void {
+    if (this.#isOver || this.#isResigned) return done(false)
+    if (this.wasLeaderAt(ms)) return done(true)
+    this.#confirmations ??= new LeadershipConfirmations({
+      wasLeaderAt: (sinceMs) => this.wasLeaderAt(sinceMs),
+      refreshImage: () => this.#cluster.imageFreshness.refresh(),
+      clock: this.#clock,
+      timers: this.#timers,
+    })
+    this.#confirmations.add(ms, done)
+    this.#fetches.wakeFollowers()
+  }
+
+  /** The time after which followers must send another fetch to confirm this leader; −Infinity if no confirmation is needed. */
+  get confirmationNeededMs(): number {
+    return this.#confirmations?.neededMs ?? Number.NEGATIVE_INFINITY
   }
 
   /** In-sync followers that have not fetched for a second, while records wait to be committed. */
@@ -284,6 +313,7 @@ export class LeaderRole {
     const observed = term.observeFetch({ ...progress, ...now })
     if (observed === 'refused') return false
     if (observed === 'moved') this.advance()
+    this.#confirmations?.check()
     const own = { highWatermark: this.#highWatermark.offset, logStartOffset: this.#logStartOffset() }
     if (term.mayJoin(replicaId, own, this.#cluster.brokers)) {
       this.#cluster.probes?.reach('isr.expansion-proposed')
@@ -386,12 +416,14 @@ export class LeaderRole {
   resign(): void {
     this.#isResigned = true
     this.failProducers(new ProtocolError('NOT_LEADER_OR_FOLLOWER'))
+    this.#confirmations?.failAll()
   }
 
   /** Called when another broker has become the leader. This replica must not acknowledge records that the new leader may lack. */
   end(): void {
     this.#isOver = true
     this.failProducers(new ProtocolError('NOT_LEADER_OR_FOLLOWER'))
+    this.#confirmations?.failAll()
   }
 }
 

@@ -28,6 +28,7 @@ const CONNECT_BACKOFF_MS = 50
 export interface ClusterPorts {
   readonly network: Network
   readonly session: BrokerSession
+  readonly imageFreshness: PartitionCluster['imageFreshness']
   readonly controller: Pick<ControllerClient, 'alterPartitions' | 'reportFailedLogs'>
   /** Called when the broker's address refuses connections. */
   readonly onRefused: (brokerId: number) => void
@@ -85,6 +86,7 @@ export class Replication implements AsyncDisposable {
     this.cluster = {
       probes: options.probes,
       session: cluster.session,
+      imageFreshness: cluster.imageFreshness,
       brokers: { eligibleEpoch: (id) => (isEligible(image(), id) ? image().brokers.get(id)!.epoch : null) },
       propose: (proposed) => isrChanges.propose(proposed),
       lagMaxMs: () => options.config().int('replica.lag.time.max.ms'),
