@@ -1,8 +1,8 @@
 /**
  * Assigns each `*.test.ts` to a tier, and to a process of that tier. run-tests.ts runs them.
  *
- * A file that an entry names by its path belongs to that entry, even if a pattern of another entry matches it. So a new test of a
- * package is a unit test, and a new test in tests/ is an end-to-end test, until it is named here.
+ * An entry that lists a file by its exact path takes precedence over the patterns of other entries. So a new test of a
+ * package is a unit test, and a new test in tests/ is an end-to-end test, unless it is listed here.
  *
  * Loading the code takes longer than the tests of most files, so files share processes. The grouping is fixed here and does not depend
  * on the number of cores. Within a tier, processes start in the order of the entries: put long ones first.
@@ -206,7 +206,7 @@ export function testFiles(): string[] {
   return globSync('**/*.test.ts', { cwd: ROOT, exclude }).toSorted()
 }
 
-/** Returns the tier entries that match the file. test-tiers.test.ts checks that each file has exactly one. */
+/** Returns the tier entries that match the file. test-tiers.test.ts checks that each file matches exactly one entry. */
 export function entriesOf(file: string): Entry[] {
   const entries = Object.values(TIERS).flat()
   const path = file.replace(/\.test\.ts$/, '')

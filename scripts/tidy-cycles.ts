@@ -1,4 +1,4 @@
-/** Checks that no files import each other in a cycle. Type imports, re-exports and `import()` count too. */
+/** Checks that there are no import cycles, including through type imports, re-exports and `import()`. */
 import { type Finding, finding, importsOf, ownPath, type SourceUnit } from './tidy-source.ts'
 
 /** Reports each cycle of imports once. */

@@ -1,6 +1,6 @@
 /**
- * Checks that the package uses no global that its oldest supported Node lacks. The `lib` in tsconfig.json excludes newer JavaScript
- * features, but Node's types reintroduce some.
+ * Checks that the package uses only globals that exist in the oldest supported Node. The `lib` in tsconfig.json excludes newer JavaScript
+ * features, but Node's types declare some of them anyway.
  */
 import { SyntaxKind } from 'typescript/unstable/ast'
 import { descendants, type Finding, finding, type SourceUnit } from './tidy-source.ts'

@@ -1,5 +1,5 @@
 /**
- * Checks which packages, and which folders within a package, may import each other (ARCHITECTURE.md). Type imports count too. The
+ * Checks which packages, and which folders within a package, may import each other (ARCHITECTURE.md). This includes type imports. The
  * `exports` of each package.json define what a package offers, and the type checker enforces them.
  */
 import { type Finding, finding, importsOf, ownPath, type SourceUnit } from './tidy-source.ts'
@@ -128,7 +128,7 @@ function layerViolation(from: string, target: string): string | null {
   return null
 }
 
-/** `lifecycle/` and the files directly in the broker's `src` assemble the other folders. */
+/** Checks imports within the broker. Only `lifecycle/` may import the files directly in `src`, which wire the components together. */
 function brokerViolation(from: string, target: string): string | null {
   const folder = folderIn(BROKER, from)
   if (folder === null) return null

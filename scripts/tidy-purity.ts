@@ -62,7 +62,7 @@ const ADAPTERS: Readonly<Record<string, readonly string[]>> = {
   'packages/metadata/src/store/etcd/etcd-connection.ts': ['@grpc/grpc-js', 'node:net', 'node:tls'],
   // DuckDB opens these files by their paths.
   'packages/sql/src/files.ts': ['node:fs', 'node:os', 'process'],
-  // The state file is an adapter of the stream processing runtime, whose progress display writes to the terminal.
+  // The stream processing runtime does its own I/O in two places: the state file, and the progress display on the terminal.
   'packages/streams/src/runtime/state/state-file.ts': ['node:fs', 'node:sqlite'],
   'packages/streams/src/runtime/run.ts': ['process'],
   'packages/streams/src/testing/memory-state-file.ts': ['node:sqlite'],
@@ -75,9 +75,9 @@ const ADAPTERS: Readonly<Record<string, readonly string[]>> = {
   'packages/cli/src/main.ts': ['process'],
   // This file runs before packages/base is loaded.
   'packages/ottla/src/code-cache.ts': ['process', 'node:fs', 'setTimeout'],
-  // In the browser, this file plays the role of packages/base.
+  // This file wraps the browser's APIs, as packages/base wraps those of Node.
   'packages/console/src/pages/browser.ts': ['fetch', 'Date', 'setTimeout', 'setInterval', 'new Promise'],
-  // The search runs outside the simulation: it starts processes, and reads and writes files of the repository.
+  // The simulator's seed search runs outside the simulation: it starts processes, and reads and writes files of the repository.
   'packages/simulator/src/main.ts': ['process', 'node:os'],
   'packages/simulator/src/search/fuzz.ts': ['node:fs'],
   'packages/simulator/src/search/model-files.ts': ['node:fs'],

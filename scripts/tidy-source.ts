@@ -1,6 +1,6 @@
 /**
- * The parsed files of the project, and the findings of the rules. Only this file uses the API of the TypeScript compiler. That API is not
- * stable yet, so package.json has an exact version of TypeScript.
+ * Parses the project's files, and defines the type of lint findings. Only this file uses the API of the TypeScript compiler. That API is
+ * not stable yet, so package.json pins the TypeScript version.
  */
 import { dirname, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'

@@ -34,7 +34,7 @@ function findingsOf(files: Record<string, string>): string[] {
   return tidyFindings(parse(files)).map(({ path, line, rule }) => `${path}:${line} ${rule}`)
 }
 
-/** The rules that one file breaks, by line. */
+/** Returns the rule violations in one file, with their line numbers. */
 function broken(path: string, text: string): string[] {
   return tidyFindings(parse({ [path]: text })).map(({ line, rule }) => `${line} ${rule}`)
 }
@@ -97,7 +97,7 @@ describe('layers', () => {
     })
   }
 
-  test('every form of module reference is checked', () => {
+  test('checks the layer rules for every import syntax', () => {
     const text = [
       "import type { A } from '@ottla/broker'",
       "export * from '@ottla/broker'",
@@ -217,7 +217,7 @@ describe('purity', () => {
 })
 
 describe('globals', () => {
-  test('reports globals that Node 22 lacks in packaged code', () => {
+  test('reports published code that uses a global missing from Node 22', () => {
     const text = 'function f(stack: DisposableStack) {}\nnew DisposableStack()\nnew AsyncDisposableStack()\n'
     assert.deepEqual(broken('packages/base/src/a.ts', text), ['2 globals'])
     assert.deepEqual(broken('packages/bench/src/a.ts', 'new DisposableStack()'), [])
@@ -285,7 +285,7 @@ describe('sizes', () => {
     }
   })
 
-  test('exempts a test suite from the size limit, but not the tests in it', () => {
+  test('applies the function size limit to test callbacks, but not to describe callbacks', () => {
     const text = `describe('a', () => {\n${calls(80)}test('b', () => {\n${calls(51)}})\n})\n`
     assert.deepEqual(broken('packages/base/src/a.test.ts', text), ['82 size'])
   })

@@ -1,6 +1,6 @@
 /**
  * Checks the rules of this project: allowed imports, nondeterministic code, module-level state, `any`, globals that the oldest supported
- * Node lacks, sizes, and whether the reference is current. Prints each finding as `file:line: rule: message`, with exit code 1,
+ * Node lacks, sizes, and whether docs/reference is up to date. Prints each finding as `file:line: rule: message`, with exit code 1,
  * or the sizes if there are no findings. Each rule is in a file `tidy-….ts`, except the reference check, which is in reference.ts.
  */
 import { globSync, readFileSync } from 'node:fs'

@@ -8,7 +8,7 @@ import { needs } from '../support/debian.ts'
 import { ottlaAt } from '../support/ottla-command.ts'
 import { OTTLA, PYTHON, REPOSITORY, succeed } from '../support/processes.ts'
 
-test('without a terminal, ottla top prints one snapshot, with the largest topic first and the lag of groups', async () => {
+test('without a terminal, ottla top prints one snapshot, which shows consumer group lag and lists the largest topic first', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0 })
   const { bootstrap } = broker
   await using client = await openClient({ bootstrap })

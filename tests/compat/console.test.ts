@@ -89,7 +89,7 @@ describe('the console', available, () => {
     await page.context().close()
   })
 
-  test('copies a name without the Clipboard API, as on a remote host without TLS', async () => {
+  test('copying a name works when the Clipboard API is unavailable, as over plain HTTP', async () => {
     await fill()
     const page = await console.open('/topics')
     await page.addInitScript('delete Navigator.prototype.clipboard')
@@ -101,7 +101,7 @@ describe('the console', available, () => {
     await page.context().close()
   })
 
-  test('search history is discarded with the tab', async () => {
+  test('search history is discarded when the tab is closed', async () => {
     await fill()
     const page = await console.open('/topics/orders')
     await page.getByLabel('Search records').fill('customer-77')
@@ -131,7 +131,7 @@ describe('the console', available, () => {
     await page.context().close()
   })
 
-  test('a search is stored in the URL, and back and forward navigate through the opened views', async () => {
+  test('a search is stored in the URL, and the back and forward buttons restore earlier views', async () => {
     await fill()
     const page = await console.open('/topics/orders')
     await page.getByLabel('Search records').fill('customer-77')
@@ -149,7 +149,7 @@ describe('the console', available, () => {
     await page.context().close()
   })
 
-  test('the start time of a search can be typed, and its year changed', async () => {
+  test('the start time of a search can be entered and edited with the keyboard', async () => {
     await fill()
     const page = await console.open('/topics/orders')
     await page.getByLabel('Start', { exact: true }).selectOption('time')
@@ -170,7 +170,7 @@ describe('the console', available, () => {
   test('a partly typed time or offset survives a re-render', async () => {
     await fill()
     const page = await console.open(`/topics/orders?from=time:${Date.UTC(2026, 11, 22, 9)}`, { timezoneId: 'UTC' })
-    // This event does not move the focus.
+    // Trigger a re-render with an event that does not move the focus.
     const drawAgain = () => page.locator('.record-bar .phone-only').dispatchEvent('click')
     await page.getByLabel('From a time').focus()
     await page.keyboard.type('122220')
@@ -188,7 +188,7 @@ describe('the console', available, () => {
     await page.context().close()
   })
 
-  test('a search waiting for a broker shows no stale record count, and resumes when the broker returns', async () => {
+  test('a search hides its stale record count while the broker is unavailable, and resumes afterwards', async () => {
     await fill()
     const page = await console.open('/topics/orders')
     await page.clock.install()
@@ -257,7 +257,7 @@ describe('the console', available, () => {
     await page.context().close()
   })
 
-  test('exported results keep every digit, and no cell is a formula', async () => {
+  test('exported results preserve numeric precision and escape spreadsheet formulas', async () => {
     await fill()
     const page = await console.open('/topics/orders')
     await page.getByRole('cell', { name: '=1+2', exact: true }).waitFor()
@@ -327,7 +327,7 @@ describe('the console', available, () => {
     await page.context().close()
   })
 
-  test('a column shows a field of a long value, even if it lies beyond the truncated preview', async () => {
+  test('a JSON field column shows its value even if the field is beyond the truncated record preview', async () => {
     await createTopics(console.client, [{ name: 'invoices', partitions: 1 }])
     await using producer = new Producer(console.client)
     const value = JSON.stringify({ items: 'x'.repeat(3_000), total: 12_345 })
@@ -402,7 +402,7 @@ describe('the console', available, () => {
     await context.close()
   })
 
-  test('a closed live view reconnects, as after a broker restart', async () => {
+  test('the live view reconnects after its connection is closed', async () => {
     await createTopics(console.client, [{ name: 'restarted', partitions: 1 }])
     const page = await console.open('/topics')
     let requests = 0
@@ -420,7 +420,7 @@ describe('the console', available, () => {
     await page.context().close()
   })
 
-  test('offsets are reset only after the plan was shown', async () => {
+  test('resetting offsets requires a preview of the new offsets first', async () => {
     await fill()
     const page = await console.open(`/groups/${encodeURIComponent(HTML)}`)
     await page.getByRole('button', { name: 'Reset offsets' }).click()
@@ -430,7 +430,7 @@ describe('the console', available, () => {
       .first()
       .waitFor()
     await dialog.getByText('--to earliest --execute').waitFor()
-    // While the plan for a new position is loading, the previous plan cannot be mistaken for it.
+    // Stall the request for the new reset plan, to check that the previous plan is not presented as current.
     await page.route('**/offsets/plan', () => {})
     await dialog.getByText('Latest', { exact: true }).click()
     await dialog.getByRole('button', { name: 'Reset offsets', disabled: true }).waitFor()
@@ -466,7 +466,7 @@ describe('the console', available, () => {
     await page.context().close()
   })
 
-  test('every limit of a quota is shown, also on a phone', async () => {
+  test('shows all limits of a client quota on desktop and mobile viewports', async () => {
     const clients = { producer_byte_rate: 1_048_576, controller_mutation_rate: 0.5 }
     await alterQuotas(console.client, [
       { entity: { user: 'alice' }, values: clients },
@@ -554,7 +554,7 @@ describe('the console', available, () => {
     await page.context().close()
   })
 
-  test('everything can be reached with the keyboard', async () => {
+  test('supports keyboard-only navigation', async () => {
     await fill()
     const page = await console.open('/')
     // After a minute without commits, the group from `fill` is shown as lagging.
@@ -577,7 +577,7 @@ describe('the console', available, () => {
   })
 
   for (const colorScheme of ['light', 'dark'] as const) {
-    test(`every page has a contrast of 4.5:1 in the ${colorScheme} theme`, async () => {
+    test(`every page has a contrast ratio of at least 4.5:1 in the ${colorScheme} theme`, async () => {
       await fill()
       const page = await console.open('/', { colorScheme })
       for (const path of PAGES) {
@@ -596,7 +596,7 @@ describe('the console', available, () => {
         await open(page, path)
         assert.equal(await page.evaluate('document.documentElement.scrollWidth'), 360, path)
       }
-      // The last page has a failure whose code is one long word.
+      // The last page shows a long error code that contains no line break opportunities.
       const rightOf = (selector: string) => `document.querySelector('${selector}')?.getBoundingClientRect().right`
       await untilTrueIn(page, `${rightOf('.failure button')} < ${rightOf('.failure')}`)
       await page.context().close()
@@ -619,7 +619,7 @@ describe('the console', available, () => {
   }
 })
 
-/** Playwright's `waitForFunction` repeats the expression with `eval`, which the content security policy of the console forbids. */
+/** Playwright's `waitForFunction` polls the expression with `eval`, which the content security policy of the console forbids. */
 async function untilTrueIn(page: Page, expression: string): Promise<void> {
   await waitUntil(expression, async () => (await page.evaluate(expression)) === true)
 }

@@ -71,7 +71,7 @@ function endChildOf(pid: number): void {
   process.kill(Number(readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8')))
 }
 
-test("a compose file's variables and arguments take effect, and the health check reports the state", {
+test("a compose file's environment variables and arguments take effect, and the health check reports broker health", {
   timeout: 60_000,
 }, async () => {
   using directory = container()
@@ -150,7 +150,7 @@ test('OTTLA_BROKERS runs several brokers at the configured addresses', { timeout
   assert.deepEqual(await broker.stop(), { exitCode: 0, signal: null })
 })
 
-test('a mounted server.properties is read, and variables take precedence', { timeout: 60_000 }, async () => {
+test('a mounted server.properties is read, and environment variables override it', { timeout: 60_000 }, async () => {
   using directory = container()
   const file = ['listeners=PLAINTEXT://127.0.0.1:0', 'num.partitions=2', 'auto.create.topics.enable=true']
   writeFileSync(directory.of('server.properties'), file.join('\n'))
@@ -162,7 +162,7 @@ test('a mounted server.properties is read, and variables take precedence', { tim
   assert.equal(client.metadata.topic('t')?.partitions.length, 5)
 })
 
-/** Returns the variables that make the script run this source text instead of the broker, and the path of the settings. */
+/** Returns environment variables that make the start script run `program` instead of the broker, and the path of the settings file. */
 function instead(directory: TempDirectory, program: string): { env: Record<string, string>; file: string } {
   const [file, command] = [directory.of('server.properties'), directory.of('told', 'ottla')]
   mkdirSync(directory.of('told'))
@@ -222,7 +222,7 @@ test('startup fails if a mounted server.properties is unreadable, instead of run
   assert.equal((await run(SCRIPT, [], { env: { ...env, OTTLA_CONFIG: directory.of('none') } })).exitCode, 0)
 })
 
-test('startup also fails if any parent directory of server.properties is not searchable by the broker’s user', async () => {
+test('startup fails if any parent directory of server.properties is not searchable by the broker’s user', async () => {
   using directory = container()
   const { env } = instead(directory, 'echo started')
   const [above, place] = [directory.of('above'), directory.of('above/config')]

@@ -99,7 +99,7 @@ test('loads trusted certificates from PEM and PKCS#12 files', openssl, () => {
   assert.equal(subjects(clientTls(sources(texts)).trusted!).length, 2)
 })
 
-test('a key store used as a trust store trusts the key’s certificate, but not the CA that signed it', openssl, () => {
+test('a key store used as a trust store trusts the leaf certificate, but not its issuing CA', openssl, () => {
   const settings = { 'ssl.truststore.location': 'with-authority.p12', 'ssl.truststore.password': PASSWORD }
   assert.deepEqual(subjects(clientTls(sources(settings)).trusted!), ['O=Tests\nCN=broker'])
 })

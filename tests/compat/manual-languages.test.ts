@@ -8,7 +8,7 @@ import { OTTLA, run, succeed } from '../support/processes.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
 
 interface Language {
-  /** Succeeds if the language is installed. */
+  /** A command that succeeds if the language's toolchain is installed. */
   readonly probe: readonly [string, ...string[]]
   readonly command: readonly [string, ...string[]]
   /** Wraps the code block in a complete program that prints the variable `bootstrap`. The command ends with the program's file name. */

@@ -31,7 +31,7 @@ const settingsOf = (issuer: CertificateAuthority, provider: IdentityProvider): s
   `super.users=User:${PROVIDER_CLIENT.id}`,
 ]
 
-test('four kinds of clients authenticate with a token, and a token for another audience is rejected', {
+test('OAUTHBEARER works with Ottla, Java, librdkafka and kafkajs clients, and rejects a token for another audience', {
   ...(await needs('python3-confluent-kafka', 'openssl')),
 }, async (t) => {
   using issuer = await CertificateAuthority.make()

@@ -28,7 +28,7 @@ const CHECK_LIBRARIES = ['--skipLibCheck', 'false', '--skipDefaultLibCheck']
 const MEGABYTE = 1e6
 /** The maximum size of the packed tarball. */
 const PACKED_BYTES_MAX = 3 * MEGABYTE
-/** The limit on the code that every startup reads. Raise it only for code that each broker needs to become ready. */
+/** The limit on the code that is loaded at startup. Raise it only for code that each broker needs to become ready. */
 const START_FILES_MAX = 10
 const START_BYTES_MAX = 1.85 * MEGABYTE
 
@@ -278,7 +278,7 @@ test('every unbundled module is declared as a dependency at the tested version',
   )
   const named = packed.files.flatMap(({ path }) => (path.endsWith('.cjs') ? packagesIn(path) : []))
   const loaded = named.filter((name) => !Object.hasOwn(peerDependencies, name))
-  // The next version of this dependency is slower (packages/protocol/src/records/crc32c.ts).
+  // This dependency is pinned because its next version is slower (packages/protocol/src/records/crc32c.ts).
   const rangeOf = (name: string): string => `${name === '@node-rs/crc32' ? '' : '^'}${tested[name]}`
   assert.deepEqual(own, Object.fromEntries(loaded.map((name) => [name, rangeOf(name)])))
 })
@@ -308,7 +308,7 @@ test('the installed command prints its help, starts a broker, and runs as one pr
   assert.match(broker.logLines.join('\n'), /^\{[^\n]*web console[^\n]*\n\{[^\n]*Stopping: SIGTERM[^\n]*$/)
 })
 
-test('startup loads only a few essential, ASCII-only files, and no unused Node modules', async () => {
+test('startup loads a bounded number of ASCII-only files, and no unused Node modules', async () => {
   const { files, ofNode } = await modulesOfStart(user, user.of('node_modules/.bin/ottla'))
   const texts = files.filter((path) => path.includes('/dist/')).map((path) => readFileSync(path, 'latin1'))
   assert.ok(texts.length > 3 && texts.length <= START_FILES_MAX, files.join('\n'))
@@ -353,7 +353,7 @@ test('third-party clients can use a broker started by npx', needsKcat, async () 
   assert.deepEqual(await once(npx, 'close'), [0, null])
 })
 
-test('a TypeScript application passes the strictest type checks and runs, and the manual’s transaction example type-checks', async () => {
+test('a TypeScript application compiles in strict mode and runs, and the documented transaction example compiles', async () => {
   const manual = readFileSync(`${REPOSITORY}docs/develop/client.md`, 'utf8')
   writeFileSync(user.of('transaction.ts'), /^## Transactions$.*?^```ts\n(.*?)^```$/ms.exec(manual)![1]!)
   writeFileSync(user.of('program.ts'), PROGRAM)
@@ -400,13 +400,13 @@ test('loading the package does not load the schema registry code', async () => {
   assert.doesNotMatch(loaded, /registry|avro|json-kind|protobuf/)
 })
 
-test('ES modules and CommonJS share one copy of the code', async () => {
+test('import and require return the same module instance', async () => {
   writeFileSync(user.of('mixed.mjs'), MIXED_PROGRAM)
   const { output } = await succeed(process.execPath, ['mixed.mjs'], { cwd: user.path })
   assert.equal(output.toString(), 'true\n')
 })
 
-test('a bundler can bundle an application into one file, in both module formats', async () => {
+test('an application can be bundled into a single ESM or CommonJS file', async () => {
   writeFileSync(user.of('bundled.mjs'), BUNDLED_PROGRAM)
   for (const [format, name] of [
     ['cjs', 'bundle.cjs'],
@@ -421,7 +421,7 @@ test('a bundler can bundle an application into one file, in both module formats'
   }
 })
 
-test('the package contains the files named by main, types and typesVersions, for older tools', () => {
+test('the legacy main, types and typesVersions fields of package.json point to existing files', () => {
   const { main, types, typesVersions } = JSON.parse(readFileSync(user.of('node_modules/ottla/package.json'), 'utf8'))
   for (const path of [main, types, ...Object.values<string[]>(typesVersions['*']).flat()]) {
     assert.ok(existsSync(user.of('node_modules/ottla', path)), path)
@@ -465,7 +465,7 @@ async function shortRun(name: string, [runtime, ...flags]: readonly [string, ...
 
 for (const command of [['bun'], ['deno', 'run', '--allow-all']] as const) {
   const [runtime] = command
-  test(`the client and a broker with a disk work on ${runtime}`, needsOpenssl, async (t) => {
+  test(`the client and a disk-backed broker work on ${runtime}`, needsOpenssl, async (t) => {
     const found = await run(runtime, ['--version']).catch(() => null)
     if (found?.exitCode !== 0) return t.skip(`${runtime} is not installed`)
     assert.match(await shortRun(runtime, command), /^done on /)

@@ -30,7 +30,10 @@ const file = await dataFile()
 const tools = await needs('kcat', 'python3-confluent-kafka')
 const skip = 'skip' in file ? file.skip : tools.skip
 
-describe('a real file survives a round trip unchanged', { concurrency: 2, ...(skip !== undefined && { skip }) }, () => {
+describe('a sample file is unchanged after it is produced and consumed', {
+  concurrency: 2,
+  ...(skip !== undefined && { skip }),
+}, () => {
   const directory = new TempDirectory('round-trip')
   const dataDir = directory.of('data')
   const path = directory.of('lines')

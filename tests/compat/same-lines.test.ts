@@ -8,7 +8,7 @@ function partition(...lines: readonly string[]): Buffer {
   return Buffer.from(lines.map((line) => `${line}\n`).join(''), 'latin1')
 }
 
-test('accepts a file whose lines are spread over partitions in order', () => {
+test('reports no difference if each partition preserves the line order of the file', () => {
   assert.equal(difference(FILE, [partition('a', 'x', 'x'), partition(), partition('b', 'c', 'd')]), null)
   assert.equal(difference(FILE, [partition(...FILE)]), null)
 })

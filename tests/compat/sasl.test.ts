@@ -53,7 +53,7 @@ async function logInByToken(bootstrap: string, ssl: SslOptions): Promise<void> {
   assert.equal((await listTopics(client))[0]!.name, 'caves')
 }
 
-test('four kinds of clients authenticate, and a wrong password is reported', {
+test('Ottla and third-party clients authenticate with SASL, and report an error for a wrong password', {
   ...(await needs('kcat', 'openssl')),
 }, async (t) => {
   using issuer = await CertificateAuthority.make()

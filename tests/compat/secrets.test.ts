@@ -41,7 +41,7 @@ const SECRETS = {
   provider: 'hush-provider-secret',
   etcd: 'hush-etcd-password',
 }
-/** A password that clients guess, and a secret that an operator enters in the wrong place. */
+/** Used both as a wrong password of clients, and as a secret in invalid broker settings. */
 const GUESS = 'hush-guess'
 
 interface Places {

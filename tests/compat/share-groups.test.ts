@@ -41,8 +41,8 @@ function expectedOf(value: number): string[] {
   return value % 7 === 0 ? ['release', 'accept'] : ['accept']
 }
 
-describe('share groups of Apache Kafka’s clients', obstacle === null ? {} : { skip: obstacle }, () => {
-  test('each due record is accepted, rejected or archived once, and the next consumer receives the remaining records', async () => {
+describe('share groups with Apache Kafka clients', obstacle === null ? {} : { skip: obstacle }, () => {
+  test('each available record is accepted, rejected or archived exactly once, and a later consumer receives the remaining records', async () => {
     using directory = new TempDirectory('share-groups')
     await using broker = await BrokerProcess.start({ dataDir: directory.path })
     const connection = await connect(broker)

@@ -13,11 +13,11 @@ function syncedAtReply(...lines: readonly string[]): number | undefined {
   return reply.synced.get(LOG)
 }
 
-test('counts a write as durable if an fsync runs between the write and the response', () => {
+test('treats a write as durable if an fsync runs between the write and the response', () => {
   assert.equal(syncedAtReply(WRITE, `8 fdatasync(5<${LOG}>) = 0`, REPLY), 70)
 })
 
-test('does not count a write as durable if the response is sent before the fsync completes', () => {
+test('does not treat a write as durable if the response is sent before the fsync completes', () => {
   assert.equal(syncedAtReply(WRITE, REPLY, `8 fdatasync(5<${LOG}>) = 0`), undefined)
   const [started, ended] = [`8 fdatasync(5<${LOG}> <unfinished ...>`, '8 <... fdatasync resumed>) = 0']
   assert.equal(syncedAtReply(WRITE, started, REPLY, ended), undefined)

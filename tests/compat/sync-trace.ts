@@ -33,7 +33,7 @@ interface Call {
   readonly written: number
 }
 
-/** All responses, in their order. */
+/** Returns the responses in the trace, in the order in which they were sent. */
 export function tracedReplies(trace: string): TracedReply[] {
   const replies: TracedReply[] = []
   const state = {

@@ -18,7 +18,7 @@ import { TRACED_CALLS, type TracedReply, tracedReplies } from './sync-trace.ts'
 const TOPIC = 'traced'
 const PARTITIONS = 3
 const BATCHES = 25
-/** With fewer concurrent partitions, the speed of the disk determines whether the journal is used. */
+/** Enough concurrent partitions that the broker uses the journal regardless of the disk's speed. */
 const JOURNALED = 24
 /** The last version in which requests identify topics by name. */
 const VERSION = 12
@@ -27,7 +27,7 @@ const directory = new TempDirectory('sync')
 after(() => directory[Symbol.dispose]())
 const options = await needs('strace')
 
-test('each acks=all response is sent after the fsync that covers it', options, async (context) => {
+test('each acks=all response is sent only after its batch is fsynced', options, async (context) => {
   const replies = await traceOf({ name: 'all', acks: -1, args: ['--set', 'log.journal=false'] })
   assert.equal(replies.length, PARTITIONS * BATCHES)
   for (const { written, synced } of replies) {
@@ -40,7 +40,7 @@ test('each acks=all response is sent after the fsync that covers it', options, a
   context.diagnostic(`${replies.length} replies, ${PARTITIONS} partitions at once`)
 })
 
-test('each acks=all response is sent after the journal fsync that covers it', options, async () => {
+test('each acks=all response is sent only after its batch is fsynced to the journal', options, async () => {
   const args = ['--set', 'log.journal=true']
   // With several requests in flight, the next group commit may already be in progress.
   const replies = await traceOf({ name: 'journal', acks: -1, args, perRequest: JOURNALED })

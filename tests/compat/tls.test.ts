@@ -37,7 +37,7 @@ const kcatOptions = (ca: string, own: CertifiedKey): string[] =>
     'ssl.key.location': own.key,
   }).flatMap(([name, value]) => ['-X', `${name}=${value}`])
 
-test('four kinds of clients share a topic over TLS, and those without a valid certificate receive an error', {
+test('Ottla and third-party clients produce and consume over mutual TLS, and fail without a valid certificate', {
   ...(await needs('kcat', 'openssl')),
 }, async (t) => {
   using issuer = await CertificateAuthority.make()

@@ -30,7 +30,7 @@ for (const flag of ['--no-maglev', '--no-turbofan', '--sampling-heap-profiler-su
   setFlagsFromString(flag)
 
 for (const { acks, requestBytesMax, batchBytesMax } of BOUNDS) {
-  test(`a Produce request with acks=${acks} allocates a bounded number of bytes, and no promise for each batch`, async () => {
+  test(`a Produce request with acks=${acks} allocates a bounded number of bytes, and no per-batch promises`, async () => {
     await using broker = await Broker.start({ storage: 'memory', port: 0, settings: { 'log.journal': 'true' } })
     const address = { host: '127.0.0.1', port: broker.port }
     await using admin = await connect(address)

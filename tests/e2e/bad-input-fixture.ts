@@ -34,11 +34,11 @@ export class BadInputFixture implements AsyncDisposable {
 
   async createTopic(): Promise<void> {
     await createTopic(this.bystander, { name: this.topic })
-    // Topic creation is logged.
+    // Discard the log lines about the topic creation.
     await this.newLogLines()
   }
 
-  /** The bystander writes a record and reads it. */
+  /** Checks that the unaffected client can still produce and consume a record. */
   async servesBystander(): Promise<void> {
     const { error, baseOffset } = await produce(this.bystander, { topic: this.topic }, batchOf(['still here']))
     assert.equal(error, 'NONE')

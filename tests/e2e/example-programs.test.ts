@@ -91,7 +91,7 @@ async function isThrough(group: string, records: number): Promise<boolean> {
   return offsets.reduce((sum, { offset }) => sum + offset, 0) === records && offsets.every(({ lag }) => lag === 0)
 }
 
-// package.test.ts checks the declarations of the package themselves.
+// The package's own type declarations are checked in package.test.ts.
 test('the example programs pass the strictest type checks', async () => {
   const programs = readdirSync(`${REPOSITORY}examples/programs`)
   const strict = ['--strict', '--noUncheckedIndexedAccess', '--exactOptionalPropertyTypes', '--skipLibCheck']
@@ -125,7 +125,7 @@ test('web-server.ts responds once an order is stored, and exactly-once.ts create
   assert.equal(output.toString().match(/^orders-\d 0$/gm)?.length, 3)
 })
 
-test('parallel.ts handles every record, and sets invalid records aside', async () => {
+test('parallel.ts handles every record, and sends invalid records to a dead-letter topic', async () => {
   const values = Array.from({ length: 60 }, (_, index) => (index % 20 === 7 ? `poison ${index}` : `${index}`))
   await send('work', values)
   const workers = new Service('parallel.ts')

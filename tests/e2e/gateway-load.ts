@@ -120,7 +120,7 @@ const [single, batched] = [
   { records: 1, callers: 32 },
   { records: BATCH, callers: 4 },
 ]
-// The followers come first, so that the memory of the writes is not attributed to them.
+// Measure the streaming readers first, so that the memory used by the writes is not attributed to them.
 await measureFollowers()
 await measureWrites('native, single', { ...single, write: () => producer.send('load', { value: VALUE }) })
 await measureWrites('HTTP, single', { ...single, write: () => post(VALUE, 'text/plain') })

@@ -155,7 +155,7 @@ test('highly compressed batches are validated in a worker thread, and stored or 
     batches.map((batch) => [compressionOf(batchAttributes(batch, 0)), readRecords(batch)[0]!.value!.length]),
     Array.from({ length: 4 }, () => [compressionNumber('zstd'), 5_000_000]),
   )
-  // A warning would indicate that the thread failed.
+  // Check that no warning was logged, which would indicate that the worker thread failed.
   assert.deepEqual(
     (await fixture.newLogLines()).filter((line) => line.includes('thread')),
     [],

@@ -129,7 +129,7 @@ test('a job that fails its last attempt is dead-lettered with its headers and th
   assert.deepEqual(await it.queue.counts(), { waiting: 0, active: 0, delayed: null, dead: 1 })
 })
 
-test('a schema registry outage does not consume a job’s attempts', async () => {
+test('a schema registry outage does not count against a job’s delivery attempts', async () => {
   await using it = await fixture()
   await it.queue.add('good')
   let failuresLeft = 12
@@ -164,7 +164,7 @@ test('a job with an unknown schema id is retried until its attempts are exhauste
   await Promise.all([working, kafka.close()])
 })
 
-test('a fatal error stops the worker without consuming an attempt of its job', async () => {
+test('a fatal error stops the worker without counting against the job’s delivery attempts', async () => {
   await using it = await fixture()
   await it.queue.add('good')
   const error = new ProducerFencedError('Fenced')
@@ -189,7 +189,7 @@ test('add reports the ACLs needed to create the queue, and succeeds once they ar
   await it.queue.add('b')
 })
 
-test('the broker writes the dead letter if the worker cannot', async () => {
+test('the broker writes a failed job to the dead-letter topic if the worker fails to do so', async () => {
   await using it = await fixture()
   await it.queue.add('bad')
   await it.ottla('topic', 'alter', 'dlq.mails', '--set', 'max.message.bytes=1000')
@@ -253,7 +253,7 @@ test('a handler can add jobs to another queue while close waits for it, and queu
   assert.deepEqual(await it.take(1), ['0 more parts'])
 })
 
-test('retryDead deletes dead letters after each transaction, and keeps its committed offsets for later calls', async () => {
+test('retryDead deletes dead-letter records after each transaction, and keeps its committed offsets for later calls', async () => {
   await using it = await fixture()
   await it.queue.counts()
   const letterOf = (group: string) => {
@@ -269,7 +269,7 @@ test('retryDead deletes dead letters after each transaction, and keeps its commi
   assert.equal(committed?.offset, 1_001)
 })
 
-test('offsets committed by an earlier retry do not skip the dead letters of a recreated topic', async () => {
+test('retryDead ignores stale committed offsets after the dead-letter topic is recreated', async () => {
   await using it = await fixture()
   for (const value of ['a', 'b']) await it.queue.add(value)
   await it.fail(2)
@@ -279,7 +279,7 @@ test('offsets committed by an earlier retry do not skip the dead letters of a re
   assert.equal((await it.queue.retryDead()).retried, 1)
 })
 
-test('concurrent calls requeue each dead job once, and leave dead letters that contain no job', async () => {
+test('concurrent retryDead calls requeue each dead-lettered job once, and retain records that contain no job', async () => {
   await using it = await fixture()
   for (const value of ['a', 'b', 'c']) await it.queue.add(value)
   await it.fail(3)
@@ -297,7 +297,7 @@ test('concurrent calls requeue each dead job once, and leave dead letters that c
   assert.equal((await it.queue.retryDead()).retried, 1)
 })
 
-test('a queue preserves settings made by an operator, and rejects invalid options', async () => {
+test('a queue does not overwrite group configs set by an operator, and rejects invalid options', async () => {
   await using it = await fixture()
   const settings = ['--set', 'errors.deadletterqueue.topic.name=dlq.own', '--config', 'share.delivery.count.limit=3']
   assert.match(await it.ottla('group', 'alter', 'mails', ...settings), /^Altered group mails/)

@@ -8,7 +8,7 @@ export const HANDLED = 'handled'
 
 const HANDLER = `async () => console.log('${HANDLED}')`
 
-/** Each expression may use the names above it. */
+/** The initializer of each predefined name. An initializer may refer to the names listed before it. */
 const NAMES: Readonly<Record<string, string>> = {
   brokers: "['kafka1:9092']",
   logger: '{ info() {}, warn() {}, error() {} }',
@@ -70,7 +70,7 @@ export function contextFor(code: string): string {
   ].join('\n')
 }
 
-/** Ignores uses as a property or property key. */
+/** Whether the code refers to the name as a variable. Property accesses and property keys are ignored. */
 function uses(code: string, name: string): boolean {
   return new RegExp(`(?<![\\w]|[^.]\\.)${name}\\b(?!:)`).test(code)
 }

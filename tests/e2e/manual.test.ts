@@ -67,7 +67,7 @@ async function runToItsEnd(block: CodeBlock): Promise<void> {
   await using cluster = await TestCluster.start({ topics: [{ name: 'orders', partitions: 4 }, { name: 'invoices' }] })
   await using kafka = new Kafka({ brokers: cluster.bootstrap })
   const [producer, admin] = [await kafka.producer(), await kafka.admin()]
-  // The test runner would make a block that calls `test` report to this process.
+  // Unset NODE_TEST_CONTEXT, or an example that calls `test` would report its results to this test runner.
   const { NODE_TEST_CONTEXT: _, ...env } = process.env
   const options = { cwd: user.path, env, timeout: RUN_MS_MAX, killSignal: 'SIGKILL' } as const
   const child = spawn(process.execPath, [await writeProgram(block, cluster)], options)

@@ -46,7 +46,7 @@ after(async () => {
   directory[Symbol.dispose]()
 })
 
-test('slow readers and large producers stay within the memory budget and starve no other client', async (context) => {
+test('the broker stays within its memory budget and serves other clients despite slow consumers and large produce requests', async (context) => {
   await using bystander = await connect(broker)
   for (const name of ['history', 'steady']) await createTopic(bystander, { name })
   await createTopic(bystander, { name: 'large', partitions: LARGE_PARTITIONS })
@@ -117,7 +117,7 @@ async function produceErrors(producer: RawConnection): Promise<string[]> {
   return responses[0]!.partitionResponses.map(({ errorCode }) => errorName(errorCode))
 }
 
-/** Another client writes and reads small records in a loop. */
+/** Checks that another client can still produce and consume small records. */
 async function servesBystander(): Promise<void> {
   await using client = await connect(broker)
   for (let round = 0; round < ROUNDS_OF_BYSTANDER; round++) {

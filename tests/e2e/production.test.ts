@@ -8,7 +8,7 @@ import { REPOSITORY } from '../support/processes.ts'
 
 const PAGE = readFileSync(`${REPOSITORY}docs/operate/production.md`, 'utf8')
 
-test('a broker accepts the settings of the production guide, and each has an effect', () => {
+test('a broker accepts the settings of the production guide, and ignores none of them', () => {
   const text = /```properties\n(node\.id=1\n[^`]*)```/.exec(PAGE)![1]!
   const { config, ignored } = loadConfig({ files: [{ name: 'server.properties', text }] })
   assert.deepEqual(ignored, [])

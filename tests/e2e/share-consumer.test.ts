@@ -26,7 +26,7 @@ async function fixture(values: readonly string[] = JOBS, settings: Record<string
   return { kafka, events, [Symbol.asyncDispose]: end }
 }
 
-test('each job goes to one worker, and a job whose handler fails is retried', async () => {
+test('each job is delivered to one worker, and a job whose handler fails is retried', async () => {
   await using queue = await fixture()
   const done: string[] = []
   const failed = new Set<string>()
@@ -53,7 +53,7 @@ test('each job goes to one worker, and a job whose handler fails is retried', as
   assert.equal(queue.events.filter(({ type }) => type === 'record-released').length, 5)
 })
 
-test('an application acknowledges each record, and unacknowledged records go to the next member', async () => {
+test('with explicit acknowledgement, unacknowledged records are redelivered to the next member', async () => {
   await using queue = await fixture(['a', 'b', 'c', 'd'])
   const seen = async (decide: (value: string, deliveryCount: number) => 'accept' | 'release' | 'reject' | null) => {
     await using worker = await queue.kafka.shareConsumer({ group: 'workers', topics: ['jobs'] })
@@ -131,10 +131,10 @@ test('forEach fails and releases the job if the backoff function throws', async 
   assert.equal((await next.records().next()).value?.deliveryCount, 2)
 })
 
-test('the lag of a share group excludes finished jobs that follow a delayed job', async () => {
+test('the lag of a share group excludes acknowledged jobs that follow a delayed job', async () => {
   await using queue = await fixture([])
   const [producer, admin] = [await queue.kafka.producer(), await queue.kafka.admin()]
-  // The group has a share setting and no member yet.
+  // The group has no members yet, but its share group config determines its type.
   await admin.alterGroupOffsets('workers', { offsets: [{ topic: 'jobs', partition: 0, offset: 0 }] })
   const headers = [{ key: 'ottla-deliver-at', value: `${Date.now() + 3_600_000}.5` }]
   await producer.send('jobs', { value: 'later', partition: 0, headers })

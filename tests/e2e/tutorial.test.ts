@@ -95,13 +95,13 @@ test('each command of the tutorial prints what the page shows', async () => {
   const runOnce = async () => assert.deepEqual(comparable(await run()), comparable(nextBlock('text')))
   const runUntilShown = (command = nextBlock('sh')) => expectOutput(() => run(command))
 
-  // A topic with partitions, and order by key.
+  // Create a partitioned topic, and check the per-key ordering.
   await runOnce()
   await runUntilShown()
   await run()
   await runOnce()
 
-  // Two members share the work, and another group receives all records too.
+  // Two group members share the partitions, and another group receives all records too.
   using first = openTerminal(env)
   await first.expectOutput()
   using second = openTerminal(env)
@@ -115,7 +115,7 @@ test('each command of the tutorial prints what the page shows', async () => {
   await second.interrupt()
   await runUntilShown()
 
-  // A broker fails and returns.
+  // A broker fails and recovers.
   await run()
   try {
     await run()
@@ -124,7 +124,7 @@ test('each command of the tutorial prints what the page shows', async () => {
     await first.expectOutput()
     await run()
   } finally {
-    // A frozen process would outlive a failed test.
+    // Resume the paused broker, so that the process is not leaked if the test fails.
     process.kill(Number(pid), 'SIGCONT')
   }
   await runUntilShown()

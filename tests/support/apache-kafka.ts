@@ -78,7 +78,7 @@ export async function kafkaJars(): Promise<string> {
   return jars
 }
 
-/** The reason why Kafka's programs cannot run on this machine; null if they can. Fetches nothing. */
+/** Returns the reason why Kafka's CLI tools cannot run on this machine, or null if they can. Downloads nothing. */
 export function kafkaObstacle(): string | null {
   const jars = process.env['OTTLA_KAFKA_JARS'] ?? join(cacheDirectory(), 'lib')
   if (!existsSync(jars)) return `there are no jars of Apache Kafka in "${jars}"`
@@ -87,7 +87,7 @@ export function kafkaObstacle(): string | null {
 }
 
 /**
- * Runs one of Kafka's programs to completion, as `bin/kafka-*.sh` do: `runKafkaTool('org.apache.kafka.tools.TopicCommand',
+ * Runs a Kafka CLI tool to completion, as `bin/kafka-*.sh` do: `runKafkaTool('org.apache.kafka.tools.TopicCommand',
  * ['--bootstrap-server', …], …)`. An exit code other than 0 is a result, not an error.
  */
 export async function runKafkaTool(
@@ -193,7 +193,7 @@ export class ApacheKafka implements AsyncDisposable {
     return this.#child.pid!
   }
 
-  /** HOST:PORT */
+  /** The bootstrap address, as `HOST:PORT`. */
   get bootstrap(): string {
     return `${this.host}:${this.port}`
   }

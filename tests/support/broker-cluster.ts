@@ -37,7 +37,7 @@ export interface ClusterOptions {
 
 export class BrokerCluster implements AsyncDisposable {
   readonly #options: ClusterOptions
-  /** Null if the options have a `store`. */
+  /** The cluster's own etcd, or null if the `store` option supplies an external one. */
   readonly #etcd: EtcdMember | null
   readonly #members = new Map<number, Member>()
 

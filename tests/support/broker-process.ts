@@ -9,7 +9,7 @@ import { OTTLA } from './processes.ts'
 
 export interface BrokerProcessOptions {
   readonly dataDir: string
-  /** Default: 127.0.0.1:0, a free port. Null uses the listeners in the settings. */
+  /** The listen address. Default: 127.0.0.1:0, a free port. Null uses the listeners in the settings. */
   readonly listen?: string | null
   /** More arguments: `--set name=value`, `--http HOST:PORT`, a file. */
   readonly args?: readonly string[]
@@ -92,7 +92,7 @@ export class BrokerProcess implements AsyncDisposable {
       this.#ready.reject(new NotReadyError(exitCode, this.#log))
       exited.resolve({ exitCode, signal })
     })
-    // If no caller waits for readiness, a rejection must not end the test process.
+    // Prevent an unhandled rejection if no caller waits for readiness.
     this.#ready.promise.catch(() => {})
   }
 
@@ -133,7 +133,7 @@ export class BrokerProcess implements AsyncDisposable {
     return this.#child.exitCode === null && this.#child.signalCode === null
   }
 
-  /** Resolves when the process has ended, by itself or by a signal. */
+  /** Resolves when the process has exited, normally or because of a signal. */
   get exited(): Promise<Exit> {
     return this.#exited
   }

@@ -25,7 +25,7 @@ export class CertificateAuthority implements Disposable {
     return this.#directory.of('ca.pem')
   }
 
-  /** The certificate is valid for a server at 127.0.0.1 and for a client. */
+  /** Issues a certificate that is valid both for a server at 127.0.0.1 and for client authentication. */
   async certify(name: string): Promise<CertifiedKey> {
     const signer = ['-CA', this.cert, '-CAkey', this.#directory.of('ca.key')]
     const uses = ['basicConstraints=CA:FALSE', 'subjectAltName=IP:127.0.0.1', 'extendedKeyUsage=serverAuth,clientAuth']

@@ -37,7 +37,7 @@ const TOOLS = {
   prometheus: { package: 'prometheus', works: () => ends('promtool', ['--version']) },
   openssl: { package: 'openssl', works: () => ends('openssl', ['version']) },
   edict: { package: 'edict', works: async () => existsSync('/usr/share/edict/edict') },
-  /** The benchmark compiles its load generators. */
+  /** Needed to compile the benchmark's load generators. */
   'librdkafka-dev': {
     package: 'librdkafka-dev gcc libc6-dev',
     works: async () => existsSync('/usr/include/librdkafka/rdkafka.h') && existsSync('/usr/bin/cc'),
@@ -55,7 +55,7 @@ export type ToolName = keyof typeof TOOLS
 const NOT_FOR_TESTS: readonly ToolName[] = ['iptables', 'libssl-dev']
 const TEST_TOOLS = (Object.keys(TOOLS) as ToolName[]).filter((name) => !NOT_FOR_TESTS.includes(name))
 
-/** What `npm test` installs. The README has the same list. */
+/** The packages that `npm test` installs. The README has the same list. */
 export const TEST_PACKAGES: readonly string[] = packagesOf(TEST_TOOLS).toSorted()
 
 /** How long a test file waits while another one uses apt-get, in seconds. */

@@ -198,7 +198,7 @@ function addresses({ name, address, clientPort, peerPort }: Place): string[] {
   ]
 }
 
-/** The port without TLS stays open, for health checks. */
+/** Returns etcd's TLS flags. The plaintext port stays open for health checks. */
 function tlsArgs({ address, clientPort, securePort }: Place, tls: Required<MemberOptions>['tls']): string[] {
   const urls = `http://${address}:${clientPort},https://${address}:${securePort}`
   const files = ['--cert-file', tls.cert, '--key-file', tls.key, '--trusted-ca-file', tls.ca]

@@ -10,7 +10,7 @@ import { ConnectionClosedError } from '@ottla/client/errors'
 import { hastyPorts } from './instant-timers.ts'
 
 export interface Expected {
-  /** Default: 0. */
+  /** The expected exit code. Default: 0. */
   readonly code?: number
   /** The content of every file that the command reads, and of standard input. */
   readonly file?: string
@@ -36,7 +36,7 @@ export function ottlaAt(bootstrap: string | null): OttlaCommand {
     const out: Buffer[] = []
     const streams = fakeStreams({
       wholeFile: async (path) => {
-        // Without `file`, only `files` exist.
+        // If no default content (`file`) is given, only the paths in `files` can be read.
         return file === '' && Object.keys(files).length > 0 ? disk.readFile(path) : Buffer.from(file)
       },
       input: async function* () {

@@ -52,7 +52,7 @@ export async function run(command: string, args: readonly string[], options: Run
   const errors = new Capture(child)
   child.stdout.on('data', output.take)
   child.stderr.on('data', errors.take)
-  // A program that reads no input may end before the input is written.
+  // Ignore write errors, because a process that does not read its input may exit before the input is written.
   child.stdin.on('error', () => {}).end(options.input ?? '')
   child.on('error', reject)
   child.on('close', (exitCode, signal) => {

@@ -9,7 +9,7 @@ export function int32(value: number): Buffer {
   return bytes
 }
 
-/** The size as int32, then the body. */
+/** Prefixes the body with its size as an int32. */
 export function framed(body: Buffer): Buffer {
   return Buffer.concat([int32(body.length), body])
 }
@@ -24,7 +24,7 @@ export function headerBytes({ key, version }: { key: number; version: number }):
   return writer.toBuffer()
 }
 
-/** The first half of an encoded request. The frame has the right size for this half. */
+/** Truncates an encoded request to its first half, and adjusts the size prefix to match. */
 export function halved(parts: readonly Buffer[]): Buffer {
   const body = Buffer.concat(parts).subarray(4)
   return framed(body.subarray(0, Math.floor(body.length / 2) + 4))

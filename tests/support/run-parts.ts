@@ -48,7 +48,7 @@ export async function runParts(all: readonly Named[], options: RunPartsOptions):
   return failed === 0 ? 0 : 1
 }
 
-/** Throws if a word matches no part, because the run would otherwise look like a success. */
+/** Filters the parts by name. Throws if a filter matches nothing, because an empty run would look like a success. */
 export function chosenParts<T extends { readonly name: string }>(all: readonly T[], wanted: readonly string[]): T[] {
   for (const word of wanted) {
     if (!all.some(({ name }) => name.includes(word)))

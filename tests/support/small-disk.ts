@@ -7,7 +7,7 @@ export class SmallDisk implements AsyncDisposable {
   readonly path: string
   readonly #directory: TempDirectory
 
-  /** Returns the reason to skip if this process may not mount. */
+  /** Mounts the file system. Returns a skip reason instead if this process lacks the permission to mount. */
   static async mount(bytes: number): Promise<SmallDisk | { readonly skip: string }> {
     if (process.platform !== 'linux' || process.getuid?.() !== 0)
       return { skip: 'needs root on Linux, to mount a tmpfs' }

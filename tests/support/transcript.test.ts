@@ -17,7 +17,7 @@ test('a transcript contains an overview, and each command with its output and ex
   assert.match(text, /```\n\$ kafka-topics --describe\n\(exit code 1\)\n```/)
 })
 
-test('a part without commands appears only in the overview, unless it failed', () => {
+test('a check that ran no commands is listed only in the transcript’s overview, unless it failed', () => {
   const waiting = { name: 'groups', outcome: 'waiting', note: 'for groups' } as const
   assert.doesNotMatch(transcriptText({ title, facts, parts: [waiting] }), /##/)
   const failed = { name: 'topics', outcome: 'failed', note: 'two\nlines' } as const
@@ -27,7 +27,7 @@ test('a part without commands appears only in the overview, unless it failed', (
   )
 })
 
-test('long output is shortened to its beginning and its end', () => {
+test('long command output is truncated to its first and last lines', () => {
   const output = Array.from({ length: 100 }, (_, index) => `line ${index}`).join('\n')
   const parts = [{ name: 'long', outcome: 'passed', steps: [{ command: 'x', code: 0, output }] }] as const
   const text = transcriptText({ title, facts, parts })

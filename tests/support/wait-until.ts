@@ -14,7 +14,7 @@ export interface WaitOptions {
   readonly intervalMs?: number
 }
 
-/** Resolves when `check` returns true, or with what it has found. Rejects after the timeout, or with an error of `check`. */
+/** Polls until `check` returns true or `{ found }`, and resolves with the found value. Rejects on timeout, or if `check` throws. */
 export async function waitUntil<T = void>(
   what: string,
   check: () => boolean | CheckResult<T> | Promise<boolean | CheckResult<T>>,

@@ -28,11 +28,11 @@ export class ConfluentProducer implements CrashProducer, Disposable {
     this.#child.stderr.on('data', (chunk: Buffer) => (this.#errors += chunk.toString()))
     this.#child.on('error', (error) => this.#ended.reject(error))
     this.#child.on('close', (exitCode) => this.#onEnd(exitCode))
-    // `finish` reports a failure. Until it is called, a rejection must not end the process.
+    // Prevent an unhandled rejection. `finish` rethrows the error.
     this.#ended.promise.catch(() => {})
   }
 
-  /** librdkafka reconnects by itself. */
+  /** Does nothing, because librdkafka reconnects automatically. */
   brokerIsBack(): void {}
 
   async finish(): Promise<void> {

@@ -143,7 +143,7 @@ class CrashRun implements AsyncDisposable {
     await this.#kill(this.#broker)
     while (this.#kills < this.#killsMax && this.#random.below(STARTS_PER_KILL) === 0) await this.#killDuringStartup()
     this.#broker = await BrokerProcess.start({ ...this.#launch, listen: this.#listen })
-    // Under load the check would take longer than the broker is meant to run.
+    // Verify the records before the producers resume, because under load the check would outlast the broker's intended uptime.
     await this.#eachLane((lane, connection) => lane.check(connection))
     for (const producer of this.#producers) producer.brokerIsBack()
   }

@@ -1,4 +1,4 @@
-/** A broker is killed a few times under load. `scripts/crash` kills it hundreds of times. */
+/** A short crash test that kills a broker a few times under load. `scripts/crash` is the long version, with hundreds of kills. */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { needs } from '../../support/debian.ts'
@@ -10,7 +10,7 @@ const KILLS = 5
 const directory = new TempDirectory('crash')
 after(() => directory[Symbol.dispose]())
 
-test('acknowledged records survive kill -9, each once and without gaps', async (context) => {
+test('acknowledged records survive kill -9 without duplicates or offset gaps', async (context) => {
   const options = { dataDir: directory.of('raw'), kills: KILLS, seed: 'crash.test' }
   const summary = await crashRun({ ...options, producers: ['raw'] })
   context.diagnostic(JSON.stringify(summary))

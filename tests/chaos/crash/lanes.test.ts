@@ -24,7 +24,7 @@ async function laneHolding(topic: string, numbers: readonly number[]): Promise<L
   return new Lane(topic, 0)
 }
 
-test('accepts a lane that contains each record once, including when checked incrementally', async () => {
+test('full and incremental checks pass if the partition contains each record exactly once', async () => {
   const lane = await laneHolding('whole', [0, 1, 2])
   lane.acknowledge({ first: 0, count: 3, offset: 0 })
   await lane.check(connection)
@@ -39,7 +39,7 @@ test('detects a missing acknowledged record', async () => {
   await assert.rejects(lane.check(connection), /3 records were acknowledged, but the log has 2/)
 })
 
-test('detects a duplicate, a gap and a moved record', async () => {
+test('detects a duplicate record, an offset gap and a record at the wrong offset', async () => {
   for (const [topic, numbers] of [
     ['twice', [0, 1, 1]],
     ['hole', [0, 2]],

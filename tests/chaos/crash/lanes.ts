@@ -53,7 +53,7 @@ export class Lane {
   }
 }
 
-/** The value of a record: its number, and padding of different lengths. */
+/** Returns a record value that consists of the record's number and variable-length padding. */
 export function recordText(number: number, paddingBytes: number): string {
   return `${number} ${'.'.repeat(paddingBytes)}`
 }

@@ -6,6 +6,6 @@ export interface CrashProducer {
   readonly lanes: readonly Lane[]
   /** Called when the broker has restarted and accepts requests at the same address. */
   brokerIsBack(): void
-  /** Creates no more records. Resolves when all records are acknowledged. Rejects if the producer failed. */
+  /** Stops producing. Resolves when all records are acknowledged. Rejects if the producer failed. */
   finish(): Promise<void>
 }

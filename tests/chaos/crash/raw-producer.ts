@@ -40,7 +40,7 @@ export class RawProducer implements CrashProducer {
     this.#random = options.random
     for (const lane of this.lanes) this.#inFlight.set(lane, [])
     this.#done = this.#run()
-    // `finish` reports a failure. Until it is called, a rejection must not end the process.
+    // Prevent an unhandled rejection. `finish` rethrows the error.
     this.#done.catch(() => {})
   }
 
@@ -125,7 +125,7 @@ export class RawProducer implements CrashProducer {
   }
 }
 
-/** Null if the connection breaks before the response. */
+/** Sends a batch. Resolves with null if the connection closes before the response arrives. */
 async function send(connection: BrokerConnection, lane: Lane, batch: Batch): Promise<Produced | null> {
   const { topic, partition } = lane
   return await produce(connection, { topic, partition }, batch.bytes).catch(() => null)

@@ -18,12 +18,12 @@ export interface DiskFault {
   readonly hit: SteadyLoad
   readonly spared: SteadyLoad
   readonly begin: () => Promise<void>
-  /** Called during the fault. */
+  /** A callback that runs while the fault is active. */
   readonly meanwhile: () => Promise<void>
   readonly end: () => Promise<void>
 }
 
-/** Returns the measurements. The broker keeps running. */
+/** Runs the phases before, during and after the fault, and returns the measurements. Leaves the broker running. */
 export async function goThrough(diskFault: DiskFault, steps: Step[]): Promise<string> {
   const { broker, hit, spared } = diskFault
   await delay(HEALTHY_MS)

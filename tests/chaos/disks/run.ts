@@ -33,7 +33,7 @@ async function isToBeUnshared(): Promise<boolean> {
 }
 
 /**
- * Runs this program again with its own mount namespace. Its mounts are invisible to other processes, and end with it.
+ * Runs this program again with its own mount namespace. Its mounts are invisible to other processes, and are removed when it exits.
  */
 function runUnshared(): number {
   const args = ['--mount', process.execPath, ...process.execArgv, ...process.argv.slice(1)]

@@ -51,7 +51,7 @@ export class SteadyLoad implements AsyncDisposable {
     this.#connection = connection
     this.target = target
     this.#running = this.#run()
-    // `stop` reports a failure. Until then, a rejection must not end the process.
+    // Prevent an unhandled rejection. `stop` rethrows the error.
     this.#running.catch(() => {})
   }
 

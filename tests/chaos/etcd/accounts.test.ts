@@ -1,4 +1,4 @@
-/** The metadata store while an operator enables, disables and changes authentication on a real etcd. */
+/** Tests the metadata store while an operator enables, disables and changes authentication on a real etcd. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
@@ -67,7 +67,7 @@ test(
   },
 )
 
-/** Opens a store for which these methods are denied. The denial is simulated, because the installed etcd may allow them. */
+/** Opens a store whose calls to the given etcd methods are denied. The denial is simulated, because the installed etcd may allow them. */
 async function openWithDenied(
   t: TestContext,
   options: StoreOptions,

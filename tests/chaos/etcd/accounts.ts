@@ -58,8 +58,8 @@ export class Operator implements Disposable {
   }
 
   /**
-   * Adds an account that may read and write the keys that start with the prefix and a `/`, as docs/operate/etcd.md describes
-   * it.
+   * Adds an account that may read and write the keys under `PREFIX/`, as described in
+   * docs/operate/etcd.md.
    */
   async addUserOf(prefix: string, account: Account = { user: 'ottla', password: 'o' }): Promise<Account> {
     await this.addUser(account)

@@ -1,4 +1,4 @@
-/** Three brokers on one real etcd, while etcd or a broker is unresponsive for longer than the session timeout. */
+/** Tests three brokers that share a real etcd, while etcd or a broker is unresponsive for longer than the session timeout. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { systemClock, systemTimers } from '@ottla/base/time'
@@ -151,7 +151,7 @@ test(
   },
 )
 
-test('a full etcd blocks topic changes but not writes, until space is freed', options, async (t) => {
+test('while etcd is out of space, topic creation fails but produce requests succeed', options, async (t) => {
   await using etcd = await EtcdMember.start({ args: ['--quota-backend-bytes', `${4 * 1024 * 1024}`] })
   await underLoad(t, { store: () => place(etcd) }, async ({ client, load }) => {
     await using other = await openStore({ addresses: [etcd.address], prefix: '/other' })

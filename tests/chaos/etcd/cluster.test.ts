@@ -1,4 +1,4 @@
-/** Three brokers in their own processes on one real etcd, as users run them. */
+/** Tests a production-like cluster of three broker processes that share a real etcd. */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { type Client, openClient } from '@ottla/client'

@@ -1,4 +1,4 @@
-/** The metadata store while a real etcd fails. The tests cause each fault in etcd or in the network. */
+/** Tests the metadata store against a real etcd, with faults injected into etcd or the network. */
 import assert from 'node:assert/strict'
 import dns from 'node:dns'
 import { test } from 'node:test'
@@ -78,7 +78,7 @@ test('commits continue and leases survive after a member is killed and etcd elec
   assert.equal((await store.read('alive')).entries.length, 1)
 })
 
-test('discovers a member that returns with the same name and a new address', options, async (t) => {
+test('connects to an etcd member after its host name resolves to a new address', options, async (t) => {
   await using etcd = await EtcdMember.start()
   const addresses = [{ address: '127.0.0.2', family: 4 }]
   t.mock.method(dns.promises, 'lookup', async () => addresses)
@@ -109,22 +109,26 @@ test('a slow watcher gets a compaction error and reloads all keys', options, asy
   assert.equal((await store.read('a')).entries[0]?.value, '3')
 })
 
-test('a NOSPACE alarm is logged once, leaves writes in doubt, and does not block reads', options, async () => {
-  await using etcd = await EtcdMember.start({ args: ['--quota-backend-bytes', `${2 * 1024 * 1024}`] })
-  const logger = new MemoryLogger()
-  await using store = await openStore({ addresses: [etcd.address], logger })
-  const big = 'x'.repeat(500_000)
-  let outcome = await store.commit(put('a', big))
-  for (let i = 0; i < 20 && outcome.type === 'committed'; i++) outcome = await store.commit(put('a', big))
-  assert.deepEqual(outcome, { type: 'unknown' })
-  assert.deepEqual(await store.commit(put('b', '1')), { type: 'unknown' })
-  await assert.rejects(store.lease(1_000), StoreUnavailable)
-  assert.equal((await store.read('a')).entries[0]?.value, big)
-  const logged = logger.lines.filter(({ level }) => level === 'error')
-  assert.equal(logged.length, 1)
-  assert.match(logged[0]!.message, /out of space \(alarm NOSPACE\)/)
-  assert.match(String(logged[0]!.fields['endpoints']), new RegExp(etcd.address))
-})
+test(
+  'during a NOSPACE alarm, writes have an unknown outcome, reads succeed, and the alarm is logged once',
+  options,
+  async () => {
+    await using etcd = await EtcdMember.start({ args: ['--quota-backend-bytes', `${2 * 1024 * 1024}`] })
+    const logger = new MemoryLogger()
+    await using store = await openStore({ addresses: [etcd.address], logger })
+    const big = 'x'.repeat(500_000)
+    let outcome = await store.commit(put('a', big))
+    for (let i = 0; i < 20 && outcome.type === 'committed'; i++) outcome = await store.commit(put('a', big))
+    assert.deepEqual(outcome, { type: 'unknown' })
+    assert.deepEqual(await store.commit(put('b', '1')), { type: 'unknown' })
+    await assert.rejects(store.lease(1_000), StoreUnavailable)
+    assert.equal((await store.read('a')).entries[0]?.value, big)
+    const logged = logger.lines.filter(({ level }) => level === 'error')
+    assert.equal(logged.length, 1)
+    assert.match(logged[0]!.message, /out of space \(alarm NOSPACE\)/)
+    assert.match(String(logged[0]!.fields['endpoints']), new RegExp(etcd.address))
+  },
+)
 
 const [RAISE, CLEAR] = [1, 2]
 
@@ -194,17 +198,21 @@ test('a lease that cannot be renewed is reported as lost before etcd deletes its
   proxy.heal()
 })
 
-test('a watch reaches a read’s revision even if another application wrote that revision', options, async () => {
-  await using etcd = await EtcdMember.start()
-  await using ours = await openStore({ addresses: [etcd.address], prefix: '/ours' })
-  await using theirs = await openStore({ addresses: [etcd.address], prefix: '/theirs' })
-  const start = await committed(ours, 'a', '1')
-  await committed(theirs, 'a', 'not ours')
-  const { revision, entries } = await ours.read('')
-  assert.deepEqual(entries, [{ key: 'a', value: '1', revision: start }])
-  assert.ok(revision > start)
-  for await (const event of ours.watch(start, { signal: new AbortController().signal })) {
-    assert.ok(event.type === 'revision' && event.changes.length === 0)
-    if (event.revision >= revision) break
-  }
-})
+test(
+  'a watch advances to the latest revision even if that revision changed only keys under another prefix',
+  options,
+  async () => {
+    await using etcd = await EtcdMember.start()
+    await using ours = await openStore({ addresses: [etcd.address], prefix: '/ours' })
+    await using theirs = await openStore({ addresses: [etcd.address], prefix: '/theirs' })
+    const start = await committed(ours, 'a', '1')
+    await committed(theirs, 'a', 'not ours')
+    const { revision, entries } = await ours.read('')
+    assert.deepEqual(entries, [{ key: 'a', value: '1', revision: start }])
+    assert.ok(revision > start)
+    for await (const event of ours.watch(start, { signal: new AbortController().signal })) {
+      assert.ok(event.type === 'revision' && event.changes.length === 0)
+      if (event.revision >= revision) break
+    }
+  },
+)

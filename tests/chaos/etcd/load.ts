@@ -14,7 +14,7 @@ const PAUSE_MS = 40
  */
 export class Load implements AsyncDisposable {
   readonly acknowledged: string[] = []
-  /** The longest time between two acknowledgements since the last call. */
+  /** The longest time between two acknowledgements since the last call of `takeLongestGapMs`. */
   #longestGapMs = 0
   readonly #topic: string
   readonly #producer: Producer
@@ -27,7 +27,7 @@ export class Load implements AsyncDisposable {
     this.#topic = topic
     this.#producer = new Producer(client, { acks: 'all' })
     this.#running = this.#run()
-    // `stop` reports a failure. Until then, a rejection must not end the process.
+    // Prevent an unhandled rejection. `stop` rethrows the error.
     this.#running.catch(() => {})
   }
 

@@ -71,7 +71,7 @@ export class ScaleFixture implements AsyncDisposable {
     for (let id = 1; id <= brokers; id++) this.#disks.set(id, new MemoryDisk())
   }
 
-  /** The commits since the last call. */
+  /** Returns the metadata commits that were sampled since the last call. */
   takeCommits(): CommitSample[] {
     return Array.from(this.#incarnations.values(), ({ store }) => store?.commits.splice(0) ?? []).flat()
   }
@@ -189,7 +189,7 @@ export class ScaleFixture implements AsyncDisposable {
     this.#incarnations.delete(id)
   }
 
-  /** To the other brokers, this looks as if the process had exited. */
+  /** Simulates a broker crash. To the other brokers, the process appears to have exited. */
   async #kill(id: number): Promise<void> {
     const { store, disk, timers } = this.#incarnations.get(id)!
     this.#incarnations.delete(id)

@@ -1,4 +1,4 @@
-/** Measures phases: their time, the load on etcd according to its metrics, and the CPU time of etcd and the brokers. */
+/** Measures each phase of the scale test: its duration, etcd's load metrics, and the CPU time of etcd and the brokers. */
 import { systemClock } from '@ottla/base/time'
 import { cpuSecondsOf } from '../../support/processes.ts'
 import type { ScaleFixture } from './scale-fixture.ts'
@@ -23,7 +23,7 @@ export class PhaseTable {
     this.#cluster = cluster
   }
 
-  /** `act` may return additional results. */
+  /** Runs and measures one phase. `act` may return additional results for the table. */
   async phase(name: string, act: () => Promise<string>): Promise<void> {
     this.#cluster.takeCommits()
     const before = await this.#read()

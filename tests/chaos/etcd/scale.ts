@@ -35,5 +35,5 @@ await table.phase('it comes back, until all are in sync', () => cluster.comeBack
 await table.phase('fail-over of the controller', () => cluster.failOverController())
 await table.phase('all brokers stop and start', () => cluster.restartAll())
 table.print()
-// The etcd clients of killed brokers still run.
+// Exit explicitly, because the etcd clients of killed brokers are still running.
 endProcess(0)

@@ -25,7 +25,7 @@ export class TcpProxy implements AsyncDisposable {
     return proxy
   }
 
-  /** HOST:PORT. */
+  /** The proxy's address, as `HOST:PORT`. */
   get address(): string {
     return `127.0.0.1:${(this.#server.address() as { port: number }).port}`
   }

@@ -1,4 +1,4 @@
-/** The metadata store when etcd returns older data than before: one stale response, or a restored backup. */
+/** Tests the metadata store when etcd returns older data than before: one stale response, or a restored backup. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
@@ -15,7 +15,7 @@ const options = { ...(await needs('etcd-server')), timeout: 60_000 }
 const { signal } = new AbortController()
 const WENT_BACK = { name: StoreBroken.name, message: /went back in time/ }
 
-/** Time runs faster for the store, so that the test need not wait as long as an election may take. */
+/** An accelerated clock for the store, so that the test does not have to wait for the maximum duration of an etcd election. */
 const QUICK_CLOCK: Clock = { ...systemClock, monotonicMs: () => 8 * systemClock.monotonicMs() }
 
 /** Creates a store that has already seen newer data than the etcd `older` holds, and then receives its responses from `older`. */

@@ -95,12 +95,12 @@ export class Workload {
     stop.abort(new Error('The member leaves'))
     await reading
     await consumer.leave()
-    // The member's last commit may have failed.
+    // Allow redelivery, because the member's last commit may have failed.
     this.#options.ledger.excuse(name)
     await client[Symbol.asyncDispose]()
   }
 
-  /** Resolves when every sent record has an outcome. */
+  /** Resolves when every sent record has been acknowledged or has failed. */
   async finishSending(): Promise<void> {
     for (const network of this.networks) network.heal()
     this.#sending.abort()
@@ -129,7 +129,7 @@ export class Workload {
     })
   }
 
-  /** The application continues after an error, as docs/develop/client.md describes. */
+  /** Consumes records until the signal aborts. Resumes after an error, as docs/develop/client.md describes. */
   async #read({
     name,
     consumer,

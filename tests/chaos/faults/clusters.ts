@@ -30,7 +30,7 @@ export const CLUSTERS: Readonly<
   kafka: startKafka,
 }
 
-/** The supervisor restarts brokers that exit. */
+/** Starts an Ottla cluster, whose supervisor restarts brokers that exit. */
 async function startOttla(dataDir: string, settings: Settings = {}): Promise<FaultyCluster> {
   const set = Object.entries(settings).flatMap(([name, value]) => ['--set', `${name}=${value}`])
   const cluster = await BrokerProcess.start({ dataDir, args: ['--brokers', '3', '--no-console', ...set] })
@@ -68,7 +68,7 @@ const KAFKA_SETTINGS = {
   'offsets.topic.num.partitions': '3',
   'group.initial.rebalance.delay.ms': '0',
 }
-/** The C2 compiler takes most of the CPU time at startup. */
+/** These JVM flags disable the C2 compiler, which takes most of the CPU time at startup. */
 const KAFKA_JVM = ['-Xmx512M', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1']
 
 /** The first broker is also the only controller, so it is paused but never killed. A restarted broker gets a new port. */
@@ -91,7 +91,7 @@ async function startKafka(directory: string, more: Settings = {}): Promise<Fault
     brokerIds: IDS,
     mortalIds: IDS.slice(1),
     kill: async (id) => {
-      // Startup takes seconds, or minutes on a busy machine. With two brokers down, the cluster is unavailable.
+      // Skip the kill while another broker is starting, which can take minutes. With two brokers down, the cluster is unavailable.
       if (starting.size > 0) return
       const started = brokers
         .get(id)!

@@ -15,7 +15,7 @@ function ledger() {
   return { it, clock }
 }
 
-test('reports nothing when each stored record is handled once, in order', () => {
+test('reports no violation when each stored record is handled once, in order', () => {
   const { it } = ledger()
   for (const offset of [0, 1]) it.handled('a', record(offset, `k:${offset}`))
   it.inLog([record(0, 'k:0'), record(1, 'k:1')])
@@ -23,7 +23,7 @@ test('reports nothing when each stored record is handled once, in order', () => 
   assert.deepEqual(it.faults, [])
 })
 
-test('reports a record that is lost, duplicated, reordered or redelivered without a reason', () => {
+test('reports a record that is lost, duplicated, reordered or unexpectedly redelivered', () => {
   const { it, clock } = ledger()
   it.handled('a', record(1, 'k:1'))
   it.handled('a', record(0, 'k:0'))

@@ -83,7 +83,7 @@ print(`longest stall of a partition with pending records: ${Math.round(longestSt
 for (const fault of ledger.faults) print(`WRONG: ${fault}`)
 process.exitCode = ledger.faults.length > 0 ? 1 : 0
 
-// The process ends by itself if no timer, socket or other handle is left.
+// The process exits on its own if no timer, socket or other handle is left.
 const guard = setTimeout(() => {
   print(`WRONG: something keeps the process alive: ${process.getActiveResourcesInfo().join(', ')}`)
   process.exit(1)

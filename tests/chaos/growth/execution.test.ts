@@ -69,7 +69,7 @@ async function replicasOf(client: Client): Promise<Record<string, readonly numbe
   return Object.fromEntries(state.partitions.map(({ topic, replicas }) => [topic, replicas]))
 }
 
-test('skips outdated moves after a replication factor increase or a topic deletion', {
+test('skips planned reassignments that a replication factor increase or a topic deletion made obsolete', {
   timeout: 30_000,
 }, async () => {
   await using it = await fixture(['deleted', 'raised', 'same'])
@@ -84,7 +84,7 @@ test('skips outdated moves after a replication factor increase or a topic deleti
   assert.deepEqual([stale.progress.movesDone, stale.progress.moves], [1, 1])
 })
 
-test('completes all possible moves, then fails and names the offline broker that blocks the rest', {
+test('completes the unblocked reassignments, then fails with the id of the offline broker that blocks the others', {
   timeout: 30_000,
 }, async () => {
   await using it = await fixture(['to-the-living', 'to-the-gone'])
@@ -94,7 +94,7 @@ test('completes all possible moves, then fails and names the offline broker that
   assert.deepEqual([running.progress.movesDone, running.runningMoves], [1, 1])
 })
 
-test('fails if a move waits for an offline broker that remains a replica', {
+test('fails if a reassignment is blocked by an offline broker in the target replica set', {
   timeout: 30_000,
 }, async () => {
   await using it = await fixture([])
@@ -105,7 +105,7 @@ test('fails if a move waits for an offline broker that remains a replica', {
   await assert.rejects(running.run(), /moves are waiting for brokers that are not running: 3\n/)
 })
 
-test('does not report an externally cancelled move as done, and starts no further moves', {
+test('does not report an externally cancelled reassignment as complete, and starts no further reassignments', {
   timeout: 30_000,
 }, async () => {
   await using it = await fixture(['cancelled'])
@@ -114,13 +114,13 @@ test('does not report an externally cancelled move as done, and starts no furthe
   const ended = assert.rejects(running.run(), /moves were cancelled, or replaced by another reassignment: cancelled-0/)
   const cancel = async () =>
     await alterPartitionReassignments(it.client, [{ topic: 'cancelled', partition: 0, replicas: null }])
-  // Until the run has started the move, there is nothing to cancel.
+  // Retry the cancellation until the reassignment has started.
   while ((await cancel())[0]!.error !== null);
   await ended
   assert.equal(running.progress.movesDone, 0)
 })
 
-test('a run continues after lost responses and failed connections, and removes its throttle', {
+test('plan execution continues after lost responses and failed connections, and removes its throttle', {
   timeout: 60_000,
 }, async () => {
   await using it = await fixture(['one', 'two'])
@@ -159,7 +159,7 @@ test('a run continues after lost responses and failed connections, and removes i
   assert.deepEqual([left, running.isThrottled], [[], false])
 })
 
-test('a run continues when a broker joins after the plan was made', { timeout: 30_000 }, async () => {
+test('plan execution succeeds if a broker joins after the plan was computed', { timeout: 30_000 }, async () => {
   await using it = await fixture(['moved'])
   const { state, running } = await readCluster(it.client, { signal })
   const brokers = state.brokers.filter(({ id }) => id !== 3)
@@ -173,7 +173,9 @@ test('a run continues when a broker joins after the plan was made', { timeout: 3
   assert.deepEqual(await new Execution(it.client, work, options).run(), [])
 })
 
-test('the throttle is removed from the running brokers if one broker is missing', { timeout: 30_000 }, async () => {
+test('the throttle is removed from the running brokers even if one broker is offline', {
+  timeout: 30_000,
+}, async () => {
   await using it = await fixture([])
   const names = ['leader.replication.throttled.rate', 'follower.replication.throttled.rate']
   const resources = ['1', '2'].map((name) => ({ type: 'broker', name }) as const)
@@ -211,7 +213,7 @@ test('a broker can be drained if internal topics have a replica on every broker'
   assert.equal(offsets!.length, 3)
 })
 
-test('draining fails if the broker is still being assigned new partitions in the last round', {
+test('draining a broker fails if new partitions keep being assigned to it', {
   timeout: 30_000,
 }, async () => {
   await using it = await fixture(['first'])

@@ -1,4 +1,4 @@
-/** A cluster grows and shrinks under load, with the commands that users run. */
+/** Tests adding and removing brokers under load, using the CLI. */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { text } from 'node:stream/consumers'

@@ -33,13 +33,13 @@ async function fixture(sessionMs: number) {
   return { time, client: await open() }
 }
 
-test('reading the cluster state succeeds although a dead broker is still listed', async () => {
+test('reading the cluster state succeeds once the session of a dead broker has expired', async () => {
   const { time, client } = await fixture(SESSION_MS)
   const { state } = await settled(time, readCluster(client, { signal }), 60_000)
   assert.deepEqual(state.brokers, [{ id: 1, rack: null, host: 'broker' }])
 })
 
-test('reading the cluster state fails if an unreachable broker stays listed', async () => {
+test('reading the cluster state fails if an unreachable broker remains in the cluster metadata', async () => {
   const { time, client } = await fixture(Number.POSITIVE_INFINITY)
   await assert.rejects(settled(time, readCluster(client, { signal }), 60_000))
 })

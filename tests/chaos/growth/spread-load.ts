@@ -26,7 +26,7 @@ export class SpreadLoad implements AsyncDisposable {
   readonly #stop = new AbortController()
   readonly #producing: Promise<unknown>
   readonly #consuming: Promise<void>
-  /** Until this is true, records in flight may still be acknowledged, and must then be read. */
+  /** Whether the producers have finished. Until then, the consumer must keep reading, because in-flight records may be acknowledged. */
   #isProduced = false
 
   constructor(client: Client, options: SpreadLoadOptions) {

@@ -48,26 +48,30 @@ async function connects(wrapper: readonly string[], address: string): Promise<bo
   return (await run(command!, args)).exitCode === 0
 }
 
-test('partitions a host from selected peers in either direction until the partition is healed', options, async () => {
-  using made = await fixture()
-  const seen = async () => await Promise.all([made.isReachedByClients(), made.isReachedByPeers()])
-  assert.deepEqual(await seen(), [true, true])
-  const cuts: [NetworkPartition, boolean[]][] = [
-    [{ from: 'clients' }, [false, true]],
-    [{ from: 'clients', direction: 'out' }, [false, true]],
-    [{ from: 'peers' }, [true, false]],
-    [{ from: 'peers', direction: 'in' }, [true, false]],
-    [{ from: 'etcd' }, [true, true]],
-    [{ from: 'everything' }, [false, false]],
-    [{ from: 'everything', direction: 'out' }, [false, false]],
-  ]
-  for (const [partition, expected] of cuts) {
-    made.cut(partition)
-    assert.deepEqual(await seen(), expected, JSON.stringify(partition))
-    made.hosts.heal(0)
-  }
-  assert.deepEqual(await seen(), [true, true])
-})
+test(
+  'a network partition blocks traffic between a host and selected peers, in either direction, until it is healed',
+  options,
+  async () => {
+    using made = await fixture()
+    const seen = async () => await Promise.all([made.isReachedByClients(), made.isReachedByPeers()])
+    assert.deepEqual(await seen(), [true, true])
+    const cuts: [NetworkPartition, boolean[]][] = [
+      [{ from: 'clients' }, [false, true]],
+      [{ from: 'clients', direction: 'out' }, [false, true]],
+      [{ from: 'peers' }, [true, false]],
+      [{ from: 'peers', direction: 'in' }, [true, false]],
+      [{ from: 'etcd' }, [true, true]],
+      [{ from: 'everything' }, [false, false]],
+      [{ from: 'everything', direction: 'out' }, [false, false]],
+    ]
+    for (const [partition, expected] of cuts) {
+      made.cut(partition)
+      assert.deepEqual(await seen(), expected, JSON.stringify(partition))
+      made.hosts.heal(0)
+    }
+    assert.deepEqual(await seen(), [true, true])
+  },
+)
 
 test('disposing hosts removes all their resources, and leaves other hosts intact', options, () => {
   const links = (): string => spawnSync('ip', ['-o', 'link'], { encoding: 'utf8' }).stdout

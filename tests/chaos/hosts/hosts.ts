@@ -70,7 +70,7 @@ export class Hosts implements Disposable {
     }
   }
 
-  /** The bytes since `countTraffic`. */
+  /** The number of bytes exchanged since `countTraffic` was called. */
   get trafficBytes(): number {
     const counted = this.all.flatMap((_, index) => {
       const rules = run('ip', ['netns', 'exec', namespaceName(index), 'iptables-save', '--counters'])

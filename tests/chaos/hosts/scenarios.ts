@@ -30,8 +30,8 @@ export interface Scenario {
   /** The maximum time that a producer may go without an acknowledgement. */
   readonly gapMsMax: number
   /**
-   * The leader does not respond, but its connections stay open. Clients detect this by their request timeout, unless they query other
-   * brokers earlier. Only Ottla's client does so, and the other clients are given their request timeout as extra time.
+   * The leader does not respond, but its connections stay open. Third-party clients detect this only by their request timeout, so that
+   * timeout is added to their deadline. Ottla's client detects it earlier, by querying other brokers.
    */
   readonly isUnresponsive?: true
   /** Producers resume only after the fault is healed. */

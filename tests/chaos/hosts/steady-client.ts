@@ -95,7 +95,7 @@ export class SteadyClient implements AsyncDisposable {
     this.#finished.promise.catch(() => {})
   }
 
-  /** Stops producing, and resolves when every record has an outcome. */
+  /** Stops producing, and resolves when every record has been acknowledged or has failed. */
   async finish(): Promise<void> {
     this.#child.stdin.end()
     await this.#finished.promise

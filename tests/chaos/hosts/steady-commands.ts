@@ -10,7 +10,7 @@ export type SteadyReport =
   | { readonly acked: readonly [partition: number, offset: number, number: number]; readonly atMs: number }
   | { readonly read: readonly [partition: number, offset: number, number: number]; readonly atMs: number }
   | { readonly failed: string }
-  /** Every produced record has an outcome. */
+  /** Every produced record has been acknowledged or has failed. */
   | { readonly finished: true }
 
 /** The interval between the records of a partition: short enough that some are always in flight, and long enough for a small machine. */
@@ -54,7 +54,7 @@ export function printAcked(partition: number, offset: number, number: number): v
   printReport({ acked: [partition, offset, number], atMs: systemClock.wallMs() })
 }
 
-/** Aborts when standard input ends. */
+/** Returns a signal that aborts when standard input ends. */
 export function endOfInput(): AbortSignal {
   const over = new AbortController()
   process.stdin.on('end', () => over.abort())

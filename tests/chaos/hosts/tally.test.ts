@@ -14,12 +14,12 @@ test('counts a missing acknowledged record as lost, and the record at its offset
   assert.deepEqual(tally, { ...NOTHING, lost: 1, misplaced: 2 })
 })
 
-test('a second copy is counted as a duplicate, not as reordered, regardless of its position', () => {
+test('counts a record that is stored twice as a duplicate, not as reordered, regardless of its position', () => {
   assert.deepEqual(tallyOf({ acked: [], stored: log(0, 0, 1), delivered: [] }), { ...NOTHING, twice: 1 })
   assert.deepEqual(tallyOf({ acked: [], stored: log(0, 1, 2, 1), delivered: [] }), { ...NOTHING, twice: 1 })
 })
 
-test('counts a record as reordered if it follows a record with a larger number', () => {
+test('counts a record as reordered if it follows a record with a higher sequence number', () => {
   assert.deepEqual(tallyOf({ acked: [], stored: log(1, 0, 2), delivered: [] }), { ...NOTHING, reordered: 1 })
 })
 
@@ -27,7 +27,7 @@ test('counts a delivered record as misplaced if the log does not contain it', ()
   assert.deepEqual(tallyOf({ acked: [], stored: log(0), delivered: log(0, 1) }), { ...NOTHING, misplaced: 1 })
 })
 
-test('detects a reader’s gaps and duplicates', () => {
+test('detects records that a consumer skipped or received twice', () => {
   assert.equal(undelivered(log(0, 1, 2), log(0, 0, 2)), 1)
   assert.equal(skips(log(0, 1, 2)), 0)
   assert.equal(skips([log(0)[0]!, { offset: 2, number: 2 }]), 1)

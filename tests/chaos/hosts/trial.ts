@@ -17,7 +17,7 @@ import { STEADY_KINDS, SteadyClient } from './steady-client.ts'
 
 const REPLICAS = 3
 const HOSTS = 3
-/** The number of group names to try, to find one whose coordinator is, or is not, the victim. */
+/** The number of candidate group ids to try when searching for a group with the required coordinator. */
 const GROUP_NAMES = 40
 const MEMBERS: Readonly<Record<string, GroupClient>> = {
   ottla: OTTLA_CLASSIC,
@@ -174,7 +174,7 @@ function ungiven({ steady, member }: Participant): string[] {
     .map((partition) => `${steady.topic}-${partition} (${member.failures.slice(-200)})`)
 }
 
-/** The victim is listed first, which makes it the leader. */
+/** Returns a replica assignment with the target broker first, which makes it the leader. */
 function replicasOf({ victim, others }: Scene): number[] {
   return [victim, ...others].slice(0, REPLICAS)
 }

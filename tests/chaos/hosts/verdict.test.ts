@@ -26,7 +26,7 @@ test('scenario names are unique', () => {
   assert.equal(new Set(SCENARIOS.map(({ name }) => name)).size, SCENARIOS.length)
 })
 
-test('a clean result violates no guarantee, and each anomaly violates one', () => {
+test('reports no violation for a clean result, and one violation for each anomaly', () => {
   assert.deepEqual(brokenPromises(KILL, FINE), [])
   for (const fault of ['lost', 'twice', 'reordered', 'misplaced', 'unread']) {
     assert.deepEqual(brokenPromises(KILL, { ...FINE, [fault]: 2 }), [`2 ${fault}`])

@@ -29,7 +29,7 @@ export interface DisasterOptions {
   /** The value of the `object.store` setting. */
   readonly store: string
   readonly replicas: number
-  /** When the cluster is lost: after the time that the manual states, or as soon as the object store has everything. */
+  /** When the cluster is lost: after the documented recovery point objective, or as soon as all uploads are complete. */
   readonly lostAfter: 'stated time' | 'uploads'
   /** Starts a cluster with `name=value` settings. Disposing it kills the brokers, and removes their disks and metadata. */
   start(settings: readonly string[]): Promise<DisasterCluster>
@@ -71,7 +71,7 @@ export async function recoverFromDisaster(options: DisasterOptions): Promise<voi
     return `${output}`
   }
   await ottla('bucket', 'verify', store, '--deep')
-  // With this default, the new cluster would delete the records.
+  // The new cluster would delete the records if it applied this default retention to them.
   await using cluster = await start([...settings, 'log.retention.ms=1'])
   const attach = ['bucket', 'attach', store, '--bootstrap', cluster.bootstrap]
   await ottla(...attach)
@@ -160,7 +160,7 @@ async function untilUploaded(client: Client, { store, ledger }: { store: string;
   })
 }
 
-/** The last two transactions overlap, and end in the segment of the tiered topic that is never uploaded. */
+/** Writes the test records. The last two transactions overlap, and end in the tiered topic's active segment, which is never uploaded. */
 async function fill(client: Client, plain: Producer): Promise<Ledger> {
   const ledger: Ledger = new Map(PLACES.map(({ topic, partition }) => [`${topic}-${partition}`, []]))
   const send = async (to: Pick<Producer, 'send'>, label: string, bytes = 100): Promise<void> => {

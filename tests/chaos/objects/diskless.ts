@@ -34,7 +34,7 @@ const TOPIC = 'diskless'
 const PLACES = Array.from({ length: PARTITIONS }, (_, partition) => ({ topic: TOPIC, partition }))
 const RECORD_BYTES = 1000
 const RATE = 1000
-/** At most five batches per partition are in flight. */
+/** The producer lingers to build larger batches, because at most five batches per partition can be in flight. */
 const LINGER_MS = 50
 const TICK_MS = 10
 const CALL_RECORDS = 500

@@ -70,7 +70,7 @@ function rate(bytes: number, startMs: number): string {
 /** Writes consecutively numbered records to each partition. */
 class Writer {
   readonly #producer: Producer
-  /** How many records each partition has. */
+  /** The number of records written to each partition. */
   written = 0
 
   constructor(client: Client) {

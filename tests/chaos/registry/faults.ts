@@ -109,7 +109,7 @@ async function injectFaults(untilMs: number): Promise<void> {
   }
 }
 
-/** Each registration has a schema of its own, so no two may share a key. */
+/** Checks that `keyOf` is unique among the acknowledged registrations, each of which has a distinct schema. */
 function checkUnique(name: string, keyOf: (one: Acknowledged) => string): void {
   for (const [key, same] of Map.groupBy(acknowledged, keyOf)) {
     if (same.length > 1) violations.push(`the ${name} ${key} was given to ${same.length} schemas`)

@@ -1,4 +1,4 @@
-/** The requests and schemas of the registry's fault and scale programs. */
+/** Request helpers and schemas for the schema registry's fault and scale tests. */
 
 export interface Reply {
   readonly status: number

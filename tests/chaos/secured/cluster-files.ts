@@ -35,7 +35,7 @@ export class ClusterFiles implements Disposable {
     return { cert: this.#directory.of(`${name}.pem`), key: this.#directory.of(`${name}.key`) }
   }
 
-  /** Brokers reload the file automatically, and etcd at its next start. */
+  /** Writes the trust store. Brokers reload it automatically, whereas etcd loads it only at startup. */
   trust(authorities: readonly CertificateAuthority[]): void {
     const certificates = authorities.map(({ cert }) => read(cert))
     this.#directory.write('trusted.pem', certificates)

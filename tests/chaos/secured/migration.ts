@@ -29,7 +29,7 @@ await using client = await cluster.openClient([ca])
 await using load = await SteadyLoad.start(cluster, { client, trusted: [ca] })
 let topics = 0
 
-/** A request that must be forwarded to the controller is sent through each broker. */
+/** Sends each broker an admin request that it must forward to the controller. */
 async function administrate(): Promise<void> {
   for (const id of BROKER_IDS) {
     await using one = await openClient({

@@ -16,7 +16,7 @@ export const BROKER_IDS: readonly number[] = [1, 2, 3]
 export interface SecurityFixtureOptions {
   /** Settings that override or extend those of each secured broker. */
   readonly settings?: readonly string[]
-  /** Another listener for each broker. */
+  /** Returns an additional listener for the given broker. */
   readonly inside?: (id: number) => string
 }
 

@@ -36,7 +36,7 @@ const FAULT_PAUSE_MS = 3_000
 /** Longer than the instances' session timeout. */
 const PAUSE_MS = 5_000
 const RECOVERY_MS_MAX = 120_000
-/** The output has the event times of the input, which are years old. */
+/** Retention is disabled because output records inherit the input timestamps, which are years old. */
 const OUTPUT_CONFIGS = { 'retention.ms': '-1' }
 const SETTINGS = {
   'group.min.session.timeout.ms': '3000',

@@ -20,7 +20,7 @@ async function stepAll(mixed: UpgradeFixture, ottla: string, what: string): Prom
   }
 }
 
-/** The metadata level cannot be raised until all brokers run this version. */
+/** Performs a rolling upgrade. The metadata level cannot be raised until all brokers run this version. */
 async function upgrade(mixed: UpgradeFixture): Promise<void> {
   for (const id of await mixed.inOrder()) {
     const rejection = await mixed.raise(HIGHEST)

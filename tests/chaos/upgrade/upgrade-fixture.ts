@@ -30,7 +30,7 @@ const LEADERS = [
   [2, 3, 1],
   [3, 1, 2],
 ]
-/** Records that must be acknowledged between two steps. */
+/** The number of records that must be acknowledged between two upgrade steps. */
 const RECORDS = 20
 
 export class UpgradeFixture implements AsyncDisposable {

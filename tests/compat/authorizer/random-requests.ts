@@ -33,7 +33,7 @@ const SUPER_USERS = [[], ['User:root'], ['User:bob', 'User:root']]
 export function rounds(): Round[] {
   const random = seededRandom('authorizer')
   const one = <T>(list: readonly T[]): T => list[random.below(list.length)]!
-  /** Most ACLs and requests use the same few values, so that they match each other. */
+  /** Most ACLs and requests use the same few values, so that ACLs often match requests. */
   const often = <T>(few: readonly T[], all: readonly T[]): T => one(random.below(3) > 0 ? few : all)
   const type = (): AclResourceType => often(['topic'], TYPES)
   const acl = (): Acl => ({

@@ -6,9 +6,9 @@ import { type Command, goProgram, javaProgram, npmProgram, pythonProgram, rustPr
 
 export interface ForeignClient {
   readonly name: string
-  /** Returns the command line of the program. Throws SkipError. */
+  /** Returns the command line of the program. Throws SkipError if a prerequisite is missing. */
   readonly ready: (steps: Step[]) => Promise<Command>
-  /** Some clients can consume only as group members. Their stored records are verified anyway. */
+  /** Whether the client can consume without a group. Its stored records are verified in either case. */
   readonly readsAssigned: boolean
   /** The group protocols that the client supports. */
   readonly groups: readonly GroupProtocol[]

@@ -27,7 +27,7 @@ export async function goProgram(folder: string, steps: Step[]): Promise<Command>
   return [join(place, 'program')]
 }
 
-/** `name` is the package name. */
+/** Builds a Rust test program. `name` is its Cargo package name. */
 export async function rustProgram(folder: string, name: string, steps: Step[]): Promise<Command> {
   const place = copied(folder)
   await build(['cargo', 'build', '--release', '--locked', '--quiet'], place, steps)
@@ -52,8 +52,8 @@ export async function javaProgram(path: string): Promise<Command> {
 }
 
 /**
- * Builds a class from `jvm/`, whose libraries Maven fetches once for each version of Kafka. Compiled before it starts, so that it starts
- * fast.
+ * Builds a class from `jvm/`, whose dependencies Maven downloads once per Kafka version. The class is precompiled to reduce its
+ * startup time.
  */
 export async function jvmProgram(className: string, steps: Step[], kafkaVersion = KAFKA_VERSION): Promise<Command> {
   const place = copied('jvm')
@@ -93,7 +93,7 @@ function copied(folder: string): string {
   return place
 }
 
-/** A missing tool or an unavailable package skips the program. The output is recorded in either case. */
+/** Runs a build command and records its output. The client is skipped if a tool is missing or a package is unavailable. */
 async function build(argv: Command, place: string, steps: Step[], env: Env = {}): Promise<void> {
   const [program, ...args] = argv
   const options = { cwd: place, env, timeoutMs: BUILD_MS_MAX }

@@ -7,7 +7,7 @@ export type Rebalance = 'eager' | 'cooperative' | 'consumer'
 export interface GroupClient {
   readonly name: string
   readonly program: (bootstrap: string) => Program
-  /** The assignor names are the ones that the client uses. */
+  /** The rebalance protocol of each assignor, keyed by the client's name for the assignor. */
   readonly assignors: Readonly<Record<string, Rebalance>>
   /** Whether members of one group can subscribe to different topics. */
   readonly mixesTopics: boolean

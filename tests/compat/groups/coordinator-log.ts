@@ -40,11 +40,11 @@ const OFFSETS_TOPIC = '__consumer_offsets'
 const NEWER = { newer: 'clamped' } as const
 
 export class CoordinatorLog {
-  /** The log still refers to topics that have since been deleted. */
+  /** Topic names by id. They are cached because the log still refers to topics that have since been deleted. */
   readonly #names = new Map<string, string>()
   #offset = 0
 
-  /** The events since the last call. */
+  /** Yields the group events that were written since the last call. */
   async *read(connection: BrokerConnection): AsyncGenerator<GroupEvent> {
     for (;;) {
       const { batches } = await fetchOnce(connection, { topic: OFFSETS_TOPIC, offset: this.#offset })
@@ -59,7 +59,7 @@ export class CoordinatorLog {
     }
   }
 
-  /** If a topic was created and deleted since the last call, its id replaces its name. */
+  /** Resolves topic ids to names. Falls back to the id for a topic that was created and deleted since the last call. */
   async #named(owned: Content & { kind: 'owned' }, connection: BrokerConnection): Promise<Content> {
     const ids = owned.partitions.map((partition) => partition.slice(0, partition.lastIndexOf('-')))
     if (ids.some((id) => !this.#names.has(id))) await this.#learnNames(connection)

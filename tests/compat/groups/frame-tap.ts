@@ -61,12 +61,12 @@ export class FrameTap implements AsyncDisposable {
     return (this.#server.address() as { port: number }).port
   }
 
-  /** HOST:PORT */
+  /** The relay's address, as `HOST:PORT`. */
   get bootstrap(): string {
     return `127.0.0.1:${this.port}`
   }
 
-  /** Must be called before the first client connects. */
+  /** Sets the target broker. Must be called before the first client connects. */
   leadTo(target: BrokerAddress): void {
     this.#target = target
   }

@@ -8,7 +8,7 @@ import { Ownership } from './ownership.ts'
 
 export interface MemberView {
   readonly clientId: string
-  /** `topic-partition` */
+  /** The member's partitions, in the form `topic-partition`. */
   readonly partitions: readonly string[]
 }
 
@@ -46,7 +46,7 @@ export class GroupObserver implements AsyncDisposable {
     this.#connection = connection
   }
 
-  /** Must be called before the first member joins. */
+  /** Starts tracking partition ownership in a group. Must be called before the first member joins. */
   follow(group: string, options: { readonly rereads: boolean }): Ownership {
     const ownership = new Ownership(options)
     this.#followed.set(group, ownership)

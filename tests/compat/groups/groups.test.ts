@@ -51,7 +51,7 @@ const CROWD_CASES = [
 
 const CROWD = 20
 const CROWD_PARTITIONS = 100
-/** The topic does not change, and frequent metadata refreshes by eighty members would use most of a CPU core. */
+/** Refresh metadata rarely: the topic does not change, and frequent refreshes by eighty members would use most of a CPU core. */
 const CROWD_TIMES = { ...QUICK_TIMES, metadataAgeMs: 60_000 }
 const RECORDS = 2
 
@@ -126,7 +126,7 @@ describe('consumer groups of real clients', skip === undefined ? {} : { skip }, 
       await settled(feeds[1]!.partitions(2), 1, DELETION_EPOCHS_MAX)
     })
 
-    test('surplus members stay idle without a partition, regardless of the client', async () => {
+    test('members stay idle if the group has more members than partitions, for every client', async () => {
       const feed = new TopicFeed('three')
       await createTopic(observer.connection, { name: 'three', partitions: 3 })
       await using testGroup = testGroupOf(CONFLUENT, 'roundrobin', 'five-at-three')

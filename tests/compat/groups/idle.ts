@@ -20,7 +20,7 @@ const SECONDS_DEFAULT = 600
 const PARTITIONS = 24
 const RECORDS = 2
 const TIMES = { sessionTimeoutMs: 45_000, heartbeatMs: 3000, metadataAgeMs: 1000 }
-/** Many JVMs and interpreters start at the same time on few cores. */
+/** The startup timeout is long because many JVMs and interpreters start concurrently on few cores. */
 const START_MS_MAX = 120_000
 
 /** A group with members of several clients. Each client has its own name for the assignor. */

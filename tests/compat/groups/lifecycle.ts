@@ -26,7 +26,7 @@ const PARTITIONS = 6
 const PARTITIONS_LATER = 8
 const OTHER_PARTITIONS = 2
 const RECORDS = 3
-/** The load runs for this time before the change, in ms. */
+/** How long the load runs before each group change, in ms. */
 const BEFORE_MS = 200
 /**
  * The minimum and maximum number of rounds for each change, by rebalance protocol. A round is a generation, or a KIP-848 group epoch.

@@ -8,7 +8,7 @@ const PAUSE_MS = 100
 
 export interface Loaded {
   readonly feed: TopicFeed
-  /** Called before each record. */
+  /** Returns the current partition count. Called before each record is sent. */
   readonly partitions: () => number
 }
 
@@ -18,7 +18,7 @@ export class Load implements AsyncDisposable {
 
   constructor(observer: GroupObserver, topics: readonly Loaded[]) {
     this.#running = this.#run(observer, topics)
-    // The caller gets an error when it disposes the load. Until then, a rejection must not end the process.
+    // Prevent an unhandled rejection. The error is rethrown when the load is disposed.
     this.#running.catch(() => {})
   }
 

@@ -24,7 +24,7 @@ const CROWD = 20
 const CROWD_PARTITIONS = 100
 const PROCESSES = 2
 const RECORDS = 2
-/** Many JVMs start at the same time. */
+/** The startup timeout is long because many JVMs start concurrently. */
 const START_MS_MAX = 90_000
 const ROWS_AT_ONCE = 2
 const CHANGES = ['join', 'subscribe', 'unsubscribe', 'leave', 'partitions', 'die', 'create', 'delete'] as const

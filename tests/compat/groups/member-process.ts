@@ -42,7 +42,7 @@ export class MemberProcess implements AsyncDisposable {
     alive.add(this.#child)
     this.#child.stdout.on('data', (chunk: Buffer) => this.#take(chunk.toString()))
     this.#child.stderr.on('data', (chunk: Buffer) => this.#complain(chunk.toString()))
-    // A killed process cannot receive commands.
+    // Ignore write errors, which occur after the process was killed.
     this.#child.stdin.on('error', () => {})
     this.#child.on('error', (error) => this.#complain(error.message))
     this.#child.on('close', () => {

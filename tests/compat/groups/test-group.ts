@@ -11,7 +11,7 @@ import { type Delivery, MemberProcess, type Program } from './member-process.ts'
 import type { Ownership } from './ownership.ts'
 import type { TopicFeed } from './topic-feed.ts'
 
-/** Long enough that a busy machine does not expel members, and short enough for a test. */
+/** Long enough that a busy machine does not cause session timeouts, and short enough to keep the test fast. */
 export const SESSION_MS = 6000
 export const HEARTBEAT_MS = 200
 const METADATA_AGE_MS = 200
@@ -32,7 +32,7 @@ export interface TestGroupOptions {
   readonly assignor: string
   /** See `GroupClient.rereads`. Default: false. */
   readonly rereads?: boolean
-  /** Default: short intervals. */
+  /** The members' timeouts and intervals. Default: short values for fast tests. */
   readonly times?: MemberTimes
 }
 
@@ -43,7 +43,7 @@ export interface Settled {
   readonly partitions: readonly string[]
   /** The exact number of rounds since the group was last stable. Default: not checked. */
   readonly rounds?: number
-  /** More rounds are allowed if members notice a change themselves, at different times. Default: `rounds`. */
+  /** The maximum number of rebalances, for changes that members detect independently at different times. Default: `rounds`. */
   readonly roundsMax?: number
   /** The client ids of all members. Default: the members that joined through this object. */
   readonly clients?: readonly string[]
@@ -58,7 +58,7 @@ export class TestGroup implements AsyncDisposable {
   readonly #deliveries = new Deliveries()
   readonly #ownership: Ownership
   #round = 0
-  /** The highest round that the last change may still cause. */
+  /** The highest generation or group epoch that the last change may still cause. */
   #roundMax = 0
 
   constructor(options: TestGroupOptions) {
@@ -67,7 +67,7 @@ export class TestGroup implements AsyncDisposable {
     this.#ownership = options.observer.follow(options.group, { rereads })
   }
 
-  /** The round in which the group last stabilized. */
+  /** The generation or group epoch in which the group last stabilized. */
   get round(): number {
     return this.#round
   }
@@ -138,7 +138,7 @@ export class TestGroup implements AsyncDisposable {
     return view
   }
 
-  /** Checks that the group has not rebalanced since it stabilized. Rounds that the last change may still cause are allowed. */
+  /** Checks that the group has not rebalanced since it stabilized. Late rebalances that the last change caused are allowed. */
   async rests(): Promise<GroupView> {
     const { group } = this.#options
     const mayStillRebalance = this.#roundMax > this.#round

@@ -3,7 +3,7 @@
  * and ACLs. A Kafka Streams application with a join moves from Apache Kafka to Ottla and back. It starts without local state each time,
  * and half of the orders are paid only after the next move.
  *
- * Passes if each paid order is in the result exactly once, and the totals of each customer count up without a gap or a duplicate.
+ * Passes if each paid order is in the result exactly once, and the totals of each customer increase without a gap or a duplicate.
  */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'

@@ -29,7 +29,7 @@ const TOPICS = [
   { name: 'ledger', partitions: PARTITIONS },
   { name: 'state', partitions: PARTITIONS, configs: { 'cleanup.policy': 'compact' } },
 ]
-/** Records of one partition that DeleteRecords removes in the source. */
+/** The number of records of one partition that DeleteRecords removes in the source. */
 const DELETED = 3
 const CODECS = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const
 const WAIT_MS = 120_000
@@ -75,7 +75,7 @@ class Load {
     }
   }
 
-  /** Every third transaction is aborted. */
+  /** Produces transactional records, and aborts every third transaction. */
   async #ledger(client: Client, first: number): Promise<void> {
     await using producer = new Producer(client, { transactionalId: 'ledger' })
     for (let i = first; !this.#stop.signal.aborted; i++) {

@@ -35,7 +35,7 @@ async function fill(client: Client): Promise<void> {
   }
 }
 
-/** How many records the brokers have. */
+/** Returns the number of records stored in the cluster. */
 async function countAt(client: Client): Promise<number> {
   const ends = await listOffsets(
     client,

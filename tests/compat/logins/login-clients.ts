@@ -20,7 +20,7 @@ const REPORT_MS_MAX = 90_000
 export interface SaslClient {
   readonly name: string
   readonly mechanisms: readonly Mechanism[]
-  /** Prepares the client. Throws SkipError. */
+  /** Prepares the client. Throws SkipError if a prerequisite is missing. */
   readonly ready?: () => Promise<void>
   /** Produces the text to the topic, and resolves with the topic's contents. */
   readonly exchange: (credentials: Credentials, topic: string, text: string) => Promise<readonly string[]>

@@ -19,7 +19,7 @@ export interface TrialResult {
   /** The time from the broker's log line until the client reported its error. */
   readonly reportDelayMs: number
   readonly error: string
-  /** Empty if the trial passed. */
+  /** The failed checks. Empty if the test passed. */
   readonly faults: readonly string[]
 }
 
@@ -58,7 +58,7 @@ export async function runTrial({ client, mechanism, hasTls }: Trial, broker: Sas
   return { exchangeMs, rejectedMs: rejectedAtMs - wrongMs, reportDelayMs, error, faults }
 }
 
-/** The first warning after the first `from` lines. */
+/** Returns the first warning in the broker's log after line `from`. */
 async function firstWarning(broker: BrokerProcess, from: number): Promise<{ line: string; atMs: number }> {
   for (let seen = from; ; seen++) {
     const [text] = await broker.logLinesFrom(seen, 1)

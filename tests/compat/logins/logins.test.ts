@@ -10,7 +10,7 @@ import { type Mechanism, SaslFixture } from './sasl-fixture.ts'
 
 const WITH_TLS: readonly Mechanism[] = ['SCRAM-SHA-256', 'OAUTHBEARER']
 
-test('valid credentials are accepted, and invalid ones are reported and logged without the secret', {
+test('valid credentials are accepted, and authentication failures are reported to the client and logged without secrets', {
   ...(await needs('python3-confluent-kafka', 'openssl')),
 }, async (t) => {
   await using broker = await SaslFixture.start()

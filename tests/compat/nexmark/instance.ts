@@ -10,7 +10,7 @@ export type System = (typeof SYSTEMS)[number]
 
 /** The parallel collector takes less CPU time than the default, G1. */
 const JVM_FLAGS = ['-XX:+UseParallelGC', '-Xmx1G']
-/** The timeout of a wait. It only guards against hangs. */
+/** A generous timeout that only guards against hangs. */
 const WAIT_MS_MAX = 1_800_000
 
 export interface Usage {

@@ -115,7 +115,7 @@ class Application implements AsyncDisposable {
     this.#results = `${this.id}-results`
   }
 
-  /** Each instance begins with an empty state directory. */
+  /** Starts an instance with an empty state directory. */
   start({ input, commitMs }: { input: string; commitMs: number }): Instance {
     const { command, brokers } = this.#setting
     return new Instance([
@@ -155,7 +155,7 @@ class Application implements AsyncDisposable {
     throw new Error('The reader of the results was closed')
   }
 
-  /** Appends a question mark to a row, and waits for the committed result, which must contain the stored value. */
+  /** Queries a key's state by appending a question mark to it, and waits for the committed result, which must contain the stored value. */
   async probe(input: string, index: number): Promise<void> {
     const { key, value } = row(index)
     await using producer = await this.#setting.kafka.producer()

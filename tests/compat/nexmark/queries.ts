@@ -15,7 +15,7 @@ const STATES = new Set(['OR', 'ID', 'CA'])
 export const QUERIES = { q1, q3, q5, q7, q8, q11, q17 }
 export type QueryName = keyof typeof QUERIES
 
-/** The results of these queries are the updates of a table, so only the last result for each key counts. */
+/** The results of these queries are the updates of a table, so only the last result for each key is compared. */
 export const TABLE_QUERIES: readonly QueryName[] = ['q3', 'q17']
 
 /** Converts the price of each bid to another currency. */
@@ -130,7 +130,7 @@ function bidsOf(events: Events): Stream<unknown, Bid> {
   return events.filter(({ bid }) => bid !== undefined).map(({ bid }) => bid!)
 }
 
-/** Of the auctions with the highest score in a window, the one with the lowest id wins. */
+/** Selects the auction with the highest score in each window. Ties are broken by the lowest id. */
 function winners(scores: Stream<number, Windowed<Score>>, advanceMs: number): Results {
   return scores
     .map(({ start, value: [bidder, score] }, { key }) => ({ start, auction: key, bidder, score }))

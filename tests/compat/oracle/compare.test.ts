@@ -28,12 +28,12 @@ describe('comparing responses', () => {
     assert.deepEqual(paths([{ name: 'a' }, { name: 'b' }], [{ name: 'b' }, { name: 'a' }]), ['step 1: order'])
   })
 
-  test('compares lists of unnamed elements by position and length', () => {
+  test('compares lists by index and length if their elements have no name field', () => {
     assert.deepEqual(paths([1, 2], [1, 3]), ['step 1:[1]'])
     assert.deepEqual(paths([1, 2], [1]), ['step 1:'])
   })
 
-  test('distinguishes a closed connection from a response, and a missing step from any outcome', () => {
+  test('reports a difference if only one broker closed the connection, or if a step is missing', () => {
     assert.deepEqual(paths('<closed>', { errorCode: 'NONE' }), ['step 1:'])
     assert.deepEqual(
       differences(['<closed>', 'x'], ['<closed>']).map(({ path }) => path),

@@ -1,7 +1,7 @@
 /** Compares the responses of two brokers and reports the differences. List elements are matched by name if they have one. */
 
 export interface Difference {
-  /** `step 3: topics[@a].errorCode` */
+  /** The location of the difference, such as `step 3: topics[@a].errorCode`. */
   readonly path: string
   readonly kafka: unknown
   readonly ottla: unknown

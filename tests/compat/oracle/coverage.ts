@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs'
 import { SCENARIOS, versionsOf } from './scenarios/index.ts'
 import { WAITS_FOR } from './waits-for.ts'
 
-/** `4.12` is the twelfth rule of section 4. */
+/** Matches a rule in rules.md. The id `4.12` means the twelfth rule of section 4. */
 const RULE = /^- `(?<id>\d+\.\d+)` (?<text>.*)$/gm
 
 const rules = new Map<string, string>()

@@ -77,7 +77,7 @@ export class SymbolTable implements At {
     return `<session ${positionIn(this.#sessions, id)}>`
   }
 
-  /** Ids that scenarios hard-code are small. Broker-assigned ids are collected from responses. */
+  /** Returns the symbol for a broker-assigned producer id. Ids that a scenario hard-codes are returned unchanged. */
   producerSymbol(id: number): unknown {
     const position = this.#producers.indexOf(id)
     return position < 0 ? id : `<producer ${position}>`

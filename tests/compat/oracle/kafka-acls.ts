@@ -72,7 +72,7 @@ export const KAFKA_PERMISSIONS: Readonly<Record<string, Permissions>> = {
   ConsumerGroupDescribe: { group: ['describe'], topic: ['describe'] },
   ShareGroupHeartbeat: { group: ['read'], topic: ['describe'] },
   ShareGroupDescribe: { group: ['describe'], topic: ['describe'] },
-  // Create is for the internal topics of the application.
+  // The create permission is required for the application's internal topics.
   StreamsGroupHeartbeat: { group: ['read'], topic: ['describe', 'create'], cluster: ['create'] },
   StreamsGroupDescribe: { group: ['describe'], topic: ['describe'] },
   ShareFetch: { group: ['read'], topic: ['read'] },

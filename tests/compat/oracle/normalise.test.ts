@@ -39,14 +39,14 @@ describe('normalization of values that may differ between brokers', () => {
     })
   })
 
-  test('shows broker timestamps as "now", and preserves timestamps that the scenario chose', () => {
+  test('replaces broker-generated timestamps with "now", and preserves client-supplied timestamps', () => {
     const reply = (timestamp: number) => shown(ListOffsets, { topics: [{ partitions: [{ timestamp }] }] })
     assert.deepEqual(reply(TIME_MS + 5), { topics: [{ partitions: [{ timestamp: '+5' }] }] })
     assert.deepEqual(reply(TIME_MS + 10 ** 11), { topics: [{ partitions: [{ timestamp: '<now>' }] }] })
     assert.deepEqual(reply(-1), { topics: [{ partitions: [{ timestamp: -1 }] }] })
   })
 
-  test('omits the topics of other runs, and sorts lists whose order is unspecified', () => {
+  test('omits topics created by other test runs, and sorts lists whose order is unspecified', () => {
     const topics = ['o-3-x-v1-b', 'o-3-x-v2-a', 'o-3-x-v1-a', '__consumer_offsets'].map((name) => ({ name }))
     assert.deepEqual(shown(Metadata, { topics }), {
       topics: [{ name: '@a' }, { name: '@b' }, { name: '__consumer_offsets' }],

@@ -186,7 +186,7 @@ function isOfThisRun(value: unknown, { api, path, learnt }: Place): boolean {
   return api === 'ListGroups' && path === 'groups' ? learnt.isOwn((value as { groupId: string }).groupId) : true
 }
 
-/** Any deterministic order works. Most elements begin with their topic name and partition. */
+/** Compares elements by their text, because any deterministic order works. Most elements begin with their topic name and partition. */
 function byText(left: unknown, right: unknown): number {
   const [a, b] = [sortKey(left), sortKey(right)]
   return a < b ? -1 : a > b ? 1 : 0

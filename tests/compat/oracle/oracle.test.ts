@@ -22,14 +22,14 @@ import { type ServedVersions, servedByBoth, versionsTested } from './version-cov
 
 const DIFFERENCES = new URL('../../../docs/reference/kafka-differences.md', import.meta.url)
 const HANDLERS = new URL('../../../packages/broker/src/handlers/', import.meta.url)
-/** On a single broker, Kafka would unregister the broker that gets the request. */
+/** This case cannot be tested on a single broker, because Kafka would unregister the broker that handles the request. */
 const UNTESTABLE = ['UnregisterBroker v0 well']
 /** The limit on rules without a scenario. It may only be lowered. */
 const UNCOVERED_MAX = 32
 /** The maximum number of differences shown per scenario, to keep failures readable. */
 const SHOWN_MAX = 12
 
-/** Scenario records are years old. The first retention check, 30 s after startup, would delete them. */
+/** Postpones the first retention check (30 s after startup), which would delete the scenarios' years-old records. */
 const NO_RETENTION = { 'log.initial.task.delay.ms': '3600000' }
 
 const observed = new Set<IntendedDifference>()
@@ -61,7 +61,7 @@ for (const [api, scenarios] of Map.groupBy(SCENARIOS, ({ api }) => api)) {
   })
 }
 
-describe('the oracle’s consistency', () => {
+describe('consistency of the Kafka comparison scenarios', () => {
   test('scenario names are unique', () => {
     const names = SCENARIOS.map(({ api, name }) => `${api.name}: ${name}`)
     assert.equal(new Set(names).size, names.length)
@@ -69,11 +69,11 @@ describe('the oracle’s consistency', () => {
 
   test('scenarios refer only to rules that exist in rules.md', () => assert.deepEqual(unknownIds(), []))
 
-  test('the number of rules without a scenario does not grow', () => {
+  test('the number of protocol rules without a test scenario stays within the limit', () => {
     assert.ok(uncoveredIds().length <= UNCOVERED_MAX, `${uncoveredIds().length} rules are not covered`)
   })
 
-  test('only rules without a scenario are listed in waits-for.ts', () => assert.deepEqual(staleWaits(), []))
+  test('waits-for.ts lists only protocol rules that no scenario covers', () => assert.deepEqual(staleWaits(), []))
 
   test('each version of each API is tested with a valid and an invalid request', async () => {
     const missing: string[] = []
@@ -124,7 +124,7 @@ describe('the oracle’s consistency', () => {
     )
   })
 
-  test('each intended difference still occurs', () => {
+  test('each documented difference from Apache Kafka still occurs', () => {
     assert.deepEqual(
       INTENDED_DIFFERENCES.filter((intended) => !observed.has(intended) && intended.isOptional !== true),
       [],
@@ -137,7 +137,7 @@ function isDeniedOnce({ key }: AnyApi, right: string): boolean {
   return isInTable(key, operation!, type!) || isAskedAboutTokens(key, operation!, type!)
 }
 
-/** Includes versions that only some settings allow. */
+/** Returns the API versions that both brokers support, including those that only some settings enable. */
 async function apisOfBoth(): Promise<ServedVersions[]> {
   const scenario = SCENARIOS.find(({ api, profile }) => api === ApiVersions && profile === 'strict')!
   const version = ApiVersions.versions[1]

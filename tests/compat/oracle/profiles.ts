@@ -56,7 +56,7 @@ export const PROFILES = {
     'group.consumer.min.session.timeout.ms': '200',
     'group.consumer.min.heartbeat.interval.ms': '100',
   },
-  /** For share groups. Every topic of a scenario can take dead letters. */
+  /** For share groups. Any topic of a scenario may be used as a dead-letter topic. */
   shares: {
     ...SHARED,
     'share.coordinator.state.topic.num.partitions': '1',
@@ -66,7 +66,7 @@ export const PROFILES = {
   streams: { ...SHARED, 'group.streams.initial.rebalance.delay.ms': '0' },
   /** For metrics that clients push. */
   telemetry: { ...SHARED },
-  /** For transactions that time out soon. */
+  /** For transactions with short timeouts. */
   transactions: {
     ...SHARED,
     'transaction.state.log.num.partitions': '1',

@@ -24,7 +24,7 @@ async function main(args: readonly string[]): Promise<void> {
     const ofProfile = missing.filter((scenario) => (scenario.profile ?? 'plain') === profile)
     if (ofProfile.length === 0) continue
     recorded.push(...(await recordProfile(profile, ofProfile)))
-    // If a later profile fails, --new records only what is still missing.
+    // Save after each profile, so that --new can resume if a later profile fails.
     for (const api of apis) writeInOrder(api, recorded)
   }
 }

@@ -22,7 +22,7 @@ export class Recording {
   readonly kafkaVersion: string
   readonly #outcomes = new Map<string, readonly unknown[]>()
 
-  /** Empty if there is no recording. */
+  /** Loads the recorded responses of an API. The result is empty if none were recorded. */
   static of(api: AnyApi): Recording {
     const path = pathOf(api)
     return new Recording(existsSync(path) ? readFileSync(path, 'utf8').trimEnd().split('\n') : [])

@@ -18,7 +18,7 @@ export interface WriteText {
   readonly transactionalId?: string | null
 }
 
-/** Topics that do not belong to the scenario have no id. */
+/** Returns the topic id to use in a request. Only the scenario's own topics have one. */
 export function idOf(topic: string): string {
   return topic.startsWith('@') ? topic : ZERO_UUID
 }
@@ -57,7 +57,7 @@ export function newProducer(): RequestStep {
   return ask(InitProducerId, { transactionalId: null, transactionTimeoutMs: 60_000 })
 }
 
-/** The current values of some settings of a resource. */
+/** A request that describes the given configs of a resource. */
 export function settings(resource: { type?: number; name?: string; keys: readonly string[] }): RequestStep {
   const { type = TOPIC, name = '@a', keys } = resource
   const resources = [{ resourceType: type, resourceName: name, configurationKeys: [...keys] }]

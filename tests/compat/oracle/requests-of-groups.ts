@@ -23,7 +23,7 @@ const LONG_MS = 30_000
 
 export interface JoinText extends Partial<Omit<RequestInputOf<typeof JoinGroup>, 'protocols'>> {
   /**
-   * Each protocol with its metadata. For consumers, a string is wrapped in a subscription, because Kafka hangs without one.
+   * The protocol names and their metadata. For consumers, string metadata is wrapped in a subscription, because Kafka hangs without one.
    */
   readonly protocols?: readonly (readonly [name: string, metadata: string | ((at: At) => Buffer)])[]
 }
@@ -47,7 +47,7 @@ export function join(text: JoinText = {}, options: StepOptions = {}): RequestSte
   return ask(JoinGroup, request, options)
 }
 
-/** A dynamic member with a member id joins, with the newest version of the request. */
+/** The steps by which a dynamic member obtains a member id and joins, using the latest JoinGroup version. */
 export function enter(index: number, text: JoinText = {}, options: StepOptions = {}): RequestStep[] {
   const { on } = options
   const version = JoinGroup.versions[1]
@@ -64,7 +64,7 @@ export interface SyncText extends Partial<Omit<RequestInputOf<typeof SyncGroup>,
 
 export function sync(text: SyncText = {}, options: StepOptions = {}): RequestStep {
   const { assignments = {}, ...fields } = text
-  // Names are replaced only in fields. Member ids that are keys of this object are replaced here.
+  // Placeholders are substituted only in field values, so the member ids that are used as keys must be substituted here.
   const request = (at: At): RequestInputOf<typeof SyncGroup> => ({
     groupId: '@g',
     generationId: 1,
@@ -97,7 +97,7 @@ export function beat(text: Partial<RequestInputOf<typeof Heartbeat>> = {}, optio
 
 type Leaving = RequestInputOf<typeof LeaveGroup>['members'] & {}
 
-/** Before version 3, only the first member leaves. */
+/** A LeaveGroup request. Versions before 3 can carry only the first member. */
 export function leave(
   members: readonly Leaving[number][] = [{ memberId: '#0' }],
   text: { groupId?: string } = {},

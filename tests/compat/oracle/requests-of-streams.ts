@@ -25,7 +25,7 @@ export function streamsTopic(name: string, partitions = 0) {
   return { name, partitions, replicationFactor: 1, topicConfigs: [] }
 }
 
-/** The first heartbeat of a member. Its topology has one subtopology, unless the request has another topology. */
+/** The first heartbeat of a member. The default topology has one subtopology. */
 export function streamsJoin(text: Partial<StreamsBeat> = {}, fields: Partial<StreamsSubtopology> = {}): StreamsBeat {
   return {
     ...streamsNext({ memberEpoch: 0 }),
@@ -38,7 +38,7 @@ export function streamsJoin(text: Partial<StreamsBeat> = {}, fields: Partial<Str
   }
 }
 
-/** A later heartbeat, without changes. */
+/** A subsequent heartbeat that reports no changes. */
 export function streamsNext(text: Partial<StreamsBeat> = {}): StreamsBeat {
   return { groupId: '@g', memberId: 'member', memberEpoch: 2, endpointInformationEpoch: 0, ...text }
 }

@@ -62,7 +62,7 @@ export function init(text: InitText = {}, options: StepOptions = {}): RequestSte
   )
 }
 
-/** Gets the next epoch, once the previous transaction has completed. */
+/** Retries InitProducerId to bump the epoch, which succeeds once the previous transaction has completed. */
 export const initAtLast = (text: InitText = {}, options: StepOptions = {}): RequestStep =>
   init(text, { ...options, until: isDone })
 
@@ -76,12 +76,12 @@ export interface AddText extends ProducerText {
   readonly verifyOnly?: boolean
 }
 
-/** Valid in both the client and the broker versions of the request. */
+/** An AddPartitionsToTxn request that is valid in both the client versions and the inter-broker versions of the API. */
 export function add(text: AddText = {}, options: StepOptions = {}): RequestStep {
   return addAll([text], options)
 }
 
-/** The request versions that clients use can carry only the first transaction. */
+/** An AddPartitionsToTxn request for several transactions. The client versions of the API carry only the first one. */
 export function addAll(texts: readonly AddText[], options: StepOptions = {}): RequestStep {
   return ask(
     AddPartitionsToTxn,
@@ -129,7 +129,7 @@ export interface SendText extends ProducerText {
   readonly acks?: number
 }
 
-/** One record of the transaction. */
+/** A produce request with one transactional record. */
 export function send(text: SendText = {}, options: StepOptions = {}): RequestStep {
   const { id = '@t', epoch = 0, sequence = 0, topic = '@a', index = 0, transactional = true, acks = -1 } = text
   const { transactionalId = transactional ? id : null } = text
@@ -169,7 +169,7 @@ export const described = (...ids: readonly string[]): RequestStep =>
 
 type States = { transactionStates: { transactionState: string }[] }
 
-/** Polls until all partitions have their marker. */
+/** Polls until all partitions have received the transaction marker. */
 export const ended = (id = '@t'): RequestStep => ({
   ...described(id),
   options: {

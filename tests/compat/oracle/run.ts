@@ -26,7 +26,7 @@ export interface Target {
   readonly propagationMs: number
 }
 
-/** The versions that steps for other APIs use. If newer versions identify topics by id, this is the last version with topic names. */
+/** The versions for setup and verification requests. For APIs that switched to topic ids, this is the last version with topic names. */
 const AUXILIARY_VERSIONS: Readonly<Record<string, number>> = { Produce: 12, Fetch: 12 }
 /** After these requests, the broker may need up to `propagationMs` to apply the change. */
 const CHANGES = [19, 20, 30, 31, 33, 37, 38, 39, 40, 44, 51]
@@ -36,8 +36,8 @@ const RAW_WAIT_MS_MAX = 2_000
 const RETRIES_MAX = 100
 const RETRY_MS = 20
 /**
- * After a request whose response is not awaited, the broker gets this time to read it, or half of its `propagationMs` if that is
- * longer.
+ * The minimum pause after a request whose response is not awaited, so that the broker can read it. Half of `propagationMs` is used
+ * instead if that is longer.
  */
 const TAKEN_IN_MS = 8
 
@@ -162,7 +162,7 @@ class Run implements Disposable {
     return await this.#take(connection, { api, version, on: options.on })
   }
 
-  /** A round trip as a barrier: even a busy broker reads the earlier requests before this one. */
+  /** Performs a round trip that acts as a barrier: even a busy broker reads the earlier requests before this one. */
   async #roundTrip(): Promise<void> {
     const connection = await this.#connection(PROBE)
     const probe = { api: ApiVersions, version: 0, correlationId: 0, clientId: 'oracle', value: {} }
@@ -213,7 +213,7 @@ class Run implements Disposable {
     return frame === null ? this.#ended(CLOSED, form.on) : new Frame(form.api, form.version, frame)
   }
 
-  /** If a response is missing, the connection is closed: later responses on it could not arrive. */
+  /** Closes the connection after a missing response, because later responses on it can no longer arrive. */
   #ended(outcome: string, on = 'first'): string {
     this.#connections.get(on)?.[Symbol.dispose]()
     this.#connections.delete(on)

@@ -31,7 +31,7 @@ export interface At {
 }
 
 export interface StepOptions {
-  /** The name of another connection. Default: the first one. */
+  /** The name of the connection to send the request on. Default: the first connection. */
   readonly on?: string
   readonly clientId?: string | null
   /** The version of the request. Default: that of the scenario. */
@@ -58,7 +58,7 @@ export interface RequestStep {
 
 export interface RawStep {
   readonly kind: 'raw'
-  /** Whole frames, a part of one, or nothing. */
+  /** The bytes to send, which may be complete frames, a partial frame, or empty. */
   readonly bytes: (at: At) => Buffer
   readonly options: RawOptions
 }
@@ -66,8 +66,8 @@ export interface RawStep {
 export interface RawOptions {
   readonly on?: string
   /**
-   * The APIs of the responses. Default version: that of the scenario. Without this, the outcome is only whether a response
-   * came or the connection was closed.
+   * The APIs used to decode the responses, by default in the scenario's version. If omitted, the outcome is only whether a response
+   * arrived or the connection was closed.
    */
   readonly replies?: readonly { readonly api: AnyApi; readonly version?: number }[]
 }
@@ -87,7 +87,7 @@ export interface Scenario {
   /** Default: all versions that the broker advertises. */
   readonly versions?: VersionRange
   readonly profile?: ProfileName
-  /** Created before the first step. */
+  /** The topics to create before the first step. */
   readonly topics?: { readonly [name: string]: TopicSetup }
   readonly steps: readonly Step[]
 }
@@ -96,12 +96,12 @@ export interface ScenarioText extends Omit<Scenario, 'api' | 'name' | 'steps'> {
   readonly steps: readonly (Step | readonly Step[])[]
 }
 
-/** Names a scenario of an API. */
+/** Defines a named scenario for an API. */
 export function scenario(api: AnyApi, name: string, text: ScenarioText): Scenario {
   return { ...text, api, name, steps: text.steps.flat() }
 }
 
-/** One request. If it is a function, it receives the version and the values from earlier responses. */
+/** Creates a request step. If the request is a function, it is called with the version and the values from earlier responses. */
 export function ask<A extends AnyApi>(
   api: A,
   request: RequestInputOf<A> | ((at: At) => RequestInputOf<A>),
@@ -110,7 +110,7 @@ export function ask<A extends AnyApi>(
   return { kind: 'ask', api, request, options }
 }
 
-/** Receives the response to an earlier request on this connection that did not wait for it. */
+/** Creates a step that awaits the pending response to an earlier request on this connection. */
 export function awaitResponse(api: AnyApi, on: string): RequestStep {
   return { kind: 'ask', api, request: {}, options: { on, reply: 'earlier' } }
 }

@@ -34,7 +34,7 @@ describe('coverage of API versions', () => {
     assert.deepEqual(coverageOf(raw(Buffer.alloc(0)), CLOSED), [false, false])
   })
 
-  test('includes a step that sends raw bytes if its response is decoded', () => {
+  test('a raw request counts toward version coverage if its response is decoded', () => {
     const step = raw(Buffer.alloc(0), { replies: [{ api: Metadata }] })
     assert.deepEqual(coverageOf(step, [{ correlationId: 5, reply: GOOD }]), [true, false])
     assert.deepEqual(coverageOf(step, [CLOSED]), [false, true])

@@ -54,7 +54,7 @@ export function versionsTested(api: AnyApi, scenarios: readonly Scenario[], outc
   return { well, badly }
 }
 
-/** Steps for other APIs only prepare or check something. Raw steps count if they name the scenario's API. */
+/** Returns the outcomes of the steps for the scenario's API, including raw steps. Setup and verification steps are excluded. */
 function ownOutcomes(api: AnyApi, { steps }: Scenario, outcomes: readonly unknown[]): unknown[] {
   return outcomes.flatMap((outcome, i) => {
     const step = steps[i]!

@@ -73,7 +73,7 @@ class Sayings {
     this.#name = name
   }
 
-  /** Returns the id of the delivery. */
+  /** Logs the delivery of a record, and returns the delivery id. */
   got({ partition, offset, deliveryCount: count }: ShareRecord, untilMs: number | null): string {
     const id = `${process.pid}-${++deliveries}`
     emit({ got: { partition, offset }, id, by: this.#name, count, atMs: systemClock.wallMs(), untilMs })
@@ -86,7 +86,7 @@ class Sayings {
     record[decision]()
   }
 
-  /** Also measures the brokers' latency. A lock that is renewed too late has expired. */
+  /** Commits the acknowledgements and measures the latency, because a slow response means that acquisition locks may have expired. */
   async commit(): Promise<void> {
     const stored = this.#open
     this.#open = []
@@ -143,7 +143,7 @@ async function handleEach({ random, consumer, sayings, signal }: ConsumerSession
   }
 }
 
-/** A record whose lock expired while the application was busy is accepted anyway, and the broker must reject this. */
+/** Acknowledges each record explicitly, even after its acquisition lock has expired. The broker must reject such acknowledgements. */
 async function decideOnEach({ random, consumer, sayings, signal }: ConsumerSession): Promise<void> {
   const records = consumer.records({ signal })
   let takenMs = 0

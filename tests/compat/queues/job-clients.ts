@@ -30,7 +30,7 @@ export async function startOttla(dataDir: string): Promise<JobServer> {
     return {
       add: (job) => queue.add(job),
       addAll: (jobs) => Promise.all(jobs.map((job) => queue.add(job))),
-      // A rejection ends the process.
+      // The promise is not awaited, so a failure terminates the process as an unhandled rejection.
       work: (handler, options) => void queue.work(({ value }) => handler(value), options),
       close: () => kafka.close(),
     }

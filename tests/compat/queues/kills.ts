@@ -77,7 +77,7 @@ class Workers {
     this.#child = this.#start(incarnation)
   }
 
-  /** The consumers accept everything from now on. */
+  /** Makes the consumers accept every record from now on. */
   calmDown(): void {
     this.#child.stdin.write('calm\n')
   }
@@ -196,7 +196,7 @@ async function fight({ cluster, client, workers, ledger }: Scene): Promise<void>
   }
 }
 
-/** Returns false if records are left that no consumer finishes. */
+/** Waits for the queue to drain. Returns false if unacknowledged records remain. */
 async function becomesEmpty(client: Client): Promise<boolean> {
   const endMs = systemClock.monotonicMs() + EMPTY_MS_MAX
   while (systemClock.monotonicMs() < endMs) {

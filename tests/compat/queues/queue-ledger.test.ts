@@ -33,7 +33,7 @@ test('allows redelivery after a release, a lock timeout or a lost connection if 
   assert.deepEqual(queue.faults(), [])
 })
 
-test('reports an unfinished record as lost, unless it was archived at the delivery limit', () => {
+test('reports an unacknowledged record as lost, unless it was archived at the delivery limit', () => {
   const queue = fixture()
   queue.got('a', 1_000)
   assert.deepEqual(queue.faults(), ['0@7 was lost after 1 deliveries'])
@@ -60,7 +60,7 @@ test('reports the redelivery of an accepted record, unless a new leader had not 
   }
 })
 
-test('reports a record that two consumers hold at once, unless the leader changed', () => {
+test('reports a record that is acquired by two consumers concurrently, unless the leader changed', () => {
   for (const leaderChangeMs of [Infinity, 2_000]) {
     const queue = fixture({ leaderChangeMs })
     queue.got('a', 1_000)
@@ -71,7 +71,7 @@ test('reports a record that two consumers hold at once, unless the leader change
   }
 })
 
-test('requires exactly one dead letter for a rejected record, and none for an accepted record', () => {
+test('requires exactly one dead-letter record for a rejected record, and none for an accepted record', () => {
   const letter = { count: 1, isRejected: true, atMs: 1_200 }
   for (const decision of ['reject', 'accept'] as const) {
     const queue = fixture()

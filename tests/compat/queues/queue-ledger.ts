@@ -20,7 +20,7 @@ interface Delivery {
   storedMs: number
 }
 
-/** A period in which the consumer may have lost its records. */
+/** A period in which the consumer may have lost its acquired records. */
 interface Disconnect {
   readonly sinceMs: number
   readonly atMs: number
@@ -42,7 +42,7 @@ export class QueueLedger {
   /** The deliveries of each record. */
   readonly #deliveries = new Map<string, Delivery[]>()
   readonly #byId = new Map<string, Delivery>()
-  /** The times at which each consumer lost its records, in order. */
+  /** The times at which each consumer lost its acquired records, in chronological order. */
   readonly #cuts = new Map<string, Disconnect[]>()
   readonly #leaders: { readonly atMs: number; readonly epochs: readonly (number | null)[] }[] = []
 
@@ -79,12 +79,12 @@ export class QueueLedger {
     getOrInsert(this.#cuts, consumer, () => []).push({ sinceMs, atMs })
   }
 
-  /** Call frequently with the leader epoch of each partition, or null if it is unknown. */
+  /** Records the leader epoch of each partition (null if unknown). Must be called frequently. */
   leaders(epochs: readonly (number | null)[], atMs: number): void {
     this.#leaders.push({ atMs, epochs })
   }
 
-  /** Call at the end, with all records of the log and all dead letters. */
+  /** Returns the violations. Call at the end of the run, with all records of the log and of the dead-letter topic. */
   faults({ log, letters }: { readonly log: readonly QueuePlace[]; readonly letters: readonly Letter[] }): string[] {
     const lettersOf = Map.groupBy(letters, keyOf)
     const faults = log.flatMap((place) => {
@@ -107,7 +107,7 @@ export class QueueLedger {
     })
   }
 
-  /** The final outcomes of the record. */
+  /** Yields the violations in a record's final outcome. */
   *#ends(deliveries: readonly Delivery[], letters: readonly Letter[]): Generator<string> {
     const final = deliveries.filter(isFinal)
     const mayBeFinal = deliveries.some(({ decision }) => decision === 'accept' || decision === 'reject')

@@ -59,7 +59,7 @@ function print(text: string): void {
   process.stdout.write(`${text}\n`)
 }
 
-/** Bytes of records in the topic. */
+/** Returns the total size of the topic's records, in bytes. */
 async function bytesOf(client: Client, topic: string): Promise<number> {
   const connection = await client.connections.any()
   const topics = [{ name: topic, partitions: [{ partitionIndex: 0, timestamp: LATEST }] }]

@@ -36,7 +36,7 @@ export class AvroSamples {
     this.#random = random
   }
 
-  /** The second schema is a mutation of the first. */
+  /** Returns a random schema and a mutation of it. */
   pair(): [string, string] {
     this.#declared = []
     const first = this.#chance(0.8) ? this.#record(3) : this.#type(3)

@@ -33,6 +33,6 @@ for (const recording of recordings) {
   })
 }
 
-test('the recording contains records of each kind from both packages', () => {
+test('the recorded fixtures cover every test case for both Confluent serializer packages', () => {
   assert.equal(recordings.length, 2 * 2 * SCHEMA_CASES.length)
 })

@@ -13,7 +13,7 @@ import { ottlaAt } from '../../support/ottla-command.ts'
 import type { TempDirectory } from '../../support/temp-directory.ts'
 import { FORMATS, PARTITIONS, START_MS, writeOrders } from './orders.ts'
 
-/** `ORDERS` and `LATEST` stand for a topic and its latest values. No result has a comma or a quote, so its CSV needs no parser. */
+/** `ORDERS` and `LATEST` are placeholders for a topic and its latest values. Results contain no commas or quotes that CSV would escape. */
 const QUERIES = {
   count: 'select count(*), sum(id) from ORDERS',
   'group by': 'select country, sum(total), count(coupon) from ORDERS where paid group by 1 order by 1',

@@ -16,7 +16,7 @@ import { LEFT, OPERATORS, type Operator, OUT, RIGHT, type Sizes } from './operat
 const LETTERS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZ'
 /** A record with this key and time ends each input, and closes all windows on both sides. */
 const [FLUSH_KEY, FLUSH_MS] = ['z', 100_000]
-/** With this grace period, a join of Kafka Streams drops nothing before the flush. */
+/** A grace period long enough that a Kafka Streams join drops no records before the final flush. */
 const AMPLE_GRACE_MS = 1000
 const JVM_MS_MAX = 3_600_000
 const EXAMPLES_MAX = 2
@@ -47,7 +47,7 @@ function randomCase(operator: Operator, random: Random): Case {
     const value = random.below(7) === 0 ? null : letter
     nowMs += random.below(5)
     const timestampMs = Math.max(0, nowMs - (random.below(3) === 0 ? random.below(25) : 0))
-    // Allowance: a skipped record advances event time only in Ottla, so records without a key are not the newest.
+    // Allowance: a skipped record advances event time only in Ottla, so a record without a key never gets the newest timestamp.
     if (key === null) return { topic, key, value, timestampMs: Math.min(timestampMs, highest[topic]) }
     if (value !== null) highest[topic] = Math.max(highest[topic], timestampMs)
     return { topic, key, value, timestampMs }
@@ -57,7 +57,7 @@ function randomCase(operator: Operator, random: Random): Case {
   return { operator, sizes, inputs: [...usable, ...flushes] }
 }
 
-/** Allowance: if a record's own sliding window is closed but later ones are open, Kafka Streams counts it only in those that exist. */
+/** Allowance: if a record's own sliding window is closed but later ones are open, Kafka Streams adds it only to existing windows. */
 function withoutPartlyLate(inputs: readonly Input[], { size, grace }: Sizes): Input[] {
   let highestMs = 0
   return inputs.filter(({ value, timestampMs }) => {
@@ -102,7 +102,7 @@ async function runKafka(cases: readonly Case[]): Promise<string[][]> {
   }
 }
 
-/** The application restarts in the middle of each input. */
+/** Runs a test case with Ottla, and restarts the application halfway through the input. */
 async function runOttla({ operator, sizes, inputs }: Case): Promise<string[]> {
   const app = new StreamsApp({ id: 'oracle', idle: 'never' })
   operator.define(app, sizes).map(String).to(OUT)

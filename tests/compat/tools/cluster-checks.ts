@@ -52,7 +52,7 @@ async function apiVersions(session: ToolSession): Promise<void> {
   const output = await session.succeed('kafka-broker-api-versions', [])
   const { host, port } = session.address
   assert(output.startsWith(`${host}:${port} (id: 1 rack: null isFenced: false) -> (`), output)
-  // Kafka's own client would use the newest versions of the APIs that it uses most.
+  // The latest Produce and Fetch versions must be usable by Kafka's Java client.
   for (const api of [Produce, Fetch]) assert.match(output, usable(api))
 }
 

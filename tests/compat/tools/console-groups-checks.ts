@@ -32,7 +32,7 @@ function forBoth(name: string, check: (session: ToolSession, protocol: GroupProt
   }))
 }
 
-/** One member reads some records and leaves. A second one reads the others. A third one finds no records. */
+/** Runs three members in sequence: the first consumes some records, the second consumes the rest, and the third must receive none. */
 async function halves(session: ToolSession, protocol: GroupProtocol): Promise<void> {
   const topic = `group-console-${protocol}`
   const values = await filled(session, topic, RECORDS)

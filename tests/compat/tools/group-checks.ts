@@ -33,7 +33,7 @@ async function withMember(session: ToolSession, protocol: GroupProtocol): Promis
   const group = `groups-tool-${protocol}`
   await filled(session, group)
   const member = startMember(session, { group, protocol })
-  // The promise is awaited below. Until then, a rejection must not end the run.
+  // Prevent an unhandled rejection until the promise is awaited below.
   member.catch(() => {})
   try {
     await untilCommitted(session, group, VALUES.length)
@@ -82,7 +82,7 @@ async function rejectedWithMember(session: ToolSession, group: string): Promise<
   assert.match(await session.fail(TOOL, offsets, EXIT_OK), /GroupSubscribedToTopicException/)
 }
 
-/** The result of each form of reset-offsets for a group whose two partitions have five records each. */
+/** Checks each variant of `--reset-offsets` on a group whose two partitions have five records each. */
 async function resetOffsets(session: ToolSession): Promise<void> {
   const group = 'groups-reset'
   await filled(session, group)

@@ -65,7 +65,7 @@ export class IdempotentProducer {
   }
 
   async #produce(connection: BrokerConnection, batch: Buffer): Promise<Produced> {
-    // The broker writes offsets into the bytes that it gets. The producer keeps its own copy unchanged.
+    // Send a copy, because the broker assigns offsets by modifying the buffer in place.
     return await produce(connection, { topic: this.#topic }, Buffer.from(batch))
   }
 }

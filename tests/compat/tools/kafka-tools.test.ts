@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { complaints } from './kafka-log.ts'
 import { toolArgs } from './kafka-tools.ts'
 
-test('passes the broker address to each tool at the argument position that the tool expects', () => {
+test('passes the bootstrap address at the argument position that each Kafka CLI tool expects', () => {
   assert.deepEqual(toolArgs('kafka-topics', ['--list'], 'h:1'), ['--bootstrap-server', 'h:1', '--list'])
   assert.deepEqual(toolArgs('kafka-cluster', ['cluster-id'], 'h:1'), ['cluster-id', '--bootstrap-server', 'h:1'])
   assert.deepEqual(toolArgs('kafka-dump-log', ['--files', 'x'], 'h:1'), ['--files', 'x'])

@@ -34,7 +34,7 @@ async function dumpLog(session: ToolSession): Promise<void> {
 
 /**
  * An idempotent producer writes with each codec, with several requests in flight. Random letters compress badly, so
- * that segments fill.
+ * that several segments are filled.
  */
 async function fill(session: ToolSession): Promise<void> {
   await using connection = await connect(session.address)

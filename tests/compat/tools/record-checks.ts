@@ -15,7 +15,7 @@ const VERIFIABLE_RECORDS = 200
  * The console consumer exits after this time without a record. Otherwise it would wait forever if a broker lost records.
  */
 const IDLE_MS_MAX = '10000'
-/** With acks=0 the producer exits before the broker has written all records. */
+/** The time to wait for records to be appended, because with acks=0 the producer may exit before the broker has written them. */
 const WRITTEN_MS_MAX = 10_000
 
 export const RECORD_CHECKS: readonly ToolCheck[] = [

@@ -17,7 +17,7 @@ const HOUR_MS = 3_600_000
 /** The broker checks retention several times per second, and deletes files soon. */
 const QUICK = ['log.initial.task.delay.ms', 'log.retention.check.interval.ms', 'log.segment.delete.delay.ms']
 const QUICK_ARGS = QUICK.flatMap((name) => ['--set', `${name}=200`])
-/** The files of a topic are deleted a moment after the topic. */
+/** The timeout for a deleted topic's files to be removed, which happens asynchronously. */
 const GONE_MS_MAX = 10_000
 /** Starting a tool takes longer than the broker's retention check interval, so retries are needed only on a busy machine. */
 const TRIES_MAX = 10

@@ -28,7 +28,7 @@ const SEGMENT_BYTES = '1048576'
 const BATCHES = 5
 /** The console consumer exits after this time without a record. */
 const IDLE_MS_MAX = '30000'
-/** More than the number of producers in one of these checks. */
+/** An upper bound on the number of producers in any of these checks. */
 const PRODUCERS_MAX = 20
 
 type Ending = 'stopped' | 'killed'

@@ -40,6 +40,6 @@ test('finds a table after unrelated lines, and keys its cells by column name', (
   assert.deepEqual(rowsIn('\nError: no such group\n'), [])
 })
 
-test('removes only the SLF4J notice about the missing logger', () => {
+test('strips the SLF4J missing-logger warning and preserves all other output', () => {
   assert.equal(withoutLoggerNotice('SLF4J: Failed\nProcessed 3\nSLF4J: See\n'), 'Processed 3\n')
 })

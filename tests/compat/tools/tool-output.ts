@@ -39,10 +39,10 @@ export function linesOf(output: string): string[] {
   return output.split('\n').filter((line) => line !== '')
 }
 
-/** A line of a table: its cells by the names of their columns. */
+/** A table row, with its cells keyed by column name. */
 export type Row = Readonly<Record<string, string>>
 
-/** A table, found by the name of its first column. No cell contains a space. */
+/** Parses the table whose first column has the given name. Cells must not contain spaces. */
 export function rowsIn(output: string, firstColumn = 'GROUP'): Row[] {
   const lines = linesOf(output)
   const head = lines.findIndex((line) => cellsOf(line)[0] === firstColumn)

@@ -28,7 +28,7 @@ export class ToolSession {
   readonly address: BrokerAddress
   readonly dataDir: string
   readonly directory: TempDirectory
-  /** All runs, in the order in which they ended. */
+  /** All tool invocations, in order of completion. */
   readonly steps: Step[]
 
   constructor({ address, dataDir, directory, steps = [] }: ToolSessionOptions) {

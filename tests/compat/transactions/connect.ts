@@ -45,7 +45,7 @@ export async function writeLines({ bootstrap, replicas }: TrialPlace, steps: Ste
       appendFileSync(file, `${wanted.at(-1)}\n`)
       await systemTimers.sleep(2)
     }
-    // Waits until the worker is partway through the file.
+    // Wait until the worker is partway through the file.
     await found.untilCount(until - LINES / 6, WAIT_MS_MAX)
     if (until < LINES) worker.kill()
   }

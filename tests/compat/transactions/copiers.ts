@@ -34,7 +34,7 @@ async function javaCopier(protocol: string) {
   return { before: ['java', ...QUICK_JVM, '-cp', `${classes.path}:${jars}`, 'Copy'] as const, after: [protocol] }
 }
 
-/** One application. It always has a running process until it is disposed. */
+/** An application that copies a topic. Its process is restarted automatically until the application is disposed. */
 export class Copier implements AsyncDisposable {
   readonly #command: Command
   readonly #children = new Set<ChildProcess>()
@@ -50,14 +50,14 @@ export class Copier implements AsyncDisposable {
   }
 
   /**
-   * Kills the process, and its replacement starts immediately. Returns false if the newest process was already killed and has not exited
+   * Kills the process, which is restarted immediately. Returns false if the newest process was already killed and has not exited
    * yet.
    */
   kill(): boolean {
     return this.#newest?.killed === false && this.#newest.kill('SIGKILL')
   }
 
-  /** The older process keeps running until it is fenced. */
+  /** Starts a second process with the same transactional id. The older process keeps running until it is fenced. */
   replace(): void {
     this.#start()
   }

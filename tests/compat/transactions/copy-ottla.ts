@@ -10,7 +10,7 @@ import { Producer } from '@ottla/client/producer'
 
 const [bootstrap = '', source = '', target = '', name = ''] = process.argv.slice(2)
 const BATCH_BYTES_MAX = 500
-/** Shorter than an outage of random-kills.ts. */
+/** The delivery timeout, which is shorter than the outages that random-kills.ts injects. */
 const DELIVERY_MS = 5_000
 
 await using client = await openClient({ bootstrap, backoff: { firstMs: 20, maxMs: 200 } })
@@ -42,7 +42,7 @@ for (;;) {
       }
     })
   } catch (error) {
-    // The consumer re-reads the batch after an aborted transaction, but its own errors are fatal.
+    // An aborted transaction is recoverable, because the consumer re-reads the batch. Consumer errors are fatal.
     const canGoOn = error === aborted && !(error instanceof ProducerFencedError)
     process.stdout.write(`${canGoOn ? 'aborted' : 'ended'}: ${error}\n`)
     if (canGoOn) continue

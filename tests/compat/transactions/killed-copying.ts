@@ -28,7 +28,7 @@ const RECORDS = 150
 const BATCH = 10
 /** The interval between two batches. */
 const PAUSE_MS = 50
-/** Only guards against hangs. */
+/** The timeout for the copy to complete. It only guards against hangs. */
 const COPIED_MS_MAX = 90_000
 const SETTINGS = [
   'group.initial.rebalance.delay.ms=0',
@@ -65,12 +65,12 @@ export interface KilledCopying {
   readonly events: readonly string[]
 }
 
-/** Whether a transaction was open at that time. */
+/** Whether a transaction was open at the time of the kill. */
 export function isInTransaction({ atMs }: Kill, { transactions }: Pick<KilledCopying, 'transactions'>): boolean {
   return transactions.some(({ startMs, endMs }) => startMs <= atMs && atMs <= endMs)
 }
 
-/** Everything that one call starts. */
+/** The processes and topics of one test run. */
 interface Fixture {
   readonly client: Client
   readonly applications: readonly Application[]

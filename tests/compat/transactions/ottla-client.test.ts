@@ -20,7 +20,7 @@ const PARTITIONS = 3
 const RECORDS = 600
 /** The fraction of transactions that are made to fail after all their sends. */
 const FAILING_SHARE = 0.3
-/** Only guards against hangs. */
+/** The timeout for transaction markers to be written. It only guards against hangs. */
 const MARKED_MS_MAX = 30_000
 
 const isForKafkaToo = process.env['OTTLA_KAFKA_JARS'] !== undefined
@@ -44,7 +44,7 @@ const CLUSTERS = {
 } as const
 const started = new Map<string, Promise<{ readonly bootstrap: string }>>()
 
-/** A commit is acknowledged before its markers are in the partitions. Until then consumers do not see its records. */
+/** Waits for the transaction markers, which are written after the commit is acknowledged and make the records visible to consumers. */
 async function untilMarked(client: Client, topic: string): Promise<void> {
   const queries = Array.from({ length: PARTITIONS }, (_, partition) => ({ topic, partition, at: 'end' }) as const)
   const isMarked = async (): Promise<boolean> => {
@@ -67,7 +67,7 @@ for (const [name, version] of [
   ['Apache Kafka', 1],
 ] as const) {
   const { skip, start } = CLUSTERS[name]
-  test(`${name}: records are copied exactly once by frequently failing transactions of version ${version}`, {
+  test(`${name}: records are copied exactly once despite frequent aborts, with transaction.version=${version}`, {
     skip,
   }, async () => {
     const starting = started.get(name) ?? start()

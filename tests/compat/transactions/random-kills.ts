@@ -60,7 +60,7 @@ export class RandomKills {
     this.#options = options
   }
 
-  /** Resolves once the killed processes are running again. */
+  /** Kills randomly chosen processes, and resolves once they are running again. */
   async some(): Promise<void> {
     const { random } = this.#options
     const plans = Array.from({ length: 1 + random.below(2) }, () => {
@@ -74,7 +74,7 @@ export class RandomKills {
     )
   }
 
-  /** What was killed since the last call. */
+  /** Describes the processes that were killed since the last call. */
   inRound(): string {
     return this.#inRound.splice(0).join(', ')
   }

@@ -15,7 +15,7 @@ import { writeLines } from './connect.ts'
 import { copyOnce } from './copying.ts'
 import { countWords, type WordsOptions } from './words.ts'
 
-/** The members of streams groups cannot configure their own timeouts. */
+/** Broker settings. The timeouts of streams groups are set here because members cannot configure them. */
 const SETTINGS: Readonly<Record<string, string>> = {
   'group.initial.rebalance.delay.ms': '0',
   'group.streams.min.session.timeout.ms': '6000',

@@ -80,7 +80,7 @@ export async function countWords(
   await found.counts.untilCount(wanted.counts.length, WAIT_MS_MAX)
   await found.joined.untilCount(LINES, WAIT_MS_MAX)
   assert.deepEqual(found.joined.values.flat().sort(), wanted.joined.sort())
-  // Each count of each word is emitted exactly once.
+  // Every update of a word's count must be emitted exactly once.
   assert.deepEqual(found.counts.values.flat().sort(), wanted.counts.sort())
   const all = [first, second, visitor!]
   const events = all.flatMap((each) => each.events)

@@ -1,4 +1,4 @@
-/** `ottla acl …`, on a broker in this process. */
+/** Tests the `ottla acl` commands against an in-process broker. */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { Broker } from '@ottla/broker'
@@ -12,7 +12,7 @@ const broker = await Broker.start({ storage: 'memory', port: 0, settings })
 const ottla = ottlaAt(broker.bootstrap)
 after(() => broker[Symbol.asyncDispose]())
 
-test('ACLs can be added, listed by a resource name that they match, and removed', async () => {
+test('ACLs can be added, listed by matching resource name, and removed', async () => {
   const reading = ['--topic', 'orders', '--group', 'g', '--allow', 'read']
   const added = await ottla(['acl', 'add', 'User:alice', ...reading])
   assert.match(added, /User:alice +allow +read +topic +orders +\*\n.*group +g/)
@@ -58,7 +58,7 @@ test('rejects an ACL that can never match and suggests the correct form, but all
   assert.match(await add(2, '--allow', 'read', '-t', 'zoë'), /invalid for a topic/)
   assert.match(await add(2, '--allow', 'read', '-t', 't', '--host', 'app1.example.com'), /expected an IP address/)
   assert.match(await ottla(['acl', 'add', 'user:test', '--allow', 'read', '-t', 't'], { code: 2 }), /use User:test/)
-  // A group may have any name.
+  // The asterisk is accepted here, because a group id may contain any character.
   assert.match(await add(0, '--allow', 'read', '-g', 'bill*'), /bill\*[\s\S]*Use this syntax.*--group bill --prefix/)
   assert.match(await ottla(['acl', 'remove', 'User:a', '-g', 'bill*']), /bill\*/)
   assert.match(await ottla(['acl', 'remove', 'user:test', '-t', 'pay*']), /No ACL matches: nothing was removed/)

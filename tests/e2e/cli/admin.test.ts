@@ -1,4 +1,4 @@
-/** The commands for operators, on two brokers in this process. */
+/** Tests the admin commands against two in-process brokers. */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { LocalCluster } from '@ottla/broker/local-cluster'
@@ -28,7 +28,7 @@ async function topicWithRecords(name: string): Promise<void> {
   await producer.sendBatch(name, records)
 }
 
-test('settings of one broker and of all brokers are shown, changed and reset', async () => {
+test('per-broker and cluster-wide configs can be described, altered and reset', async () => {
   await ottla(['broker', 'alter', '--set', 'log.retention.ms=1000'])
   assert.match(await ottla(['broker', 'describe']), /log\.retention\.ms +1000 +dynamic-default-broker/)
   await ottla(['broker', 'alter', '2', '--set', 'log.retention.ms=2000'])
@@ -51,7 +51,7 @@ test('settings of one broker and of all brokers are shown, changed and reset', a
   }
 })
 
-test('an error shared by several parts of a request is reported once, with a remedy', async () => {
+test('an error that affects several resources of a request is printed once, with a suggested fix', async () => {
   const printed = await ottla(['acl', 'add', 'User:a', '--allow', 'read', '--topic', 't', '--group', 'g'], { code: 1 })
   assert.match(printed, /^ottla: Cannot add an ACL for User:a: .*\(SECURITY_DISABLED\)\n.*authorizer\.class\.name.*\n$/)
   const missing = await ottla(['topic', 'describe', 'no1', 'no2'], { code: 4 })
@@ -71,7 +71,7 @@ test('a command prints existing resources before reporting missing ones', async 
   )
 })
 
-test('disks shows the replicas of each broker, and a running broker cannot be unregistered', async () => {
+test('the disks command lists the replicas of each broker, and a running broker cannot be unregistered', async () => {
   const rows = JSON.parse(await ottla(['broker', 'disks', '--json']))
   assert.deepEqual(
     rows.map(({ broker }: { broker: number }) => broker),
@@ -96,7 +96,7 @@ test('offsets can be looked up by position and time, and records before an offse
   assert.match(await ottla([...deletion, 'beginning'], { code: 2 }), /expected end/)
 })
 
-test('delete-records deletes nothing if the position is implausible', async () => {
+test('delete-records deletes nothing for a future timestamp, an out-of-range offset or an unknown partition', async () => {
   await topicWithRecords('ledger')
   const rejected = async (code: number, ...args: string[]) =>
     await ottla(['topic', 'delete-records', 'ledger', '--before', ...args], { code })
@@ -130,7 +130,7 @@ test('previews and executes a reassignment file, and lists unhealthy partitions'
     assert.match(await ottla(['cluster', 'reassign', 'plan.json'], { file: wrong, code: 2 }), /Cannot read plan\.json/)
 })
 
-test('a plan with an unknown broker, partition or topic is rejected before any reassignment starts', async () => {
+test('a reassignment plan with an unknown broker, partition or topic is rejected before any reassignment starts', async () => {
   await createTopics(client, [{ name: 'planned', assignments: [[1], [1]] }])
   const possible = { topic: 'planned', partition: 0, replicas: [2] }
   const cases: [wrong: { topic: string; partition: number; replicas: number[] }, code: number, says: RegExp][] = [
@@ -147,7 +147,7 @@ test('a plan with an unknown broker, partition or topic is rejected before any r
   assert.match(await ottla(['topic', 'describe', 'planned']), /0 +1 +1 +1 .*\n +1 +1 +1 +1 /)
 })
 
-test('a throttled plan may change the replication factor, and removes its throttle', async () => {
+test('a throttled reassignment can change the replication factor, and its throttle is removed afterwards', async () => {
   await topicWithRecords('gentle')
   const file = JSON.stringify({ partitions: [{ topic: 'gentle', partition: 0, replicas: [2, 1] }] })
   const args = ['cluster', 'reassign', 'plan.json', '--throttle', '1MB']
@@ -157,7 +157,7 @@ test('a throttled plan may change the replication factor, and removes its thrott
   assert.doesNotMatch(await ottla(['broker', 'describe', '1']), /throttled/)
 })
 
-test('moves --cancel removes the throttle that an interrupted command has left', async () => {
+test('moves --cancel removes the replication throttle left by an interrupted reassignment', async () => {
   await topicWithRecords('slow')
   await ottla(['topic', 'alter', 'slow', '--set', 'leader.replication.throttled.replicas=0:1'])
   await ottla(['broker', 'alter', '1', '--set', 'leader.replication.throttled.rate=1000'])
@@ -193,7 +193,7 @@ test('features are shown with their supported levels, and a higher level is reje
   assert.match(await ottla(['cluster', 'features', '--downgrade'], { code: 2 }), /needs --set/)
 })
 
-test('a probable typo causes a warning, although the command succeeds', async () => {
+test('commands warn about likely mistakes, such as a nonexistent topic or a future timestamp', async () => {
   await topicWithRecords('typed')
   assert.match(await ottla(['produce', 'tpyed'], { file: 'x\n' }), /^Topic "tpyed" does not exist\. The first record/)
   assert.equal(await ottla(['produce', 'tpyed'], { file: 'x\n' }), '')
@@ -235,7 +235,7 @@ test('with --dry-run, delete commands show what they would delete, and delete no
   assert.match(await ottla(['group', 'describe', 'kept']), /kept +0 +7 +10 +3/)
 })
 
-test('a change whose response was lost is applied once, and reported as successful', async () => {
+test('an admin request whose response was lost is applied once, and reported as successful', async () => {
   const lost = async (...args: string[]): Promise<string> => await ottla(args, { dropsResponse: true, file: 'secret' })
   assert.match(await lost('topic', 'create', 'unheard', '-p', '2'), /^Created topic unheard with 2 partitions, /)
   // This topic is created early enough to propagate to every broker.
@@ -254,7 +254,7 @@ test('a change whose response was lost is applied once, and reported as successf
   assert.match(deleted, /^Deleted topic unheard\nottla: Cannot delete topic "typo": it does not exist/)
 })
 
-test('while a broker is down, commands show partial results and report the operations that it blocks', async () => {
+test('while a broker is down, commands show partial results and report which operations cannot complete', async () => {
   await createTopics(client, [{ name: 'parted', assignments: [[1], [2]] }])
   await cluster.brokers[1]![Symbol.asyncDispose]()
   const printed = await ottla(['topic', 'offsets', 'parted'], { code: 1, isHasty: true })

@@ -94,7 +94,7 @@ test('verifies, rebuilds and attaches a damaged object store that lacks topic na
   assert.match(await ottla(named, { code: 1 }), /Cannot attach topic "copy": Cannot read .*manifest/)
 })
 
-test('a repeated attach deletes an empty partition’s placeholder, and does not reuse a deleted topic’s id', async () => {
+test('retrying bucket attach restores the start offset of an empty partition, and does not reuse the id of a deleted topic', async () => {
   using directory = new TempDirectory('bucket')
   const folder = directory.of(`old/lost/${'A'.repeat(22)}/0`)
   mkdirSync(folder, { recursive: true })

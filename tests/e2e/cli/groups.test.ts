@@ -23,7 +23,7 @@ import { waitUntil } from '../../support/wait-until.ts'
 
 const PARTITIONS = 3
 /**
- * With the defaults a new group waits three seconds for more members, and members detect changes after five seconds.
+ * Shortens the defaults, with which a new group waits three seconds for more members, and members detect changes after five seconds.
  */
 const SETTINGS = {
   'group.initial.rebalance.delay.ms': '0',
@@ -133,7 +133,7 @@ for (const protocol of ['classic', 'consumer'] as const) {
   })
 }
 
-test('auto selects the consumer protocol if the broker supports it, and the broker resolves a pattern subscription', {
+test('protocol auto selects the consumer protocol if the broker supports it, and the broker resolves a pattern subscription', {
   timeout: 60_000,
 }, async () => {
   await using it = await fixture()
@@ -163,7 +163,7 @@ test('classic: a member also consumes topics and partitions that are created lat
 })
 
 for (const protocol of ['classic', 'consumer'] as const) {
-  test(`${protocol}: an admin can remove a member and delete offsets, except for topics that a member consumes`, {
+  test(`${protocol}: an admin can remove a member and delete offsets, except those of subscribed topics`, {
     timeout: 60_000,
   }, async () => {
     await using it = await fixture()

@@ -1,4 +1,4 @@
-/** `ottla link` moves topics and a group from one cluster to another. */
+/** Tests `ottla link`, which migrates topics and consumer groups from one cluster to another. */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { Broker } from '@ottla/broker'
@@ -46,7 +46,7 @@ test('a link mirrors topics until they are promoted, after which they accept wri
   assert.equal(await here(['link', 'delete', 'old']), 'Deleted link old.\n')
 })
 
-test('promoting a failed mirror requires --now, and the error says so', async () => {
+test('promoting a failed mirror topic without --now fails with an error that suggests the flag', async () => {
   await there(['topic', 'create', 'bills'])
   await there(['produce', 'bills', '--quiet'], { file: 'a\n' })
   await here(['link', 'create', 'broken', '--from', source!.bootstrap, '--topics', 'bills'])
@@ -64,7 +64,7 @@ test('promoting a failed mirror requires --now, and the error says so', async ()
   await here(['link', 'delete', 'broken'])
 })
 
-test('an unmirrored topic blocks promotion until the operator explicitly accepts it', async () => {
+test('link promote fails if a topic could not be mirrored, unless --accept names that topic', async () => {
   await there(['topic', 'create', 'pl-a', 'pl-x.y'])
   await here(['topic', 'create', 'pl-x_y'])
   const created = await here(['link', 'create', 'partial', '--from', source!.bootstrap, '--topics', 'pl-*,pl.*'])

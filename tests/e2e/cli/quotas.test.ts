@@ -1,4 +1,4 @@
-/** `ottla quota …`, on a broker in this process. */
+/** Tests the `ottla quota` commands against an in-process broker. */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { Broker } from '@ottla/broker'

@@ -87,7 +87,7 @@ test('produce encodes JSON and reports an invalid line, and consume decodes only
   assert.match(await ottla(['consume', 'orders', '-n', '1', '--json']), /"value":\{"base64":"AAAA/)
 })
 
-test('produce keeps all digits of a decimal, rounds a double, and rejects a fraction for a long', async () => {
+test('produce preserves decimal precision, rounds doubles, and rejects fractional values for long fields', async () => {
   const price = ['null', { type: 'bytes', logicalType: 'decimal', precision: 38, scale: 10 }]
   const schema = avro({ price, rate: ['null', 'double'], count: 'long' })
   await ottla(['schema', 'register', 'prices-value', file('price.avsc', schema)])
@@ -103,7 +103,7 @@ test('produce keeps all digits of a decimal, rounds a double, and rejects a frac
   assert.match(failure, /count: a 64-bit integer is needed, not 9007199254740990.6/)
 })
 
-test('a subject in a context uses the ids, references and imports of that context', async () => {
+test('schema ids, references and imports are resolved in the schema context of the subject', async () => {
   const point = (name: string, ...fields: string[]): string =>
     file(
       `${name}.avsc`,
@@ -126,7 +126,7 @@ test('a subject in a context uses the ids, references and imports of that contex
   assert.match(await ottla(['schema', 'register', ':.eu:sizes-value', size]), /^:.eu:unit.proto +1 /m)
 })
 
-test('produce rejects near-integer fractions for a Protobuf integer, and rounds them for floating-point fields', async () => {
+test('produce rejects fractional values close to an integer for Protobuf integer fields, and rounds them for floating-point fields', async () => {
   const schema = 'syntax = "proto3"; message Count { int64 count = 1; double rate = 2; float share = 3; }'
   await ottla(['schema', 'register', 'counts-value', file('count.proto', schema)])
   const produce = ['produce', 'counts', '--schema', 'latest']
@@ -140,7 +140,7 @@ test('produce rejects near-integer fractions for a Protobuf integer, and rounds 
   assert.equal(await ottla(['consume', 'counts', '--decode']), '{"count":100,"rate":0.1,"share":0.5}\n')
 })
 
-test('produce and queries resolve ids and references in the topic’s context', async () => {
+test('produce and SQL queries resolve schema ids and references in the topic’s schema context', async () => {
   await using own = await TestCluster.start()
   const run = (args: string[], input = '') => ottlaAt(own.bootstrap)(args, { files, file: input })
   await run(['schema', 'register', 'point', file('yx.avsc', avro({ y: 'int', x: 'int' }))])
@@ -165,7 +165,7 @@ test('produce and queries resolve ids and references in the topic’s context', 
   assert.deepEqual(await registry.avro().decode(plainBytes, plainPart), [{ x: 1, y: 2 }])
 })
 
-test('check and register both reject two versions of a shared import, until its importers are registered again', async () => {
+test('schema check and schema register reject a Protobuf schema that imports conflicting versions of the same file', async () => {
   const proto = (name: string, text: string): string => file(name, `syntax = "proto3"; ${text}`)
   const price = (fields: string): string => proto('price.proto', `/* A comment. */ message Price { ${fields} }`)
   const item = proto('item.proto', 'import "price.proto"; message Item { Price price = 1; }')

@@ -11,7 +11,7 @@ import { createTopics, deleteGroupOffsets, incrementalAlterConfigs } from '@ottl
 import { ShareConsumer } from '@ottla/client/consumer'
 import { Producer } from '@ottla/client/producer'
 
-/** Two partitions with five records each. */
+/** Creates a topic that has two partitions with five records each. */
 async function fixture() {
   const stack = new AsyncDisposableStack()
   const broker = stack.use(await Broker.start({ storage: 'memory', port: 0 }))
@@ -44,9 +44,9 @@ async function fixture() {
   return { client, run, offsets, [Symbol.asyncDispose]: () => stack[Symbol.asyncDispose]() }
 }
 
-test('a share group is reset to the beginning, consumes its records, and is deleted', { timeout: 60_000 }, async () => {
+test('a share group can be reset to the earliest offset, consumed from, and deleted', { timeout: 60_000 }, async () => {
   await using it = await fixture()
-  // The group gets its first offsets, and thus its type, from its first member.
+  // The first member to join initializes the group's offsets, which makes it a share group.
   assert.equal((await it.run('consume', 't', '--share', 'work', '--count', '0')).code, 0)
   const first = it.run('consume', 't', '--share', 'work', '--count', '1')
   await using producer = new Producer(it.client)

@@ -109,7 +109,7 @@ const name = fc.oneof(
   oneOf('x', 't.x', 't.z', 's.b', 'user', 'user.upper()', 'current_date', 't.t.n', 'len(t::varchar)', '#1', '#2'),
 )
 const from = sql`from ${oneOf('t', 't', 'latest.t')} where ${condition}`
-/** The last terms make the order total, so that LIMIT is deterministic. */
+/** The last sort keys break all ties, so that LIMIT is deterministic. */
 const top = sql`order by ${fc.oneof(name, oneOf('1', 'x + 0', '*', 'columns(*)'))} ${oneOf('', 'desc')}, _partition, _offset limit 7`
 const query = fc.oneof(
   { arbitrary: sql`select count(*) as a, sum(n) as b ${from}`, weight: 8 },
@@ -146,10 +146,10 @@ const EXAMPLES = [
   'select count(x) from t, (select 1 as x) where t._partition = 1',
 ]
 
-test('a narrowed scan gives the result of a full scan', async () => {
+test('a query returns the same result with predicate pushdown as with a full scan', async () => {
   using full = await openSession(false)
   const property = fc.asyncProperty(script, async (statements) => {
-    // A session would reuse a complete scan.
+    // Open a new session each time, because an existing session would reuse a cached full scan.
     using narrow = await openSession(true)
     assert.deepEqual(await outcomeOf(narrow, statements), await outcomeOf(full, statements))
   })

@@ -1,4 +1,4 @@
-/** `ottla sql`, on a broker and a schema registry in this process. */
+/** Tests `ottla sql` against an in-process broker and schema registry. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
@@ -130,7 +130,7 @@ test('topics can be used as tables in joins, CTEs and subqueries, with case-inse
   assert.equal(await ottla(['sql', '--format', 'csv'], { file: '\ufeffselect 1 as a;\r\n\r\n;' }), 'a\n1\n')
 })
 
-test('JSON columns preserve fields that appear late, values of mixed types, all digits, and colliding names', async () => {
+test('JSON schema inference handles fields that only later records have, mixed types, high-precision numbers and name collisions', async () => {
   await fill('loose', [
     '{"big":9007199254740993,"huge":18446744073709551617,"fine":1.1,"v":1,"o":{"a":[1]},"__proto__":1}',
     '\ufeff {\r\n"fine":0.12345678901234567890123,"v":"x","V":2,"_key":3,"o":{"b":"é"}}\n',
@@ -212,7 +212,7 @@ test('a table function, macro or renamed view scans the whole topic even if anot
   assert.deepEqual(await csv(`${view}; select count(*) as n from b`), ['n', '3'])
 })
 
-test('records that do not fit the table are counted, reported and queryable, and add no column', async () => {
+test('undecodable records are omitted from the table with a warning, and can be queried in the rejected schema', async () => {
   const unknownId = Buffer.from([0, 0, 0, 9, 9, 1])
   await fill('dirty', ['{"a":1}', '{"a":"x","b":', 'text', unknownId, { value: null }, '{"a":2}'])
   const lines = await csv(`select ${VALUES} from dirty where a > 0`)
@@ -323,7 +323,7 @@ test('a schema with a missing reference is reported for values and keys, and doe
   assert.match(notices[1]!, /^_key of "dangling" is not decoded in 1 record.*offset 2: the schema ids\/2 is unusable/)
 })
 
-test('the last entry wins if a Protobuf map that is declared as a list of entries repeats a key', async () => {
+test('a duplicate key resolves to its last value in a Protobuf map that is declared as repeated entries', async () => {
   const schema = `syntax = "proto3";
     message M { repeated XEntry x = 1; message XEntry { option map_entry = true; string key = 1; int32 value = 2; } }`
   const entries = Buffer.from(['0a050a01611001', '0a050a01621002', '0a050a01611003'].join(''), 'hex')
@@ -335,7 +335,7 @@ test('the last entry wins if a Protobuf map that is declared as a list of entrie
   assert.deepEqual((await Array.fromAsync(result.rows('text', { signal }))).flat(2), ['{a=3, b=2}'])
 })
 
-test('a latest table contains the last value of each key, and omits deleted keys', async () => {
+test('the latest-value view of a topic contains the last value of each key, and omits tombstoned keys', async () => {
   const writes = [
     ['a', 1],
     ['b', 2],
@@ -368,7 +368,7 @@ test('a table excludes the records of aborted and open transactions', async () =
   })
 })
 
-test('conditions narrow the scan of a query on one topic, and do not change the result of any query', async () => {
+test('predicate pushdown reduces the scanned range of single-topic queries, and never changes query results', async () => {
   let fetched = 0
   const onProgress = ({ records }: { records: number }): void => {
     fetched = records
@@ -453,7 +453,7 @@ test('a CSV row whose only column is NULL is not an empty line', async () => {
   assert.deepEqual(await csv('select unnest([null, 1]) as a'), ['a', '""', '1'])
 })
 
-test('EXECUTE, CALL and RETURNING use the output format', async () => {
+test('results of EXECUTE, CALL and RETURNING are printed in the selected output format', async () => {
   const cells = `1.50 as d, {'a "b': [now() - now()]} as s, '{"a":1}'::json as j, null as z, 'it''s'::enum('it''s') as e, id, id`
   const nested = `{'l': [j], 'a': array_value(j), 'm': map {1: j}, 'u': union_value(u := j), 't': (j, 1)} as nested`
   const query = `select ${cells}, ${nested} from orders order by id desc`
@@ -503,7 +503,7 @@ test('an imported database cannot install an extension', async () => {
   assert.equal(requests, 0)
 })
 
-test('rejects a setting that would discard the order of results', async () => {
+test('rejects disabling preserve_insertion_order', async () => {
   assert.match(await ottla(['sql', 'set preserve_insertion_order = false'], { code: 1 }), /locked/)
 })
 

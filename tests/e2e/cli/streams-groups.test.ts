@@ -10,7 +10,7 @@ import { openClient } from '@ottla/client'
 import { createTopics } from '@ottla/client/admin'
 import { StreamsMember } from '../../support/streams-member.ts'
 
-test('a streams group is listed and described, and its offsets are set when it has no members', async () => {
+test('a streams group can be listed and described, and its offsets can be reset when it is empty', async () => {
   const settings = { 'group.streams.initial.rebalance.delay.ms': '0' }
   await using broker = await Broker.start({ storage: 'memory', port: 0, settings })
   await using client = await openClient({ bootstrap: broker.bootstrap })

@@ -1,4 +1,4 @@
-/** `ottla telemetry …`, on a broker in this process. */
+/** Tests the `ottla telemetry` commands against an in-process broker. */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { Broker } from '@ottla/broker'

@@ -1,4 +1,4 @@
-/** `ottla transaction …`, on two brokers in this process. */
+/** Tests the `ottla transaction` commands against two in-process brokers. */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { deferred } from '@ottla/base'
@@ -87,7 +87,7 @@ test('transactions are listed by state, age and pattern, and described with thei
   assert.match(await ottla(['transaction', 'describe', 'nobody'], { code: 4 }), /transactional id "nobody"/)
 })
 
-/** A producer receives its response before the transaction markers are written. */
+/** Waits for this end offset, because the transaction markers are written after the producer receives its response. */
 async function untilEnd(topic: string, offset: number): Promise<void> {
   const query = { topic, partition: 0, at: 'end' } as const
   await waitUntil(`offset ${offset} of ${topic}`, async () => (await listOffsets(client, [query]))[0]!.offset >= offset)
@@ -201,7 +201,7 @@ test('a hanging transaction is found and aborted, and read_committed consumers r
   assert.match(await ottla(abort, { code: 4 }), /No open transaction/)
 })
 
-test('a transaction known to its coordinator is not considered hanging, however old, and is not aborted', async () => {
+test('a transaction known to its coordinator is not reported as hanging or aborted, regardless of its age', async () => {
   await createTopic('slow')
   const transaction = await openTransaction('slow-1', 'slow')
   assert.equal(await ottla(['transaction', 'find-hanging', '--topic', 'slow', '--json']), '[]\n')

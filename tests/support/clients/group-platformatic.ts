@@ -11,7 +11,7 @@ const ASSIGNERS = { roundrobin: roundRobinAssigner, 'cooperative-sticky': cooper
 
 /**
  * Version 2.12 has a bug: if a stream is waiting for metadata when its member is assigned a partition, it reads that partition from the
- * beginning and ignores the committed offset. So the client fetches metadata only once.
+ * beginning and ignores the committed offset. As a workaround, the client fetches metadata only once.
  */
 const FIXED_METADATA_MS = 300_000
 const hasFixedMetadata = metadata !== 'fresh-metadata'

@@ -60,7 +60,7 @@ export class Reading {
     }
   }
 
-  /** Records beyond the wanted number are ignored. */
+  /** Verifies a consumed record. Ignores records beyond the expected count. */
   take(partition: number, came: ShownRecord): void {
     if (this.#count === this.#wanted) return
     try {
@@ -109,7 +109,7 @@ export async function main({ name, version, protocols, produce, member }: Client
   process.stdout.write(`${JSON.stringify(result)}\n`)
 }
 
-/** Two members, one after another, read half each. */
+/** Runs two group members in sequence, each of which consumes half of the records. */
 async function inGroup(trip: Trip, protocol: GroupProtocol, member: Client['member']): Promise<number> {
   const { bootstrap, topic, codec, records } = trip
   const reading = new Reading(codec)

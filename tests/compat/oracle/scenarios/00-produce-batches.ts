@@ -8,7 +8,7 @@ const a = { a: {} }
 const FAR_FUTURE_MS = 4_102_444_800_000
 const LOG_APPEND_TIME_BIT = 0x08
 
-/** Two records with one defect. */
+/** Builds a two-record batch and corrupts it with `spoil`. */
 export const spoiled = (spoil: (batch: Buffer) => unknown, wrongCrc = false) =>
   write(batch({ records: ['one', 'two'], spoil, wrongCrc }))
 

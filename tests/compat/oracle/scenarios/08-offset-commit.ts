@@ -170,7 +170,7 @@ export const OFFSET_COMMIT: readonly Scenario[] = [
       fetchOffsets({ groupId: '', partitions: [['@a', 0]] }, { version: 9 }),
       commit({ groupId: '', generationIdOrMemberEpoch: 1 }),
       commit({ groupId: '', memberId: 'member' }),
-      // The groups of other runs have other names. This run has only one.
+      // Delete the group with the empty id, because unlike other group ids it is not unique to this run.
       ask(DeleteGroups, { groupsNames: [''] }),
     ],
   }),

@@ -159,7 +159,7 @@ const ALONE: readonly Scenario[] = [
     steps: [
       ...[...enter(0), sync({ assignments: { '#0': '' } })],
       join({ sessionTimeoutMs: 150 }, { on: 'b' }),
-      // This rebalance waits for the new member until its session ends.
+      // This rebalance waits for the new member until its session expires.
       join({ memberId: '#0' }),
       join({ memberId: '#1' }, { on: 'b' }),
     ],

@@ -12,7 +12,7 @@ const NEWEST = { version: 9 }
 const named = { groupInstanceId: 'i0' }
 const profile = 'groups'
 
-/** Two members. `#0` leads generation 2, and neither has synced. */
+/** Sets up a group of two members in generation 2, with `#0` as the leader. Neither has sent SyncGroup yet. */
 const PAIR: readonly Step[] = [
   ...enter(0),
   ...enter(1, {}, { on: 'b', reply: 'later' }),

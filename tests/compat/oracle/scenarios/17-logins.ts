@@ -19,7 +19,7 @@ const say = (on: string, text: string | ((at: At) => string)): RequestStep =>
   ask(SaslAuthenticate, (at) => ({ authBytes: Buffer.from(typeof text === 'string' ? text : text(at)) }), { on })
 const served = (on: string): RequestStep => ask(ListGroups, {}, { on })
 
-/** The users of the profile have their names as passwords. */
+/** Authenticates as a predefined user, whose password is the same as the username. */
 export const logIn = (on: string, user = 'ann'): readonly RequestStep[] => [
   handshake(on),
   ask(SaslAuthenticate, { authBytes: Buffer.from(`\0${user}\0${user}`) }, { on, version: 2 }),
@@ -47,7 +47,7 @@ const TOKENS = {
     'eyJhbGciOiJFUzI1NiIsInR5cCI6IkpXVCIsImtpZCI6Im9yYWNsZSJ9.eyJzdWIiOiJhbm4iLCJhdWQiOiJrYWZrYSIsImlzcyI6Im9yYWNsZSIsImlhdCI6MTcwMDAwMDAwMCwiZXhwIjo0MTAyNDQ0ODAwfQ.f-QS0-cJXgXToz2sZFr7qxb2hWZVqTI1GtXu_JR-ExGmoKh2tHYBlvw4U1VSPnhcMyp5hrPSkXYbOwHQ3UXD3w',
 } as const
 
-/** Version 0 has no header. */
+/** Sends a raw SASL token. After a version 0 handshake, tokens have no request header. */
 const token = (on: string, text: string): RawStep => {
   const authBytes = Buffer.from(text)
   return raw(
@@ -142,7 +142,7 @@ interface Scram {
   readonly mechanism: ScramMechanism
   readonly username?: string
   readonly password?: string
-  /** Changes the last message. */
+  /** Modifies the client's final SCRAM message. */
   readonly change?: (message: string) => string
 }
 
@@ -183,7 +183,7 @@ const AGAIN = scenario(SaslAuthenticate, 'logins on an open connection', {
     ...createEve(TIMED),
     ...byScram('same', { mechanism: TIMED }),
     ...byScram('same', { mechanism: TIMED }),
-    // Within a second.
+    // Reauthenticate within a second of the previous authentication.
     ...[handshake('same', TIMED), served('same')],
     ...byScram('other mechanism', { mechanism: TIMED }),
     ...[handshake('other mechanism'), say('other mechanism', '\0ann\0ann'), served('other mechanism')],

@@ -27,7 +27,7 @@ const a = { a: { partitions: 3, configs: ONE_SEGMENT } }
 /** The versions that brokers use, which batch several transactions in one request. */
 const OF_BROKERS: VersionRange = [4, 5]
 
-/** Requests of producers that the coordinator does not know, or has fenced. */
+/** Requests from unknown or fenced producers. */
 const strangers = (request: (text: ProducerText) => Step): Step[] => [
   init(),
   init(),

@@ -80,7 +80,7 @@ const logInByToken = (on: string): readonly RequestStep[] => {
   ]
 }
 
-/** Denies ann a permission. */
+/** Creates an ACL that denies the operation to the user `ann`. */
 function deny(operation: AclOperationName, type: AclResourceType, resourceName: string): RequestStep {
   const resource = {
     resourceType: ACL_RESOURCE_TYPES[type],
@@ -103,7 +103,7 @@ const restored = ask(
   { on: 'ann', version: 3 },
 )
 
-/** The permissions that are denied to ann before she accesses bob's tokens, by API. */
+/** The permissions that are denied to the user `ann` before she accesses the tokens of `bob`, by API. */
 const RIGHTS: readonly (readonly [apiKey: number, operation: AclOperationName, type: AclResourceType])[] = [
   [CreateDelegationToken.key, 'createTokens', 'user'],
   [DescribeDelegationToken.key, 'describe', 'delegationToken'],

@@ -8,7 +8,7 @@ const UNCLEAN = 1
 
 type Wanted = readonly (readonly [topic: string, ...partitions: number[]])[]
 
-/** Version 0 supports only preferred elections. */
+/** An ElectLeaders request. Version 0 supports only preferred elections. */
 const elect = (topics: Wanted, electionType = PREFERRED): RequestStep =>
   ask(ElectLeaders, ({ version }) => ({
     ...(version === 0 ? {} : { electionType }),

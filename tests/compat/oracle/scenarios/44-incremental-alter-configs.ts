@@ -36,7 +36,7 @@ const change = (
 const look = (...keys: readonly string[]) => settings({ keys })
 const lookAt = (type: number, name: string, ...keys: readonly string[]) => settings({ type, name, keys })
 
-/** Sends one value, or several, to a resource. */
+/** Builds a request that sets one or more configs of a resource. */
 type Put = (
   values: readonly (readonly [key: string, value: string | null])[],
   text?: { type?: number; name?: string; validateOnly?: boolean },

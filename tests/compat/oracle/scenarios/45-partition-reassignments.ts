@@ -13,7 +13,7 @@ const NOBODY = 77
 
 type Wanted = readonly (readonly [topic: string, ...rows: (readonly [index: number, replicas: number[] | null])[]])[]
 
-/** Version 0 has no flag for replication factor changes. */
+/** An AlterPartitionReassignments request. Version 0 has no flag for replication factor changes. */
 const alter = (topics: Wanted, allowReplicationFactorChange = true): RequestStep =>
   ask(AlterPartitionReassignments, ({ version }) => ({
     ...(version === 0 ? {} : { allowReplicationFactorChange }),

@@ -37,7 +37,7 @@ const describe = (
     until === undefined ? {} : { until },
   )
 
-/** In Kafka, a change becomes visible shortly after the response. */
+/** Polls until this many quotas exist, because Kafka applies a change shortly after its response. */
 const has = (count: number): StepOptions['until'] =>
   ((reply: { entries: unknown[] | null }) => reply.entries?.length === count) as never
 

@@ -5,7 +5,7 @@ import { ask, type RequestStep, type Scenario, scenario } from '../scenario.ts'
 
 type Credential = readonly [user: string, mechanism: number, iterations?: number]
 
-/** An entry without iterations is a deletion. */
+/** An AlterUserScramCredentials request. An entry without an iteration count deletes the credential. */
 const alter = (...credentials: readonly Credential[]): RequestStep =>
   ask(AlterUserScramCredentials, () => ({
     deletions: credentials.flatMap(([name, mechanism, iterations]) =>

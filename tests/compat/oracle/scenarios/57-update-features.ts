@@ -8,7 +8,7 @@ const UNSAFE_DOWNGRADE = 3
 
 type Level = readonly [feature: string, level: number, upgradeType?: number]
 
-/** Version 0 uses a different field for downgrades, and has no validate-only mode. */
+/** An UpdateFeatures request. Version 0 uses a different field for downgrades, and has no validate-only mode. */
 const set = (levels: readonly Level[], { validateOnly = false } = {}): RequestStep =>
   ask(UpdateFeatures, ({ version }) => ({
     timeoutMs: 5000,

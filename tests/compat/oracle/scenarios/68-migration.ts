@@ -24,15 +24,15 @@ import { type RequestStep, type Scenario, type Step, scenario } from '../scenari
 const profile = 'groups'
 const a = { a: { partitions: 4 } }
 const NEWEST = { version: 9 }
-/** Migration behaves the same in both heartbeat versions. */
+/** Only one heartbeat version is tested, because migration behaves the same in both. */
 const ONCE = [1, 1] as const
 
 const CONSUMER: JoinText = { protocols: [['range', subscription()]] }
-/** When two members are assigned together, their ids determine their partitions, and the broker generates the ids randomly. */
+/** Subscribes to a separate topic, because the assignment of a shared topic would depend on randomly generated member ids. */
 const OTHER_TOPIC = { subscribedTopicNames: ['@b'] }
 const look = (): RequestStep => describedNext('@g', { version: 1, on: 'look' })
 
-/** One classic consumer, alone and stable. */
+/** Sets up a stable classic group with a single consumer. */
 const CLASSIC: readonly Step[] = [...enter(0, CONSUMER), sync({ assignments: { '#0': '' } })]
 
 export const MIGRATIONS: readonly Scenario[] = [

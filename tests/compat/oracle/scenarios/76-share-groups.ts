@@ -22,7 +22,7 @@ const a = { a: { partitions: 2 } }
 /** The share coordinator keys its state by topic id, so each run has separate state. */
 const GROUP = 'share-states'
 
-/** Requests for the scenario's API are sent in all its versions. */
+/** Defines a share group scenario that runs in all versions of its API. */
 function shares(api: AnyApi, name: string, text: ScenarioText): Scenario {
   const made = scenario(api, name, { profile: 'shares', ...text })
   const steps = made.steps.map((step) => {
@@ -45,7 +45,7 @@ function beat(text: Beat = {}, options: StepOptions = {}): RequestStep {
 
 const joining = (text: Beat = {}): RequestStep => beat({ subscribedTopicNames: ['@a'], ...text })
 
-/** Kafka initializes the share-partitions shortly after the first heartbeat. */
+/** Heartbeats until partitions are assigned, because Kafka initializes the share-partitions asynchronously. */
 const untilAssigned = (text: Beat = {}): RequestStep => {
   const until = (reply: { assignment: { topicPartitions: unknown[] } | null }): boolean =>
     (reply.assignment?.topicPartitions.length ?? 0) > 0
@@ -194,13 +194,13 @@ interface StateOptions {
   readonly until?: (reply: { results: { partitions: { errorCode: number }[] }[] }) => boolean
 }
 
-/** Kafka creates the internal topic when the first group needs it. */
+/** Joins a group so that Kafka creates the share coordinator's internal topic, which it does on first use. */
 const coordinator: readonly RequestStep[] = [joining(), untilAssigned(), beat({ memberEpoch: -1 })]
 
 const initialize = (stateEpoch: number, startOffset: number, options?: StateOptions): RequestStep =>
   state(InitializeShareGroupState, { stateEpoch, startOffset }, options)
 
-/** The partition of the internal topic may still be loading. */
+/** Retries the initialization, because the coordinator may still be loading its partition. */
 const initialized = initialize(1, 10, {
   until: ({ results }) => ![14, 15, 16].includes(results[0]!.partitions[0]!.errorCode),
 })

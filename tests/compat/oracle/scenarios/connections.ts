@@ -93,14 +93,14 @@ export const CONNECTIONS: readonly Scenario[] = [
       raw(body(NOTHING_ASKED, (bytes) => bytes.subarray(0, -2))),
       raw(body(NOTHING_ASKED, (bytes) => bytes.subarray(0, 6))),
       raw(body(NOTHING_ASKED, (bytes) => written(bytes, (copy) => copy.writeInt32BE(1000, copy.length - 4)))),
-      // All topics.
+      // A negative array length is read as null, which requests all topics.
       raw(
         body(NOTHING_ASKED, (bytes) => written(bytes, (copy) => copy.writeInt32BE(-2, copy.length - 4))),
         { replies: [{ api: Metadata, version: 1 }] },
       ),
       raw(body(NOTHING_ASKED, (bytes) => written(bytes, (copy) => copy.writeInt16BE(1000, 8)))),
       raw(body(NOTHING_ASKED, (bytes) => written(bytes, (copy) => copy.writeInt16BE(-2, 8)))),
-      // Another protocol. HTTP is not used here, because this port serves it.
+      // Send a non-Kafka protocol. It is SSH rather than HTTP, because Ottla also serves HTTP on this port.
       raw(Buffer.from('SSH-2.0-OpenSSH_9.2\r\n')),
       raw(framed(Buffer.alloc(100, 0xff))),
     ],

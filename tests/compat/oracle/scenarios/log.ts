@@ -127,7 +127,7 @@ export const LOG: readonly Scenario[] = [
     covers: ['4.24', '4.21'],
     profile: 'impatient',
     versions: [12, 12],
-    // Kafka computes the expiry from a batch's maximum timestamp, so the broker must assign it.
+    // Kafka computes the expiry from a batch's maximum timestamp, so use broker-assigned timestamps.
     topics: { a: { configs: { 'message.timestamp.type': 'LogAppendTime' } } },
     steps: [numbered(0), untilTaken(numbered(7)), numbered(8), untilTaken(numbered(3)), numbered(3), read()],
   }),

@@ -60,7 +60,7 @@ import { ACL, ALL_ACLS } from './29-acls.ts'
 
 const SIZE_BYTES = 4
 const CLIENT_ID = 'oracle'
-/** Size, key, version, correlation id and client id; a tagged section may follow. */
+/** The length of the size prefix and request header (API key, version, correlation id, client id), without tagged fields. */
 const HEADER_BYTES = SIZE_BYTES + 2 + 2 + 4 + 2 + CLIENT_ID.length
 /** A tagged field section with one unknown tag (100) and a two-byte value. */
 const UNKNOWN_TAG = Buffer.from([1, 100, 2, 7, 7])
@@ -70,7 +70,7 @@ const NOISE = 0xff
 interface Sound {
   readonly api: AnyApi
   readonly value: object
-  /** The versions in which the request needs no missing resource. Default: all. */
+  /** The versions in which the request is valid without first creating a resource. Default: all. */
   readonly versions?: VersionRange
   readonly profile?: ProfileName
 }

@@ -10,7 +10,7 @@ import { ask, type RequestStep, type Scenario, scenario } from '../scenario.ts'
 import { ALL_ACLS } from './29-acls.ts'
 import { type Right, type Row, TABLE } from './rights-table.ts'
 
-/** All principals have all permissions on the resource, except that the client with the other address lacks one. */
+/** Creates ACLs that allow all operations on the resource, but deny the given ones to the test client's source address. */
 function denied(rights: readonly Right[]): RequestStep {
   const creations = rights.flatMap(([operation, type, resourceName]) => {
     const resource = {
@@ -42,7 +42,7 @@ const COVERS: Readonly<Record<string, readonly string[]>> = { Metadata: ['2.7'],
 
 function rowOf([rights, request, ...before]: Row, index: number): Scenario {
   const { api } = request
-  // Several requests of an API may lack the same permission.
+  // Several rows may deny the same permission for the same API.
   const twins = TABLE.slice(0, index).filter((row) => row[1].api === api && rightsText(row[0]) === rightsText(rights))
   const asked = { ...request, options: { ...request.options, on: ELSEWHERE } }
   const number = twins.length === 0 ? '' : `, request ${twins.length + 1}`

@@ -170,7 +170,7 @@ const PRODUCED: readonly Scenario[] = [
   }),
 ]
 
-/** Plain records between those of two transactions, of which one is aborted. */
+/** Non-transactional records interleaved with the records of two transactions, one of which is aborted. */
 const MIXED = [
   ...[plain('first'), init(), init({ id: '@u' }), send({}, { version: 12 }), plain('second')],
   ...[send({ id: '@u', producer: 1 }, { version: 12 }), send({ sequence: 1 }, { version: 12 }), plain('third')],
