@@ -18,7 +18,7 @@ const TYPES = ['packages/console/src/api.ts', 'packages/insight/src/views.ts']
 const PROJECT = 'packages/console/src/pages/tsconfig.json'
 export const SCHEMAS_FILE = join(ROOT, 'packages/console/src/server/api/schemas.json')
 
-/** The fields of type nodes. The compiler's own declarations are not stable yet. */
+/** The fields of type nodes in the AST. Declared here because the TypeScript compiler's API types are not stable yet. */
 interface TypeNode extends Node {
   readonly name?: Node
   readonly type?: TypeNode

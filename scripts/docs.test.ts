@@ -51,7 +51,7 @@ function brokenLink(page: string, link: string): string | null {
 
 test('every link points to an existing file and heading', () => {
   const broken = pages.flatMap((page) => {
-    // Code such as `console[level](message)` looks like a link.
+    // Strip inline code first, because code such as `console[level](message)` looks like a link.
     const links = [
       ...prose(page)
         .replaceAll(/`[^`\n]*`/g, '')

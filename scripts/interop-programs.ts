@@ -17,7 +17,7 @@ export interface InteropProgram {
   readonly duration?: string
 }
 
-/** Maven downloads the jars of Apache Kafka once. */
+/** The prerequisites for running Apache Kafka. Maven downloads its jars on first use. */
 const KAFKA = 'Java, Maven'
 const LIBRDKAFKA = 'python3-confluent-kafka'
 const VENV = 'python3-venv'

@@ -29,7 +29,7 @@ function interop(...args: string[]) {
   return spawnSync(process.execPath, [join(import.meta.dirname, 'interop.ts'), ...args], { encoding: 'utf8' })
 }
 
-test('the program list contains exactly the entry points in tests/, each once and under a unique name', () => {
+test('every entry point in tests/ is registered with the interop runner exactly once, under a unique name', () => {
   assert.deepEqual(INTEROP_PROGRAMS.map(({ path }) => path).toSorted(), entryPoints().toSorted())
   assert.equal(new Set(INTEROP_PROGRAMS.map(({ name }) => name)).size, INTEROP_PROGRAMS.length)
 })

@@ -11,7 +11,7 @@ const FINGERPRINTS = new URL('../packages/protocol/src/testing/schemas.txt', imp
 const [directory] = process.argv.slice(2)
 if (directory === undefined) throw new Error('Missing argument: the directory of Kafka’s sources')
 
-/** The files contain comments, which JSON does not allow. */
+/** Parses a Kafka message schema file, after stripping its comments, which are not valid JSON. */
 function schemaIn(path: string): Schema {
   return JSON.parse(readFileSync(path, 'utf8').replace(/("(?:[^"\\]|\\.)*")|\/\/.*$/gm, '$1')) as Schema
 }

@@ -71,7 +71,7 @@ function problemOf(words: readonly string[]): string | null {
   return null
 }
 
-test('every ottla command in the manual has subcommands and options that exist', (context) => {
+test('the ottla commands in the manual use only valid subcommands and options', (context) => {
   const commands = globSync(PAGES, { cwd: ROOT, exclude: ['**/node_modules'] }).flatMap((page) =>
     commandsOf(readFileSync(join(ROOT, page), 'utf8')).map((words) => ({ page, words, problem: problemOf(words) })),
   )

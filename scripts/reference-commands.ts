@@ -5,7 +5,7 @@ import { code, codeBlock, page, plain, table } from './reference-markdown.ts'
 
 export function commandsPage(): string {
   const program = buildProgram(async () => {})
-  // The root accepts the connection options, and hides them in its help.
+  // The connection options are the hidden options of the root command.
   const connection = program.options.filter(({ hidden }) => hidden)
   const connectionFlags = new Set(connection.map(({ flags }) => flags))
   const index = program.commands.map((command) => {

@@ -18,7 +18,7 @@ export interface EntryOptions {
 
 /** These members need no comment, because the description of their class covers them. */
 const PLAIN_MEMBERS: readonly string[] = ['', '[Symbol.asyncDispose]']
-/** The maximum number of names to list. For a longer list, the type's name is more informative. */
+/** The maximum number of names to list inline. Above this limit, the name of the type is shown instead. */
 const NAMES_MAX = 30
 const LINE_LENGTH_MAX = 140
 
@@ -93,7 +93,7 @@ export class EntryWriter {
       return [commentOf(declaration), ...inherited, this.#fieldTable(fields)]
     }
     const text = this.#typeText(declaration.type)
-    // A `typeof` type is meaningless without the code that it refers to.
+    // Omit a `typeof` type, because it is meaningless without the code that it refers to.
     if (text.includes('typeof')) return [commentOf(declaration)]
     const isLong = text.length > LINE_LENGTH_MAX && text.startsWith('{')
     return [commentOf(declaration), code(isLong ? text.replaceAll('} | {', '}\n| {') : text)]
@@ -181,7 +181,7 @@ export class EntryWriter {
 function fieldsOf(declaration: Declaration): Declaration[] {
   const isError = heritageOf(declaration).includes('extends Error')
   return (declaration.members ?? []).filter((member) => {
-    // Callers do not see the signature that implements overloads.
+    // Skip the implementation signature of an overloaded method, because callers cannot see it.
     if (member.body !== undefined && isLaterOverload(member, declaration)) return false
     const isHidden = [SyntaxKind.PrivateKeyword, SyntaxKind.ProtectedKeyword].some((kind) => has(member, kind))
     if (isHidden || ownName(member).startsWith('#') || rawComment(member).includes('@internal')) return false

@@ -2,7 +2,7 @@
 import { type Node, SyntaxKind } from 'typescript/unstable/ast'
 import { importsOf, isErased, ownPath, type SourceUnit } from './tidy-source.ts'
 
-/** The fields of declaration nodes. The compiler's own types are not stable yet. */
+/** The fields of declaration nodes in the AST. Declared here because the TypeScript compiler's API types are not stable yet. */
 export interface Declaration extends Node {
   readonly name?: Node
   readonly modifiers?: readonly Node[]
@@ -23,7 +23,7 @@ export interface Export {
   readonly unit: SourceUnit
   /** The declarations of the export. A function with overloads has several. */
   readonly declarations: readonly [Declaration, ...Declaration[]]
-  /** Whether this is an interface or type alias, which JavaScript code never names. */
+  /** Whether this is a type-only export: an interface or a type alias. */
   readonly isType: boolean
   /** Whether applications receive instances from the API instead of constructing them. */
   readonly isGiven: boolean

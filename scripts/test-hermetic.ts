@@ -28,7 +28,7 @@ export function forbidExternalAccess(onViolation: (error: Error) => void): void 
   }
 }
 
-/** `connect` takes options, a port and a host, or a path. */
+/** Extracts the host from the arguments of `connect`, which may be an options object, a port and a host, or a socket path. */
 function hostOf([first, second]: readonly unknown[]): string {
   const host = typeof first === 'object' && first !== null && 'host' in first ? first.host : second
   return typeof host === 'string' ? host : 'localhost'

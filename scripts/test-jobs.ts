@@ -64,7 +64,7 @@ export class JobPool {
     this.#options = options
   }
 
-  /** Starts the jobs in order. A job that depends on another job is skipped over until that job has finished. */
+  /** Starts the jobs in order. A job with dependencies is deferred until they have finished. */
   async run(jobs: readonly Job[]): Promise<void> {
     const waiting = new Set(jobs)
     while (waiting.size > 0 && !this.#options.signal.aborted) {
@@ -138,7 +138,7 @@ export class JobPool {
     return { problem: isExplained ? null : ending + place, output: state.output, cpuSeconds }
   }
 
-  /** The kernel adds a child's CPU time to its parent when the child ends, so the increase belongs to the job that has just ended. */
+  /** Returns the CPU time of the job that just exited. The kernel adds a child's CPU time to its parent's total when the child exits. */
   #chargeCpu(): number {
     const before = this.#chargedSeconds
     this.#chargedSeconds = childrenCpuSeconds()

@@ -20,7 +20,7 @@ test('every test file belongs to exactly one tier, and runs once', () => {
   assert.deepEqual(run.toSorted(), files)
 })
 
-test('every file that a tier lists exists', () => {
+test('every file listed in a test tier exists', () => {
   const named = Object.values(TIERS).flatMap((entries) => entries.flatMap((entry) => entry.files))
   assert.deepEqual(
     named.filter((path) => !path.includes('*') && !files.includes(`${path}.test.ts`)),

@@ -64,7 +64,7 @@ export function fullPlan(extent: readonly OffsetRange[]): ScanPlan {
   return { ranges: ranges.map((range) => ({ ...range, timestampMsMax: Infinity })), rowsMax: Infinity }
 }
 
-/** The ranges contain every record of the extent that satisfies the condition. */
+/** Narrows the offset ranges to scan. The result still includes every record that satisfies the condition. */
 export async function narrowedPlan(
   source: Source,
   { extent, condition, rowsMax }: { extent: readonly OffsetRange[]; condition: Condition; rowsMax: number },
@@ -115,7 +115,7 @@ export class Scan {
     this.#offsetCount = options.plan.ranges.reduce((sum, { from, until }) => sum + until - from, 0)
   }
 
-  /** Resolves with the ranges that were deleted, by retention for example, before the scan reached them. */
+  /** Runs the scan. Resolves with the offset ranges that were deleted (for example by retention) before they could be read. */
   async run(): Promise<OffsetRange[]> {
     const deleted: OffsetRange[] = []
     for (;;) {

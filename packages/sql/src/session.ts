@@ -27,12 +27,12 @@ export interface SessionOptions extends Omit<TopicTablesOptions, 'directory'> {
   readonly tempDirectory?: string | undefined
   /** Whether a statement fails if records are missing from one of its tables. */
   readonly isStrict: boolean
-  /** Whether conditions and LIMIT may narrow a scan. */
+  /** Whether predicates and LIMIT may be pushed down into a scan. */
   readonly narrows: boolean
   readonly onNotice: (text: string) => void
 }
 
-/** A statement that returns rows has a result. Other statements may have text for the user, such as the plan of EXPLAIN. */
+/** The output of a statement: a result set for a query, otherwise text to display, such as an EXPLAIN plan. */
 export type Outcome = QueryResult | string
 
 interface Execution {
@@ -98,7 +98,7 @@ export class SqlSession implements Disposable {
       for (const { topic } of references) {
         if (!states.has(topic)) states.set(topic, await this.#tables.stateOf(topic, { signal }))
       }
-      // The body of a view or macro has no syntax tree, so it may read any row of a topic that the statement also names.
+      // Disable pushdown if the statement uses a view or macro, whose body is not analyzed and may read any row of the same topic.
       const narrows =
         this.#options.narrows && !statement.tokens.some(({ text }) => this.#definitions.has(text.toLowerCase()))
       const outcome =
@@ -146,7 +146,7 @@ export class SqlSession implements Disposable {
       return outcome
     } catch (error) {
       await database.rows('rollback')
-      // The statement may need a nested field or a type that only the records outside the narrowed range have.
+      // Retry with a full scan, because the statement may need a nested field or type that occurs only in the skipped records.
       if (bound?.isPartial !== true || !/^(Binder|Conversion) Error/.test((error as Error).message)) throw error
       bound = null
       return await this.#executeOnTopics({ ...execution, narrows: false })
@@ -177,7 +177,7 @@ export class SqlSession implements Disposable {
     return { views: [...topicByView.keys()], notices, isPartial: bindings.some(({ isPartial }) => isPartial) }
   }
 
-  /** Resolves with null if the result is in RESULT_TABLE. */
+  /** Executes the statement. Resolves with null if its result was stored in RESULT_TABLE. */
   async #execute({ sql, isQuery, outline }: Statement, signal: AbortSignal): Promise<string | null> {
     if (isQuery) {
       await this.#database.run(`create temp table ${RESULT_TABLE} as from (\n${sql}\n)`, { signal }).catch((error) => {
@@ -190,7 +190,7 @@ export class SqlSession implements Disposable {
     const result = await this.#database.run(sql, { signal })
     if (result.returnType !== Database.load().ResultReturnType.QUERY_RESULT) return ''
     if (outline.startsWith('explain')) return (await result.getRows()).map((row) => `${row.at(-1)}\n`).join('')
-    // EXECUTE, CALL, PRAGMA and RETURNING produce rows, but cannot be subqueries.
+    // Copy the result into a table, because EXECUTE, CALL, PRAGMA and RETURNING produce rows but cannot be used as subqueries.
     await this.#database.store(result, RESULT_NAME)
     return null
   }
@@ -211,7 +211,7 @@ class NotFoundError extends Error {
   override readonly name = 'NotFoundError'
 }
 
-/** Adds advice to a DuckDB error, based on the topic names, which are not available to DuckDB. */
+/** Adds a hint to a DuckDB error, using the list of topic names, which DuckDB does not have. */
 function explained(error: Error, { sql, topics }: { sql: string; topics: readonly string[] }): Error {
   const { message = '' } = error
   if (message.startsWith('Out of Memory Error'))

@@ -5,7 +5,7 @@ import { literal, outlineOf, possibleTables, type Token, tokensOf } from './quer
 import { type Path, type SyntaxNode, tablesIn } from './query/syntax-tree.ts'
 
 const DOWNLOAD = /^(explain (analy[sz]e |\( [^)]*\) )?)?((force )?install|update extensions)\b/
-/** Statements that return rows. Those with PIVOT have no syntax tree. */
+/** Matches statements that return rows. DuckDB provides no syntax tree for those that use PIVOT. */
 const QUERY =
   /^(\( )*(select|from|pivot|unpivot|pivot_wider|pivot_longer|with(?!.* \) (insert|update|delete|merge) ))\b/
 const TABLE_FROM_QUERY = /^create (or replace )?(temp(orary)? )?table (if not exists )?(\S+ \. )*\S+ as(?= )/
@@ -17,7 +17,7 @@ const TIME_TYPE = /^(VARCHAR|DATE|TIMESTAMP( WITH TIME ZONE)?)$/
 export class Statement {
   readonly sql: string
   readonly tokens: readonly Token[]
-  /** See `outlineOf`. */
+  /** The normalized statement text, for matching keywords. See `outlineOf`. */
   readonly outline: string
   readonly #database: Database
   readonly #tree: SyntaxNode | null
@@ -59,7 +59,7 @@ export class Statement {
     return query === null ? possibleTables(this.tokens) : tablesIn(query)
   }
 
-  /** Call it in the transaction that runs the statement, in which `now()` is constant. */
+  /** Must be called in the same transaction as the statement, so that `now()` returns the same value in both. */
   async narrowing(): Promise<Narrowing | null> {
     const query = await this.#query()
     return query === null ? null : await narrowingOf(query, (expression) => this.#evaluateTime(expression))

@@ -27,7 +27,7 @@ const SPOOLED_TYPES = {
   _error: 'VARCHAR',
   _raw: 'VARCHAR',
 }
-/** Kafka uses −1 for a record without a timestamp. The upper bound is the end of DuckDB's calendar. */
+/** Converts a record timestamp to SQL. Yields NULL for −1 (no timestamp) and for values beyond DuckDB's timestamp range. */
 const TIMESTAMP = 'case when _timestamp between 0 and 9e15 then make_timestamptz(_timestamp * 1000) end'
 const RECORD_CELLS = ['_key', `${TIMESTAMP} as _timestamp`, '_partition', '_offset', `ifnull(_headers, []) as _headers`]
 /** DuckDB sizes the read buffer of each thread by the longest line that it must accept. */

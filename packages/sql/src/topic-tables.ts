@@ -38,7 +38,7 @@ export interface TopicTablesOptions {
   readonly onProgress: (progress: ScanProgress) => void
 }
 
-/** Returns null if the reference names no topic. An exact match takes precedence over one that ignores case. */
+/** Resolves a table name to a topic, or returns null. An exact match takes precedence over a case-insensitive match. */
 export function resolveTopic(path: Path, topics: readonly string[]): TopicReference | null {
   if (path.length > 2) return null
   const name = path.at(-1)!
@@ -83,7 +83,7 @@ export class TopicTables {
     return { id: topicId, extent: await extentOf({ client, topic, signal }, numbers) }
   }
 
-  /** Takes the snapshots that the references of one statement need. A statement with a narrowing has only one reference. */
+  /** Takes a snapshot of each topic that a statement references. If `narrowing` is set, there is only one reference. */
   async bind(
     references: readonly TopicReference[],
     options: { states: ReadonlyMap<string, TopicState>; narrowing: Narrowing | null; signal: AbortSignal },
@@ -106,7 +106,7 @@ export class TopicTables {
     const cached = this.#snapshots.get(key)
     const full = fullPlan(state.extent)
     const fullContent = JSON.stringify([state.id, full])
-    // The columns of an empty topic come from the registry, which may have changed.
+    // Do not reuse the snapshot of an empty topic, because its columns come from a schema that may have changed.
     if (cached?.content === fullContent && full.ranges.length > 0) return { ...cached, isPartial: false }
     const plan =
       narrowing === null ? full : await narrowedPlan(source, { extent: state.extent, ...needsOf(view, narrowing) })
@@ -117,7 +117,7 @@ export class TopicTables {
     const snapshot = await TopicSnapshot.take(source, { ...this.#options, plan, path, isRaw: view === 'raw' })
     this.#snapshots.set(key, { content, snapshot })
     const isPartial = content !== fullContent
-    // The columns of the other views do not depend on the records.
+    // Only the `topics` and `latest` views have columns that depend on the scanned records.
     const expected = view === 'topics' || view === 'latest' ? (narrowing?.columns ?? []) : []
     if (!isPartial || expected.every((name) => snapshot.hasColumn(name))) return { snapshot, isPartial }
     return await this.#snapshotFor(reference, { state, narrowing: null, signal })
@@ -128,7 +128,7 @@ function snapshotKey({ topic, view }: TopicReference): string {
   return view === 'raw' ? `raw/${topic}` : topic
 }
 
-/** A scan counts neither the rows of `latest` nor those of `rejected`, so a LIMIT cannot end it. */
+/** LIMIT is not pushed down for the `latest` and `rejected` views, because the scan does not count their rows. */
 function needsOf(view: View, { condition, rowsMax }: Narrowing): Omit<Narrowing, 'columns'> {
   return {
     condition: view === 'latest' ? withoutUpperBounds(condition) : condition,

@@ -74,7 +74,7 @@ test('partition.metadata uses Kafka’s text format', () => {
   assert.throws(() => readPartitionMetadata(disk, DIRECTORY), PartitionMetadataError)
 })
 
-test('the producer snapshots of existing segments, and the two newest snapshots, are retained', () => {
+test('retains the two newest producer snapshots and the snapshot of each existing segment', () => {
   const { disk } = fixtureWith({})
   const snapshots = new ProducerSnapshots(disk, DIRECTORY)
   for (const offset of [10, 20, 30, 40, 50]) snapshots.take(new ProducerStates(1), offset).close()
@@ -151,7 +151,7 @@ test('startup removes the files of an unfinished segment split', async () => {
   assert.deepEqual(namesIn(fixture), [fileName(0, '.log')])
 })
 
-test('startup completes a swap whose source segments are deleted, even with leftover files from a later compaction', async () => {
+test('startup completes a segment swap whose sources are deleted, even if a later compaction left files behind', async () => {
   const fixture = fixtureWith({
     [path(0, '.log')]: batches(0, 1),
     [path(0, '.log.cleaned')]: batches(1),
@@ -192,7 +192,7 @@ test('an index that is torn, missing or wrong is rebuilt from its segment when i
   }
 })
 
-test('aborted transactions beyond the log end offset are removed from the index, by recovery and by truncation', async () => {
+test('recovery and truncation remove transaction index entries beyond the log end offset', async () => {
   const index = path(0, '.txnindex')
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())

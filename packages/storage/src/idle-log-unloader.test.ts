@@ -1,4 +1,4 @@
-/** Idle logs release their resources, transparently to their users. */
+/** Tests that idle logs release their resources, and reload them transparently on the next use. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { batchBaseOffset } from '@ottla/protocol/records'
@@ -24,7 +24,7 @@ async function filled(fixture: LogFixture, batches: number) {
   return log
 }
 
-test('a log that was idle for two timer ticks closes its files, and frees its indexes and tail cache', async () => {
+test('a log closes its files and frees its indexes and tail cache after two idle check intervals', async () => {
   const fixture = new LogFixture({ settings: SETTINGS })
   const log = await filled(fixture, 20)
   using idle = new IdleLogUnloader({ ...fixture, timers: fixture.time })
@@ -40,7 +40,7 @@ test('a log that was idle for two timer ticks closes its files, and frees its in
   assert.equal(fixture.time.pendingTimers, 0)
 })
 
-test('the pooled read buffers are freed when no reader has used them for a while', () => {
+test('pooled read buffers are freed after an idle period', () => {
   const { openSegments } = new LogFixture()
   const blocks = Array.from({ length: 5 }, () => openSegments.takeBlock(LARGE_BLOCK_BYTES, 'exceed'))
   for (const block of blocks) openSegments.giveBlock(block)

@@ -47,7 +47,7 @@ async function truncateAndCrash(seed: number): Promise<void> {
   assert.equal((await readBatches(again)).length, 4)
 }
 
-test('the first appends after a clean restart or a leader change need no fsync of the log’s own files', async () => {
+test('the first appends after a clean restart or a leader change fsync only the journal', async () => {
   const fixture = new LogFixture()
   const sync = async (log: Log, leaderEpoch: number): Promise<boolean> => {
     fixture.append(log, { leaderEpoch })

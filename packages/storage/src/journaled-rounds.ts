@@ -26,7 +26,7 @@ interface JournaledRoundsOptions extends JournalSummary {
   readonly segment: Segment
 }
 
-/** The last batch of a round. */
+/** The last batch that a sync round covers. */
 export interface RoundEnd {
   readonly segment: Segment
   /** The batch's end position in the segment file. */
@@ -37,7 +37,7 @@ export interface RoundEnd {
 
 interface Incarnation {
   readonly id: string
-  /** The log key in the journal. Null until the journal has an entry with this incarnation id. */
+  /** The key that identifies this log in the journal. Null until the journal has an entry with this incarnation id. */
   key: { readonly text: string; readonly bytes: Buffer } | null
 }
 
@@ -104,7 +104,7 @@ export class JournaledRounds {
     return false
   }
 
-  /** Adds the batches since the last round, which `takes` has accepted. Returns the log key. Throws DiskError. */
+  /** Adds the new batches to the group, and returns the log key. Call only if `takes` returned true. Throws DiskError. */
   addTo(group: GroupBuffer): string {
     const incarnation = this.#incarnation!
     if (incarnation.key === null) {
@@ -147,8 +147,8 @@ export class JournaledRounds {
   }
 
   /**
-   * Retires the id, so that no further entry uses it, and returns the path of its file. If no entry has used the id, returns null and keeps
-   * using it.
+   * Retires the incarnation id and returns the path of its file. If no journal entry has used the id yet, returns null and keeps
+   * the id in use.
    */
   endIncarnation(): string | null {
     if (this.#incarnation?.key == null) return null

@@ -52,7 +52,7 @@ export class LogChanges {
   get failedTruncation(): number | null {
     return this.#failedTruncation
   }
-  /** Whether `removeOldest` is allowed. It is allowed even after an append failed on a full disk, because it frees space. */
+  /** Whether `removeOldest` may be called. True even after an append failed on a full disk, because deleting segments frees space. */
   get canShrink(): boolean {
     const { state, writer, segments } = this.#parts
     if (state.stage !== 'open') return false
@@ -238,7 +238,7 @@ export class LogChanges {
       const range = await truncate()
       state.truncated(range)
       writer.truncated()
-      // The offset was inside a batch, which was removed entirely, so the next batch is appended below the offset.
+      // Lower the checkpoints again if the target offset was inside a batch, because the whole batch was removed.
       if (range.logEndOffset < lowest && this.isTruncating) await state.observer?.lowerCheckpoints(range.logEndOffset)
     } catch (error) {
       this.#failedTruncation = lowest

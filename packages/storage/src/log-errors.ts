@@ -1,17 +1,17 @@
 /** Defines the errors that a log throws. The log's owner maps them to Kafka's error codes. */
 import { DiskError } from '@ottla/base/disk'
 
-/** A write or fsync has failed, now or earlier. The log rejects appends and reads until it is reopened. */
+/** Thrown once a write or fsync has failed. The log rejects appends and reads until it is reopened. */
 export class LogOfflineError extends Error {
   override readonly name = 'LogOfflineError'
 }
 
-/** Records that exist only in the object store are temporarily unreadable. A retry may succeed. */
+/** Thrown if records that exist only in the object store are temporarily unreadable. A retry may succeed. */
 export class RemoteLogError extends Error {
   override readonly name = 'RemoteLogError'
 }
 
-/** Durable bytes differ from what the log wrote: the disk or another process has changed them. */
+/** Thrown if data on disk differs from what the log wrote, because of a disk fault or a change by another process. */
 export class CorruptLogError extends Error {
   override readonly name = 'CorruptLogError'
 }

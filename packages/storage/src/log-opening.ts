@@ -134,7 +134,7 @@ async function recover(
   for (const id of incarnationsIn(names)) disk.remove(incarnationPath(directory, id))
   producers.removeExpired(nowMs)
   const known = { producers: producers.count === 0 ? null : producers, areProducersStored: false }
-  // `partition.metadata` is made durable before the first record is.
+  // A nonzero recovery point implies that `partition.metadata` is durable, because it is fsynced before the first record.
   const isOwnerDurable = options.recoveryPoint > 0 && names.includes(PARTITION_METADATA_NAME)
   const rest = { isRecovered: true, named: null, isOwnerDurable }
   return { logFiles, ...recovered, ...known, leaderEpochs, snapshots, ...rest }

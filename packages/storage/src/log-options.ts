@@ -32,7 +32,7 @@ export interface LogOptions {
   /** Records below this offset are durable. See `LogDirectoryCheckpoints` for the rules that the owner must follow. */
   readonly recoveryPoint: number
   readonly logStartOffset: number
-  /** The log is compacted below this offset, so gaps there do not indicate corruption. Default: 0. */
+  /** The log is compacted below this offset, so offset gaps there do not indicate corruption. Default: 0. */
   readonly compactedOffset?: number
   /** The base offset of a lost segment. Recovery moves the later segments aside, so that the log is replicated again from there. */
   readonly lostSegment?: number | null

@@ -168,7 +168,7 @@ export class LogSegments {
     this.#sealedBytes = 0
   }
 
-  /** Invalidates earlier reads, which no longer reflect the files. */
+  /** Invalidates reads that started before the segment files changed. */
   #invalidateReads(): void {
     this.#changes++
     this.transactions.forget()
@@ -179,7 +179,7 @@ export class LogSegments {
     return this.#segments.length > 1 && this.#segments[1]!.baseOffset <= offset
   }
 
-  /** Removes the oldest segment. Durable when the directory is synced. Throws DiskError: see `Segment.retire`. */
+  /** Removes the oldest segment. The removal is durable after the next directory fsync. Throws DiskError: see `Segment.retire`. */
   removeOldest(): Segment {
     const oldest = this.#segments[0]!
     assert(oldest !== this.active, 'A log must have an active segment')
@@ -246,7 +246,7 @@ export class LogSegments {
     return !this.#retired.areSomeOverdue
   }
 
-  /** Closes each file when its last reader is done. The writer must already be closed. */
+  /** Closes each segment file once its last reader has finished. The writer must already be closed. */
   close(): void {
     for (const segment of this.#segments) segment.close()
   }
@@ -329,7 +329,7 @@ class RetiredSegments {
     this.#retired.push(segment)
   }
 
-  /** Begins the delay of all segments that were added since the last call. */
+  /** Starts the deletion delay for all segments that were retired since the last call. */
   removeAfter(delayMs: number): void {
     if (this.#retired.length === 0) return
     const retired = this.#retired
@@ -346,7 +346,7 @@ class RetiredSegments {
     if (this.#overdue.length > 0) this.#removals.remove(this.#takeRemovable())
   }
 
-  /** Whether a reader is holding a segment past its delay. */
+  /** Whether any segment is still pinned by a reader after its deletion delay has elapsed. */
   get areSomeOverdue(): boolean {
     return this.#overdue.length > 0
   }

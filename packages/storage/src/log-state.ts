@@ -81,12 +81,12 @@ export class LogState {
     this.#stage = stage
   }
 
-  /** Throws LogOfflineError. */
+  /** Throws LogOfflineError if the log has failed. */
   throwIfFailed(): void {
     if (this.failure !== null) throw this.failure
   }
 
-  /** Throws LogOfflineError. */
+  /** Asserts that the log is open and not being truncated. Throws LogOfflineError if it has failed. */
   assertUsable(): void {
     this.throwIfFailed()
     assert(this.isUsable, 'A log must not be used while it is being truncated or after it is closed')

@@ -19,12 +19,12 @@ export interface TruncatedParts {
   readonly clock: Clock
 }
 
-/** Removes all batches that end at or beyond `offset`, durably. Returns the range that is left. */
+/** Durably removes all batches that end at or beyond `offset`. Returns the remaining offset range. */
 export async function truncateLog(parts: TruncatedParts, offset: number, logStartOffset: number): Promise<LogRange> {
   const { logFiles, segments, producers, leaderEpochs, clock } = parts
   await dropRecoveryCheckpoint(logFiles)
   const logEndOffset = await segments.truncateTo(offset)
-  // The truncation removed the batch that contains the log start offset. Recovery would also start a new log there.
+  // The batch that contained the log start offset was removed, so restart the log at that offset, as recovery would.
   if (logEndOffset < logStartOffset) return restartLog(parts, logStartOffset)
   leaderEpochs.truncateFromEnd(logEndOffset)
   await leaderEpochs.save()
@@ -53,7 +53,7 @@ export interface LogHistory {
   readonly producers: Buffer | null
 }
 
-/** Removes everything, durably. The log is then empty and continues at `offset`. */
+/** Durably deletes all records. The log is then empty and continues at `offset`. */
 export async function restartLog(
   { logFiles, segments, producers, leaderEpochs, clock }: TruncatedParts,
   offset: number,

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LogFixture } from './testing/log-fixture.ts'
 
-test('flush.ms fsyncs batches even without a waiting caller, and leaks no timer', async () => {
+test('flush.ms triggers an fsync even if no caller is waiting, and does not leak a timer', async () => {
   const fixture = new LogFixture({ settings: { flushMs: 500 } })
   const log = await fixture.open()
   fixture.append(log)

@@ -155,7 +155,7 @@ export class LogWriter implements JournaledLog {
     if (cachesNoMore && this.#syncedOffset < this.#state.logEndOffset) this.startSync()
   }
 
-  /** Adds the bytes that were just published at the end of a chunk to the next write. */
+  /** Queues the bytes that were just appended to a tail chunk for the next write. */
   appended(segment: Segment, chunk: TailChunk, from: number): void {
     const last = this.#pending.at(-1)
     if (last !== undefined && last.chunk === chunk && last.segment === segment) {
@@ -242,7 +242,7 @@ export class LogWriter implements JournaledLog {
     await this.whenSynced()
   }
 
-  /** The next round also fsyncs `file`, and then calls `synced`, even after a failure. */
+  /** Adds `file` to the next sync round. `synced` is called after that round, even if it fails. */
   syncWithNextRound(file: DiskFile, synced: () => void): void {
     this.#unsynced.add({ file, synced })
   }
@@ -390,7 +390,7 @@ export class LogWriter implements JournaledLog {
     if (!this.#mayBeginRound()) return null
     const round = this.#beginRound()
     try {
-      // The log may have changed while it waited for the group, and a recovery checkpoint may have added files.
+      // Recheck that the round fits the journal: the log may have changed while waiting, or a recovery checkpoint may have added files.
       if (group === null) this.journaling!.journal.fallbacks.error.add()
       else if (this.#fitsJournal()) return this.journaling!.addTo(group)
     } catch (error) {
@@ -407,7 +407,7 @@ export class LogWriter implements JournaledLog {
     void this.#syncFiles(round)
   }
 
-  /** A round may start in the middle of an event loop iteration, so anything appended since the last write is written first. */
+  /** Whether a sync round can start. Writes any pending appends first, because the event loop iteration may not have ended yet. */
   #mayBeginRound(): boolean {
     if (this.#round !== null || !this.#isRoundDue) return false
     this.writeNow()

@@ -31,7 +31,7 @@ test('an appended batch gets the next offset and the leader epoch, and is readab
   lease.release()
 })
 
-test('all appends of one event loop turn are written together, and their callers share one promise', async () => {
+test('appends in the same event loop iteration are coalesced into one write and share one promise', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   const before = fixture.disk.operations
@@ -106,7 +106,7 @@ for (const operation of ['write', 'sync'] as const) {
   })
 }
 
-test('a segment rolls by size, by record time and on a full index, as in Kafka', async () => {
+test('a segment rolls when it reaches its size or time limit, or when its index is full', async () => {
   const size = testBatch().length
   const bySize = new LogFixture({ settings: { segmentBytes: size * 2 } })
   const log = await bySize.finished(bySize.open())
@@ -171,7 +171,7 @@ test('a read returns the same batches from memory and from files', async () => {
     for (const maxBytes of [1, 100, 500]) {
       const request = { offset, maxOffset: log.logEndOffset - 5, maxBytes, minOneBatch: offset % 2 === 0 }
       const [tail, history] = [readTailRequest(log, request), await reopened.read(request)]
-      // A file read ends at the end of the segment.
+      // A read from a file stops at the segment boundary.
       const bytes = Buffer.concat(history.parts)
       assert.deepEqual(bytes, Buffer.concat(tail.parts).subarray(0, bytes.length))
       assert.equal(bytes.length === 0, tail.bytes === 0)
@@ -187,7 +187,7 @@ function readTailRequest(log: Log, request: Parameters<Log['read']>[0]): ReadLea
   return lease
 }
 
-test('leased bytes do not change when the log is truncated and then appended to', async () => {
+test('a buffer held by a reader is not overwritten by a truncation followed by an append', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   for (let i = 0; i < 4; i++) fixture.append(log)
@@ -270,7 +270,7 @@ test('a new leader can delete its last sealed segments on a full disk without go
   assert.deepEqual([log.segmentCount, log.isUsable], [1, true])
 })
 
-test('a roll, a recovery checkpoint and a clean close fail if the leader epochs cannot be written to a full disk', async () => {
+test('failing to save the leader epochs on a full disk takes the log offline during a roll, checkpoint or close', async () => {
   for (const cause of ['roll', 'mark', 'close'] as const) {
     const fixture = new LogFixture()
     const marks = { ...DEFAULT_CHECKPOINT_RULE, bytesMin: 1, bytesMax: 1 }
@@ -399,7 +399,7 @@ test('recovery does not validate batches below the recovery point', async () => 
   assert.equal(again.logEndOffset, 5)
 })
 
-test('records are found by timestamp inside batches, including compressed ones, in any segment', async () => {
+test('a timestamp lookup finds records inside compressed and uncompressed batches in any segment', async () => {
   for (const codec of ['none', 'gzip'] as const) {
     const fixture = new LogFixture({ settings: { segmentBytes: 400, indexIntervalBytes: 50 } })
     const log = await fixture.finished(fixture.open())
@@ -484,7 +484,7 @@ test('a log that is closed during a truncation closes cleanly, with its new end 
   }
 })
 
-test('a full truncation removes all previous content', async () => {
+test('truncateFullyAndStartAt removes all previous contents of the log', async () => {
   const fixture = new LogFixture({ settings: { segmentBytes: 200 } })
   const log = await fixture.finished(fixture.open())
   for (let i = 0; i < 6; i++) fixture.append(log, { producerId: 1, producerEpoch: 0, baseSequence: i })
@@ -508,7 +508,7 @@ test('an abandoned log leaks no timer or memory, and rejects further use', async
   await log[Symbol.asyncDispose]()
 })
 
-test('a read lease contains only complete batches', async () => {
+test('a read returns only complete batches', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   const size = testBatch().length
@@ -520,7 +520,7 @@ test('a read lease contains only complete batches', async () => {
   assert.throws(() => lease.release(), /released only once/)
 })
 
-test('writes appends within the event loop turn if the limit of unwritten bytes is exceeded', async () => {
+test('appends are written immediately once the buffered bytes exceed the limit', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   const batch = testBatch({ valueBytes: 1024 * 1024 })
@@ -532,7 +532,7 @@ test('writes appends within the event loop turn if the limit of unwritten bytes 
   assert.equal(log.writtenOffset, log.logEndOffset)
 })
 
-test('a failed open leaks no file descriptor, and a retry succeeds once the disk works again', async () => {
+test('a failed open leaks no file descriptor, and a retry succeeds after the disk recovers', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   fixture.append(log)

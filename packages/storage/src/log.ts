@@ -117,7 +117,7 @@ export class Log {
       },
       (error) => writer.fail('create', error),
     )
-    // A machine crash could still undo renames that the process made before it was killed.
+    // Fsync the directory after recovery, because renames made by the killed process may not be durable yet.
     if (parts.isRecovered) writer.unsynced.namesChanged()
     if (!parts.isOwnerDurable || this.bytes === 0) writer.unsynced.ownerChanged()
   }
@@ -142,7 +142,7 @@ export class Log {
       throw this.#state.failure
     }
   }
-  /** See `ProducerStates.check`. A batch without a producer id does not load the state. Throws like `producers`. */
+  /** See `ProducerStates.check`. Loads the producer state only if the batch has a producer id. Throws like `producers`. */
   checkSequence(buffer: Buffer, at: number, nowMs: number): SequenceCheck {
     return batchProducerId(buffer, at) < 0 || batchBaseSequence(buffer, at) < 0
       ? APPEND
@@ -204,7 +204,7 @@ export class Log {
   get truncations(): number {
     return this.#segments.truncations
   }
-  /** The segments as the retention policy sees them. Valid until the next call that changes the log. */
+  /** The segment metadata that retention uses. Valid until the log is next modified. */
   get retainedSegments(): readonly OwnSegment[] {
     return this.#segments.all
   }
@@ -212,7 +212,7 @@ export class Log {
     return this.#settings
   }
   /**
-   * Call when `partition.metadata` may be new. It becomes durable with the next record, or now if the log has records: after a power
+   * Makes a new `partition.metadata` durable: immediately if the log has records, or else with the first record. After a power
    * failure, the records could otherwise be attributed to another topic of the same name. Rejects with LogOfflineError.
    */
   async syncOwner(): Promise<void> {
@@ -325,7 +325,7 @@ export class Log {
   }
 
   /**
-   * The first segment's directory entry must be durable before a second segment exists. Otherwise, after a crash, the log could appear
+   * Whether the log may roll. The first segment's directory entry must be durable first, or after a crash the log could appear
    * to start at the second segment. Until then the first segment grows beyond its configured size. This method requests the fsync.
    */
   #mayEndSegment(): boolean {
@@ -470,7 +470,7 @@ export class Log {
     return this.changes.isTruncating || this.#segments.isTruncatedSince(sources)
   }
 
-  /** Notifies the log that everything below `highWatermark` is on all in-sync replicas. */
+  /** Notifies the log that all records below `highWatermark` have been replicated to all in-sync replicas. */
   committed(highWatermark: number): void {
     this.#producers.committed(highWatermark)
   }
@@ -544,7 +544,7 @@ function hasFreeSpace(disk: Disk, directory: string): boolean {
   try {
     return disk.space(directory).usableBytes >= ROLL_BYTES_MIN
   } catch (error) {
-    // Some file systems do not report their free space.
+    // Assume that there is enough space if the file system does not report its free space.
     if (error instanceof DiskError) return true
     throw error
   }

@@ -1,4 +1,4 @@
-/** Clients never receive the marker that ends mirroring, and reads that cannot contain one are not scanned. */
+/** Tests that end-of-mirroring markers are hidden from clients, and that only reads that may contain a marker are scanned. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { batchesIn, batchRecordCount, buildEndTransactionBatch, buildMirrorEndBatch } from '@ottla/protocol/records'
@@ -27,13 +27,13 @@ function recordCounts(...parts: Buffer[]): number[] {
   return Array.from(batchesIn(Buffer.concat(lease.parts)), (batch) => batchRecordCount(batch, 0))
 }
 
-test('a read empties a mirror end marker that comes first or follows mirrored records or abort markers', () => {
+test('a client read replaces the end-of-mirroring marker with an empty batch', () => {
   assert.deepEqual(recordCounts(inEpoch(0, testBatch()), inEpoch(7, ABORT, END, testBatch())), [1, 1, 0, 1])
   assert.deepEqual(recordCounts(inEpoch(7, ABORT), inEpoch(7, ABORT, END)), [1, 1, 0])
   assert.deepEqual(recordCounts(inEpoch(7, END, testBatch())), [0, 1])
 })
 
-test('the scan for mirror end markers stops at the first data batch of the last leader epoch', () => {
+test('the scan for end-of-mirroring markers stops at the first data batch of the last leader epoch', () => {
   // A real log never has its batches in this order. The test uses it to reveal which batches are scanned.
   assert.deepEqual(recordCounts(inEpoch(7, ABORT, testBatch(), END)), [1, 1, 1])
 })

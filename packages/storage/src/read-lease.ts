@@ -65,7 +65,7 @@ function mayHaveMirrorEnd({ parts, epochMax }: ReadLease): boolean {
   return false
 }
 
-/** The result of a read that timed out. A later read may find the data in memory. */
+/** The result of a read that timed out. A retry may find the data in memory. */
 export const LATE_LEASE: ReadLease = emptyLease()
 
 /** The result of a read that found nothing. It is a shared instance that holds no memory. */

@@ -46,7 +46,7 @@ export class RecoveryCheckpointer {
     if (!isCheckpointDue(active, rule, now)) return null
     const mark = this.#markNow()
     for (const file of active.flushIndexes()) writer.syncWithNextRound(file, () => file.close())
-    // The new checkpoint overwrites the previous checkpoint. After a machine crash, the file may contain either checkpoint.
+    // Fsync the previous checkpoint before overwriting it, so that a machine crash leaves either the previous or the new checkpoint.
     const last = openRecoveryCheckpoint(logFiles)
     if (last !== null) writer.syncWithNextRound(last, () => last.close())
     if (mark.hasProducers) {

@@ -140,7 +140,7 @@ test('the age of a segment is looked up only if it affects the retention decisio
   assert.equal(decision({ ...log, highWatermark: 15 }), 'time 1, from 10')
 })
 
-test('a segment with future timestamps expires by its roll time, even if the clock was ahead when it rolled', () => {
+test('the age of a segment with future timestamps is based on its roll time, even after clock skew', () => {
   const [past, aheadMs] = [NOW_MS - 5000, NOW_MS + 1e12]
   const times = (rows: readonly (readonly [createdMs: number, retentionTimeMs: number])[]): (number | null)[] => {
     const segments = rows.map(([createdMs, retentionTimeMs], at) => ({

@@ -48,14 +48,14 @@ export interface RetentionRules {
 export const RETENTION_REASONS = ['start offset', 'size', 'time'] as const
 export type RetentionReason = (typeof RETENTION_REASONS)[number]
 
-/** The segments [from, to) are deleted for this reason. */
+/** A range of segments [from, to) to delete, and the retention rule that they breach. */
 interface Breach {
   readonly reason: RetentionReason
   readonly from: number
   readonly to: number
 }
 
-/** The segments that end at or below `endOffset` are deleted for this reason. */
+/** A deletion of the segments that end at or below `endOffset`, and its reason. */
 export interface Deletion {
   readonly reason: RetentionReason
   readonly endOffset: number

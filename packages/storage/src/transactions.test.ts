@@ -106,7 +106,7 @@ test('a log tracks its open and aborted transactions across truncations, closes 
   })
 })
 
-test('an aborted transaction stays aborted after a kill, a restart and a power failure', async () => {
+test('an aborted transaction stays aborted after a process kill, a restart and a power failure', async () => {
   for (let seed = 0; seed < 20; seed++) {
     const fixture = new LogFixture({ random: seededRandom(seed) })
     const killed = await fixture.finished(fixture.open())

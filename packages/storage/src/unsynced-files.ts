@@ -40,7 +40,7 @@ export class UnsyncedFiles {
     return this.#files.length === 0 && this.#segments.length === 0 && !this.#areNamesChanged
   }
 
-  /** Whether nothing except the content of the log's segments needs an fsync. */
+  /** Whether segment data is all that needs an fsync. */
   get areOnlySegments(): boolean {
     return this.#files.length === 0 && !this.#areNamesChanged && this.#areEpochsSure
   }
@@ -170,7 +170,7 @@ function pinned(segment: Segment): UnsyncedFile {
   return { file, synced: () => segment.unpin() }
 }
 
-/** Rejects only after all fsyncs have finished, so that no file is closed during its fsync. */
+/** Waits for all fsyncs to finish, even if one fails, so that no file is closed during its fsync. */
 async function allEnded(syncs: readonly Promise<void>[]): Promise<void> {
   if (syncs.length === 1) return syncs[0]
   const outcomes = await Promise.allSettled(syncs)

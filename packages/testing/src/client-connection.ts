@@ -137,7 +137,7 @@ export class ClientConnection implements Connection, ConnectionIdentity {
 
   #forward(request: Buffer): void {
     const reader = new Reader(request, SIZE_BYTES, request.length)
-    // Only the body of Produce is read, so the tagged fields of other headers do not matter.
+    // Only Produce request bodies are parsed, so tagged fields in the headers of other requests can be ignored.
     const flexibleOf = (key: number): number => (key === Produce.key ? Produce.flexible : Number.POSITIVE_INFINITY)
     const { apiKey, apiVersion, clientId } = readRequestHeader(reader, flexibleOf)
     this.clientId = clientId
@@ -176,7 +176,7 @@ export class ClientConnection implements Connection, ConnectionIdentity {
   }
 }
 
-/** Returns whether a Produce request with this body gets a response. The broker rejects a version that it does not support. */
+/** Returns whether a Produce request expects a response. An unsupported version is not parsed, and is left for the broker to reject. */
 function expectsResponse(body: Reader, version: number): boolean {
   const [first, last] = Produce.versions
   return version < first || version > last || Produce.request.at(version).read(body).acks !== 0

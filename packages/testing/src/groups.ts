@@ -151,7 +151,7 @@ async function subscribedTopics(client: Client, { groupId, type }: GroupDescript
   }
   if (type === 'classic') {
     const { groups } = await coordinator.request({ api: DescribeGroups, request: { groups: [groupId] }, ...common })
-    // The metadata is empty during a rebalance.
+    // Skip members whose metadata is empty, as it is during a rebalance.
     const members = groups[0]!.members.filter(({ memberMetadata }) => memberMetadata.length > 0)
     return members.flatMap(({ memberMetadata }) => decodeSubscription(memberMetadata, '').topics)
   }

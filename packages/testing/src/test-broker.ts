@@ -39,7 +39,7 @@ export class TestBroker implements AsyncDisposable {
   #running: Promise<Broker> | null = null
   #stopped: Promise<unknown> = Promise.resolve()
 
-  /** Opens the port. `start` starts the broker. */
+  /** Binds the broker's port. The broker does not run until `start` is called. */
   static async open(id: number, parts: ClusterParts): Promise<TestBroker> {
     const broker = new TestBroker(id, parts)
     const accept = (socket: Connection): void => broker.#accepted(socket)
@@ -83,7 +83,7 @@ export class TestBroker implements AsyncDisposable {
     for (const connection of this.#connections) if (matches(filter, connection)) connection.destroy()
   }
 
-  /** Holds client requests until the result is disposed. Disposing it also sends the delayed responses. */
+  /** Buffers client requests until the returned object is disposed, which also sends any delayed responses. */
   holdClients(): Disposable {
     this.#isHolding = true
     for (const connection of this.#connections) connection.hold()
@@ -145,7 +145,7 @@ export class TestBroker implements AsyncDisposable {
     else this.#accept(connection)
   }
 
-  /** Rejects if the broker is stopping. */
+  /** Builds an error response for the request. Rejects if the broker is stopping. */
   async #errorResponse(request: Buffer, error: ErrorName): Promise<readonly Buffer[]> {
     const broker = await this.#running
     if (broker === null) throw new Error(`Broker ${this.id} is stopping`)

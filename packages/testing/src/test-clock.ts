@@ -7,10 +7,10 @@ import { type Clock, nextTurn, sleepWith, systemClock, systemTimers, type Timer,
  */
 export const AT_EACH_ADVANCE_MS = 2 ** 31 - 2
 
-/** Expired timers start work that takes a few turns of the event loop, such as a coordinator's write. */
+/** The number of event loop iterations to wait for work that expired timers start, such as a coordinator's write. */
 const SETTLING_TURNS = 20
 
-/** A clock step that lies between GRACE_MS and STALL_MS in the coordinators' deadlines.ts. */
+/** The final part of an `advance`, which is applied in small steps. Must be between GRACE_MS and STALL_MS in deadlines.ts. */
 const STEPPED_MS = 2_500
 const STEP_MS = 500
 /** How long to wait for heartbeats, in real time. It exceeds two heartbeat intervals of a test cluster. */
@@ -80,7 +80,7 @@ export class TestClock implements Clock, Timers {
     this.#wallSkippedMs = 0
   }
 
-  /** Moves the clock forward, and fires each timer that becomes due once, in deadline order. */
+  /** Moves the clock forward and fires the expired timers in deadline order, each only once. */
   async #jump(ms: number): Promise<void> {
     this.#wallSkippedMs += ms
     this.#monotonicSkippedMs += ms

@@ -55,7 +55,7 @@ test('an injected failure affects only the selected requests, and those requests
   assert.deepEqual(await values(cluster), ['of the other', 'retried'])
 })
 
-test('a dropped response causes no duplicate with an idempotent producer, but a duplicate with kafkajs', async () => {
+test('a dropped Produce response causes a duplicate record only if the producer is not idempotent', async () => {
   await using cluster = await TestCluster.start({ topics })
   await using kafka = clientOf(cluster)
   const fault = cluster.dropResponses('Produce')
@@ -72,7 +72,7 @@ test('a dropped response causes no duplicate with an idempotent producer, but a 
   assert.deepEqual(await values(cluster), ['once', 'without a response', 'twice', 'twice'])
 })
 
-test('a delayed response arrives after its request was executed, and a dropped connection ends the delay', async () => {
+test('delayResponses delays only the response, and closing the connection cancels the delay', async () => {
   await using cluster = await TestCluster.start({ topics })
   await using kafka = clientOf(cluster)
   const producer = await kafka.producer()
@@ -106,7 +106,7 @@ test('the proxy forwards large records, and closes a connection that uses anothe
 })
 
 for (const protocol of ['classic', 'consumer'] as const) {
-  test(`a rebalance delivers the uncommitted record again, with the ${protocol} protocol`, async () => {
+  test(`an uncommitted record is redelivered after a rebalance (${protocol} protocol)`, async () => {
     await using cluster = await TestCluster.start({ topics })
     await using kafka = clientOf(cluster)
     await (await kafka.producer()).send('orders', { value: 'a' })
@@ -118,7 +118,7 @@ for (const protocol of ['classic', 'consumer'] as const) {
   })
 }
 
-test('waiting for chained groups to catch up succeeds even if their topics end with transaction markers', async () => {
+test('caughtUp() waits for a pipeline of consumer groups, and ignores trailing transaction markers', async () => {
   await using cluster = await TestCluster.start({ topics: [{ name: 'orders', partitions: 3 }, { name: 'invoices' }] })
   await using kafka = clientOf(cluster)
   const producer = await kafka.producer({ transactionalId: 'billing' })
@@ -201,7 +201,7 @@ test('advancing the clock expires the session of a member without heartbeats', a
   fault.clear()
 })
 
-test('a new share group receives records sent after its consumer was created, even before it starts reading', async () => {
+test('a new share group receives records sent after its consumer was created, even if the consumer has not polled yet', async () => {
   await using cluster = await TestCluster.start({ topics })
   await using kafka = clientOf(cluster)
   const producer = await kafka.producer()
@@ -251,7 +251,7 @@ test('advancing the clock delivers a delayed record to a share group', async () 
   assert.equal(seen.at(-1), 'later')
 })
 
-test('a reset clears the cluster state, and connected clients keep working', async () => {
+test('reset() clears the cluster state, and connected clients keep working', async () => {
   await using cluster = await TestCluster.start({ topics })
   await using kafka = clientOf(cluster)
   const [producer, admin] = [await kafka.producer(), await kafka.admin()]
@@ -281,7 +281,7 @@ test('a reset clears the cluster state, and connected clients keep working', asy
   assert.deepEqual([await values(cluster), seen], [['c'], ['a', 'b', 'c']])
 })
 
-test('a reset succeeds even if a client auto-creates topics meanwhile', async () => {
+test('reset() succeeds even if a client concurrently auto-creates topics', async () => {
   await using cluster = await TestCluster.start({ topics: [{ name: 'orders', partitions: 2 }] })
   const admin = new kafkajs.Kafka({ brokers: [cluster.bootstrap], logLevel: kafkajs.logLevel.NOTHING }).admin()
   await admin.connect()
@@ -293,7 +293,7 @@ test('a reset succeeds even if a client auto-creates topics meanwhile', async ()
   await Promise.all([reset, sendRequest()]).finally(() => admin.disconnect())
 })
 
-test('a stale commit beyond the log end from before a reset does not make a group appear caught up', async () => {
+test('a group is not considered caught up if its committed offset is beyond the log end offset', async () => {
   await using cluster = await TestCluster.start({ topics })
   await using kafka = clientOf(cluster)
   await (await kafka.producer()).send('orders', { value: 'a' })
@@ -301,7 +301,7 @@ test('a stale commit beyond the log end from before a reset does not make a grou
   await assert.rejects(cluster.caughtUp('stale', { timeoutMs: 0 }), /offset 7 in "orders-0", beyond its end/)
 })
 
-test('a reset releases a delayed response', async () => {
+test('resetting the cluster sends any delayed responses immediately', async () => {
   await using cluster = await TestCluster.start({ topics })
   await using kafka = clientOf(cluster)
   const fault = cluster.delayResponses('Produce', { delayMs: HOUR_MS })

@@ -43,7 +43,7 @@ test('injected faults do not affect the registry, and its schemas survive a rese
   assert.deepEqual(await encode('refunds', order('book')), first)
 })
 
-test('a topic can require the id of a registered schema', async () => {
+test('a topic with schema id validation rejects records with an unregistered schema id', async () => {
   const configs = { 'confluent.value.schema.validation': 'true' }
   await using cluster = await TestCluster.start({ topics: [{ name: 'orders', configs }] })
   await using kafka = new Kafka({ brokers: cluster.bootstrap })

@@ -54,7 +54,7 @@ export class TestRegistry implements HttpServices, AsyncDisposable {
     return ''
   }
 
-  /** Resolves with null for the status 404. */
+  /** Queries the registry. Resolves with null if it responds with HTTP 404. */
   async #query(url: string): Promise<unknown> {
     this.#runtime ??= this.#open()
     const done = new AbortController()

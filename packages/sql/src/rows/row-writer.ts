@@ -1,5 +1,5 @@
 /**
- * Turns the records of one topic into the lines of a spool, and collects their columns. Every record becomes one line: the fields of its
+ * Writes a topic's records to a JSON Lines spool file, and infers their columns. Each record becomes one line: the fields of its
  * value, then `_key`, `_timestamp`, `_partition`, `_offset` and `_headers`. A line may also have:
  *
  * | member | meaning |
@@ -50,9 +50,9 @@ export class RowWriter {
   rowCount = 0
   rejectedCount = 0
   keylessCount = 0
-  /** The rejected records grouped by reason, for the first few reasons only. */
+  /** The rejected records grouped by reason, limited to the first few distinct reasons. */
   readonly rejections: Rejection[] = []
-  /** The keys that have a schema id but could not be decoded, with the reason for the first one. */
+  /** The records whose key has a schema id but could not be decoded, with the first decoding error. */
   undecodedKeys: Rejection | null = null
   readonly #spool: Spool
   readonly #options: RowWriterOptions
@@ -61,7 +61,7 @@ export class RowWriter {
   readonly #copier: JsonCopier
   readonly #values: SchemaDecoders
   readonly #keys: SchemaDecoders
-  /** Whether the subject TOPIC-key exists. Without it, a key that looks like the wire format is more likely a binary number. */
+  /** Whether the subject TOPIC-key exists. If not, a key that resembles the registry wire format is probably just a binary integer. */
   #hasKeySchema: boolean | null = null
   /** The reason why the value of the current record was rejected. */
   #reason: string | null = null
@@ -76,7 +76,7 @@ export class RowWriter {
     this.#keys = new SchemaDecoders(options.registry, { row: null, extremes: { ...this.#extremes } })
   }
 
-  /** The error from the default registry, if it has affected most records so far. */
+  /** The default schema registry's error if most records so far were rejected, otherwise null. */
   get registryFailure(): Error | null {
     return this.rejectedCount > this.rowCount ? this.#values.failure : null
   }
@@ -94,7 +94,7 @@ export class RowWriter {
     await this.#values.loadSubject(`${this.#options.topic}-value`)
   }
 
-  /** Returns null if it has written the record. Otherwise a schema is loading: await the promise, and call again. */
+  /** Writes a record and returns null. If its schema must be loaded first, returns a promise that the caller awaits before retrying. */
   write(record: ConsumerRecord): Promise<unknown> | null {
     const loading = this.#writeValue(record) ?? this.#writeKey(record)
     const spool = this.#spool

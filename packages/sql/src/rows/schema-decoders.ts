@@ -1,4 +1,4 @@
-/** Owns the schemas of one scan: fetches each from the registry once, adds its fields to the columns, and compiles a decoder to JSON text. */
+/** Caches the schemas of a scan. Each schema is fetched once, its fields are added as columns, and it is compiled to a JSON decoder. */
 import { getOrInsert } from '@ottla/base'
 import { SchemaRegistryError } from '@ottla/client/errors'
 import { fetchSchema, type RegistryConnection, schemaOf } from '@ottla/client/registry'
@@ -14,7 +14,7 @@ export interface RegistrySource extends Pick<RegistryConnection, 'ask'> {
   readonly advice: string
 }
 
-/** Returns JSON: a string for Avro and Protobuf, whose columns are declared, or the bytes of a value with a JSON Schema. */
+/** Decodes a value to JSON. Returns a string for Avro and Protobuf, whose columns are already declared, and raw bytes for JSON Schema. */
 export type Decoder = (head: ByteReader, body: ByteReader) => string | Buffer
 
 /** The name of the column that holds a value that is not a record. */
@@ -26,7 +26,7 @@ export class SchemaDecoders {
   /** Why the default registry could not be used. */
   failure: Error | null = null
   readonly #registry: RegistrySource
-  /** Null for keys, which have no columns. */
+  /** The row's column types. Null when decoding keys, which add no columns. */
   readonly #row: Shape | null
   readonly #make: ValueMaker<string>
   readonly #decoders = new Map<string, Decoder>()
@@ -37,7 +37,7 @@ export class SchemaDecoders {
     this.#make = jsonValues(extremes)
   }
 
-  /** `schema` is a schema id in the form that `readMark` returns. Returns undefined if `load` must be called first. */
+  /** Returns the decoder for a schema id as parsed by `readMark`, or undefined if `load` must be called first. */
   get(schema: string): Decoder | undefined {
     const decoder = this.#decoders.get(schema)
     if (decoder !== undefined) return decoder
@@ -45,7 +45,7 @@ export class SchemaDecoders {
     return this.#decoders.size < SCHEMAS_MAX ? undefined : rejecting(`the topic has over ${SCHEMAS_MAX} schema ids`)
   }
 
-  /** Rejects if an explicitly configured registry is unavailable, because the records are not at fault. */
+  /** Fetches and compiles a schema. If an explicitly configured registry is unavailable, throws instead of marking records as invalid. */
   async load(schema: string, subject: string): Promise<void> {
     try {
       const registered = await schemaOf(this.#registry, await fetchSchema(this.#registry, schema, subject))
@@ -106,7 +106,7 @@ export class SchemaDecoders {
   async #protobuf({ text, references }: RegisteredSchema, declaresFirstMessage: boolean): Promise<Decoder> {
     const { MessageReader, messageAt, parseProtobuf, readMessageType } = await import('@ottla/schemas/protobuf')
     const schema = parseProtobuf(text, references)
-    // Only a map that is declared as a list of entries can repeat a key. Other schemas skip the check, which costs time for each message.
+    // Duplicate keys can occur only in a map declared as a list of entries, so other schemas skip the per-message check.
     const hasEntries = [{ text }, ...references].some((file) => file.text.includes('map_entry'))
     const make = hasEntries ? withLastEntries(this.#make) : this.#make
     const reader = new MessageReader(make, { names: 'proto', showsEmpty: true })
@@ -138,7 +138,7 @@ export class SchemaDecoders {
   }
 }
 
-/** In Protobuf the last entry of a key wins, whereas DuckDB fails the query if a map repeats a key. */
+/** Keeps only the last entry for each map key, as Protobuf specifies, because DuckDB fails the query on duplicate keys. */
 function withLastEntries(make: ValueMaker<string>): ValueMaker<string> {
   return {
     ...make,

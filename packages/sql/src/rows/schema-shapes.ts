@@ -1,4 +1,4 @@
-/** Adds the types that Avro, Protobuf and JSON schemas declare to a shape. A recursive type is read as JSON where it recurs. */
+/** Derives column types from Avro, Protobuf and JSON schemas. A recursive type reference is read as JSON. */
 import type { StoredTime } from '@ottla/schemas'
 import type { AvroType } from '@ottla/schemas/avro'
 import type protobuf from 'protobufjs'
@@ -25,7 +25,7 @@ const TIME_KINDS: Readonly<Record<StoredTime['of'], number>> = {
   date: KIND.date,
 }
 
-/** `outer` holds the enclosing record types. */
+/** Adds an Avro type to `shape`. `outer` lists the enclosing record types, to detect recursion. */
 export function declareAvro(shape: Shape | null | undefined, type: AvroType, outer: readonly AvroType[] = []): void {
   if (shape == null) return
   if (outer.includes(type)) shape.kinds |= KIND.json
@@ -103,7 +103,7 @@ const JSON_KINDS = new Map<unknown, number>([
   ['object', KIND.struct],
 ])
 
-/** Does not resolve `$ref`. Types that the schema does not specify are inferred from the records, as for a topic without a schema. */
+/** Adds the types of a JSON Schema to `shape`, without resolving `$ref`. Unspecified types are inferred from the records. */
 export function declareJson(shape: Shape | null | undefined, schema: unknown): void {
   if (shape == null || typeof schema !== 'object' || schema === null) return
   const { type, properties, items, oneOf, anyOf, allOf } = schema as Readonly<Record<string, unknown>>

@@ -1,14 +1,14 @@
 /**
- * Owns the types of a topic's columns. A shape accumulates the kinds of all values that schemas declare or records contain at one path.
- * After the scan it yields a SQL type that holds all of them.
+ * Infers the types of a topic's columns. A `Shape` accumulates the value types found at one field path, in schemas or in records.
+ * After the scan it yields a SQL type that can represent all of them.
  */
 import { identifier } from '../query/sql-text.ts'
 
-/** Bit flags. */
+/** Bit flags for the value types that can occur in a column. */
 export const KIND = {
   boolean: 1,
   int32: 1 << 1,
-  /** A JSON integer that a double holds exactly. */
+  /** A JSON integer that a double represents exactly. */
   safeInteger: 1 << 2,
   int64: 1 << 3,
   uint64: 1 << 4,
@@ -29,7 +29,7 @@ export const KIND = {
   map: 1 << 17,
   struct: 1 << 18,
   json: 1 << 19,
-  /** A JSON integer of 64 bits that a double would round. */
+  /** A 64-bit JSON integer that would lose precision as a double. */
   unsafeInteger: 1 << 20,
 } as const
 
@@ -39,8 +39,8 @@ const INTERNAL_COLUMNS = ['_key_bytes', '_tombstone', '_error', '_raw']
 
 export const COLUMNS_MAX = 1_000
 /**
- * An object with more fields is probably a map with arbitrary keys, so it is read as JSON. The same applies to values that exceed the next
- * two limits.
+ * An object with more fields is probably a map with arbitrary keys, so it is read as JSON. So is a value that exceeds
+ * `DEPTH_MAX` or `NESTED_FIELDS_MAX`.
  */
 const FIELDS_MAX = 200
 const DEPTH_MAX = 16
@@ -49,7 +49,7 @@ const DECIMAL_DIGITS_MAX = 38
 
 const INTEGERS = KIND.int32 | KIND.safeInteger | KIND.unsafeInteger | KIND.int64
 const CONTAINERS = KIND.list | KIND.map | KIND.struct | KIND.json
-/** A shape gets the type of the first entry that covers all of its kinds. */
+/** Maps `KIND` flags to SQL types. The first entry that includes all of a column's flags is used. */
 const SCALAR_TYPES: readonly (readonly [kinds: number, type: string])[] = [
   [KIND.text, 'VARCHAR'],
   [KIND.boolean, 'BOOLEAN'],
@@ -74,7 +74,7 @@ const SCALAR_TYPES: readonly (readonly [kinds: number, type: string])[] = [
 export interface Extremes {
   hasUnsafeInteger: boolean
   hasNanos: boolean
-  /** A time that 64 bits of nanoseconds cannot hold. */
+  /** Whether any timestamp is outside the range of a 64-bit nanosecond timestamp. */
   hasDistantTime: boolean
 }
 
@@ -82,10 +82,10 @@ export interface Field {
   /** The column name. It differs from the field's name if that name cannot be used as a column name. */
   readonly column: string
   readonly isRenamed: boolean
-  /** The name as JSON. */
+  /** The JSON-encoded field name. */
   readonly token: Buffer
   readonly shape: Shape
-  /** The field that followed this field in the previous object, and so most likely follows it in the next object. */
+  /** The field that came next in the previous object. Used to predict the field order of the next object. */
   next: Field | null
   /** The `objectCount` of the parent when the field last occurred. */
   seenAt: number
@@ -113,7 +113,7 @@ export class Shape {
   readonly #depth: number
   readonly #budget: { fieldsLeft: number }
 
-  /** Without a parent, creates the shape of a whole row. */
+  /** If `parent` is null, creates the root shape, which describes a whole row. */
   constructor(parent: Shape | null = null) {
     this.#depth = parent === null ? 0 : parent.#depth + 1
     this.#budget = parent === null ? { fieldsLeft: NESTED_FIELDS_MAX } : parent.#budget

@@ -1,4 +1,4 @@
-/** Owns the buffered writing of a spool: the file of JSON lines, one for each record, from which DuckDB reads a topic. */
+/** A buffered writer for the spool file, from which DuckDB reads a topic. The file has one JSON line per record. */
 
 const BILLION = 1e9
 const BILLION_DIGITS = 9
@@ -15,7 +15,7 @@ export class Spool {
   #at = 0
   #lineStart = 0
 
-  /** `write` must not retain the bytes. */
+  /** The `write` callback must not keep a reference to the buffer that it receives. */
   constructor(write: (bytes: Buffer) => void) {
     this.#write = write
   }
@@ -47,7 +47,7 @@ export class Spool {
       this.ascii(String(value))
       return
     }
-    // Timestamps exceed 32 bits, where division is slow.
+    // Split the value, because timestamps exceed 32 bits and dividing such numbers is slow.
     const high = Math.floor(value / BILLION)
     if (high > 0) this.#digits(high, 1)
     this.#digits(value - high * BILLION, high > 0 ? BILLION_DIGITS : 1)
@@ -66,7 +66,7 @@ export class Spool {
     this.#at += length
   }
 
-  /** Replaces the line breaks in the current line with spaces. Valid JSON has them only between tokens. */
+  /** Replaces the line breaks in the current line with spaces. This is safe because valid JSON has line breaks only between tokens. */
   unfoldLine(): void {
     const buffer = this.#buffer
     for (let at = this.#lineStart; at < this.#at; at++) {

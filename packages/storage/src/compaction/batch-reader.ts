@@ -19,7 +19,7 @@ export class BatchReader {
     this.#buffer = Buffer.allocUnsafeSlow(readBytes)
   }
 
-  /** Visits each batch in the first `bytes` of the file, one step per read. Returns false if the visitor stopped the scan. */
+  /** Visits each batch in the first `bytes` of the file, yielding once per read. Returns false if the visitor stopped the scan. */
   *read(path: string, bytes: number, visit: BatchVisitor): Generator<JobStep<never>, boolean> {
     const file = this.#disk.open(path, { readOnly: true })
     try {
@@ -64,7 +64,7 @@ function visitBatches(piece: Buffer, at: Piece, visit: BatchVisitor): { used: nu
   return { used, stopped: false }
 }
 
-/** Checks that the unconsumed bytes of a chunk can be the beginning of a batch that ends inside the segment. */
+/** Checks that the unconsumed bytes of a chunk are the valid start of a batch that ends within the segment. */
 function checkRest(piece: Buffer, used: number, { path, position, bytes }: Piece): void {
   const left = piece.length - used
   if (left === 0) return

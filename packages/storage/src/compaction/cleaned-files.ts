@@ -79,7 +79,7 @@ export class CleanedFiles {
     return true
   }
 
-  /** Makes all files durable and closes them, in several steps. */
+  /** Fsyncs and closes all files, yielding between the steps. */
   *finish(): Generator<JobStep<never>> {
     const { disk, directory, hasTransactionIndex } = this.#options
     this.#flush()

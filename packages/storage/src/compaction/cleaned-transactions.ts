@@ -39,7 +39,7 @@ export class CleanedTransactions {
     if (!isTransactional(batchAttributes(batch, 0))) return false
     const producerId = batchProducerId(batch, 0)
     const aborted = this.#openAborted.get(producerId)
-    // The transaction's marker may have been removed: if Kafka stopped while replacing a segment, the old index remains.
+    // Check the offset too: a segment swap interrupted in Kafka can leave a stale index entry whose abort marker was already removed.
     if (aborted === undefined || aborted.transaction.lastOffset < batchBaseOffset(batch, 0)) {
       this.#openCommitted.add(producerId)
       return false
@@ -51,7 +51,7 @@ export class CleanedTransactions {
   /** Whether the control batch is obsolete, because its transaction has no batches left. */
   onControlBatchRead(batch: Buffer): boolean {
     this.#openUpTo(batchLastOffset(batch, 0))
-    // An earlier compaction removed the batch's record as obsolete.
+    // An empty control batch is obsolete, because an earlier compaction has already removed its marker.
     if (batchRecordCount(batch, 0) === 0) return true
     const control = readControlRecord(batch)
     switch (control.kind) {

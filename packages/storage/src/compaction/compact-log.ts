@@ -76,14 +76,14 @@ export async function compactLog(log: Log, options: CompactLogOptions): Promise<
     }
     const stop = AbortSignal.any([signal, overtaken.signal])
     const running = threads.run(compactionJob, input, { onReport, signal: stop, costPerSecondMax: bytesPerSecondMax })
-    // If a replacement failed, its error is the reason why the job was stopped.
+    // A failed segment replacement stops the job, so its error takes precedence over the job's error.
     const result = await running.finally(() => replaced)
     // The log may have been truncated after the last step. Records appended since then are not compacted.
     if (overtaken.signal.aborted || log.isTruncatedSince(plan)) return { kind: 'overtaken' }
     return signal.aborted ? { kind: 'stopped' } : { kind: 'compacted', ...result }
   } catch (error) {
     if (signal.aborted) return { kind: 'stopped' }
-    // A segment that is truncated while the job reads it looks corrupt.
+    // Ignore errors after a concurrent truncation, which can make a segment appear corrupt to the job.
     if (error instanceof JobStoppedError || isMissing(error) || log.isTruncatedSince(plan)) return { kind: 'overtaken' }
     throw error
   } finally {
@@ -91,7 +91,7 @@ export async function compactLog(log: Log, options: CompactLogOptions): Promise<
   }
 }
 
-/** Whether the error means that a source segment was deleted before it was read. */
+/** Whether the error indicates that a source segment was deleted before it was read. */
 function isMissing(error: unknown): boolean {
   return error instanceof JobError && error.code === 'ENOENT'
 }

@@ -31,7 +31,7 @@ import { DIRECTORY, type LogFixture, NOW_MS } from '../testing/log-fixture.ts'
 import { compactLog } from './compact-log.ts'
 
 const FRESH = { leaderEpoch: 0, appendTimeMs: NOW_MS }
-/** A time at which all delete horizons have passed. */
+/** Compaction options that retain tombstones even though all delete horizons have passed. */
 const RETAINING_TOMBSTONES = { nowMs: NOW_MS + 10_000, tombstonesDueMs: Number.NEGATIVE_INFINITY }
 
 function put(log: Log, batch: Buffer): number {
@@ -65,7 +65,7 @@ test('retains the latest record of each key, with its offset, in order', async (
   log.verify()
 })
 
-/** Sets a callback that runs right before a cleaned segment is swapped in. */
+/** Calls `onCleaned` right before a cleaned segment is swapped in. */
 class NotifyingThreads extends EventLoopThreads {
   onCleaned = (): void => {}
 
@@ -120,7 +120,7 @@ test('a batch from which no record is removed is copied byte for byte', async ()
 })
 
 for (const codec of ['none', 'gzip', 'snappy', 'lz4', 'zstd'] satisfies Codec[]) {
-  test(`a ${codec} batch that loses records in a compaction keeps its codec, offsets, timestamps and producer`, async () => {
+  test(`compaction preserves the codec, offsets, timestamps and producer of a filtered ${codec} batch`, async () => {
     const fixture = compactionFixture()
     const log = await fixture.finished(fixture.open())
     const records = ['a=old', 'b=stays', 'c=old'].map((text, index) => ({
@@ -144,7 +144,7 @@ for (const codec of ['none', 'gzip', 'snappy', 'lz4', 'zstd'] satisfies Codec[])
   })
 }
 
-test('records without a key are removed and counted', async () => {
+test('compaction removes records without a key and reports their count', async () => {
   const fixture = compactionFixture()
   const log = await logOf(fixture, ['=lost a=1', 'b=1'])
   const outcome = await compacted(log, fixture)
@@ -292,7 +292,7 @@ test('compacts batches that are larger than the read size', async () => {
   assert.deepEqual(keys, ['1 b1', '2 a=', '3 b2'])
 })
 
-test('a batch with a wrong checksum fails the compaction, and leaves the log unchanged', async () => {
+test('a batch with an invalid checksum fails the compaction, and leaves the log unchanged', async () => {
   const fixture = compactionFixture()
   const log = await logOf(fixture, ['a=1 b=1', 'a=2'])
   const file = fixture.disk.open(`${DIRECTORY}/00000000000000000000.log`)
@@ -335,7 +335,7 @@ test('compacts committed transactions, and retains each marker while its transac
   assert.deepEqual(await batchLines(log, fixture), ['1-2: 2', '3-3: 1', '4-4: 1'])
 })
 
-test('removes aborted records without superseding older ones, and retains the marker until its delete horizon', async () => {
+test('removes aborted records, retains older values of their keys, and retains the abort marker until its delete horizon', async () => {
   const fixture = compactionFixture()
   const log = await transactionLog(fixture, { commit: false })
   await compacted(log, fixture)
@@ -422,7 +422,7 @@ test('a compaction completes even if retention deletes segments at any point dur
     const fixture = compactionFixture()
     const value = 'x'.repeat(500)
     const log = await logOf(fixture, [`a=${value}`, `b=${value}`, `a=2${value}`, `c=${value}`, `c=3${value}`])
-    // Steps take simulated time, and segments are not merged.
+    // Throttle the compaction so that it takes simulated time, and prevent segments from being merged.
     const running = compacted(log, fixture, { bytesPerSecondMax: 100_000, limits: { segmentBytes: 1 } })
     await fixture.time.run(waitMs)
     log.changes.advanceLogStartOffset(1)
@@ -440,7 +440,7 @@ test('a compaction completes even if retention deletes segments at any point dur
   )
 })
 
-test('a stopped compaction leaves no files, and leaves the log unchanged', async () => {
+test('a cancelled compaction removes its temporary files and leaves the log unchanged', async () => {
   const fixture = compactionFixture()
   const log = await logOf(fixture, ['a=1', 'a=2'])
   const stop = new AbortController()
@@ -483,7 +483,7 @@ test('a compaction is aborted if the segment that it is reading is truncated, an
   }
 })
 
-/** Calls back when a job has ended, before its caller is notified. */
+/** Runs a test hook after a job finishes, but before the job's caller receives the result. */
 class EndingThreads extends EventLoopThreads {
   onEnded = (): void => {}
 
@@ -498,7 +498,7 @@ class EndingThreads extends EventLoopThreads {
   }
 }
 
-test('a truncation right after the last step of a compaction aborts the compaction, and no offset is marked clean', async () => {
+test('a compaction is aborted and marks no offsets as clean if the log is truncated just before it completes', async () => {
   const fixture = compactionFixture()
   const { disk, time } = fixture
   const log = await logOf(fixture, ['a=1', 'a=2', 'a=3'])

@@ -131,7 +131,7 @@ class Compaction {
       }
       const isWhole = yield* this.#reader.read(this.#path(source, LOG_SUFFIX), source.bytes, visit)
       if (!isWhole) return
-      // An earlier compaction may have left a gap at the end of the segment. The gap has no keys.
+      // Advance to the end of the segment, skipping any trailing offset gap that an earlier compaction left.
       this.#mappedOffset = end - 1
     }
   }
@@ -220,7 +220,7 @@ class Compaction {
     })
   }
 
-  /** Excludes the transactions that ended before `offset`, because a scan from there would never find their marker. */
+  /** Creates the transaction state for a scan from `offset`. Omits transactions that ended earlier, whose markers it would never see. */
   #transactionsFrom(offset: number): Transactions {
     return new Transactions(this.#aborted.filter(({ lastOffset }) => lastOffset >= offset))
   }
@@ -278,7 +278,7 @@ class DirtyKeys {
     this.lastMappedOffset = options.firstOffset - 1
   }
 
-  /** Returns false if the map was full at the record after `lastMappedOffset`. */
+  /** Adds the batch's keys to the offset map. Returns false if the map filled up at the record after `lastMappedOffset`. */
   add(batch: Buffer): boolean {
     const { firstOffset, decompressedBytesMax } = this.#options
     const section = recordsOf(batch, decompressedBytesMax, this.#scratch)
@@ -309,7 +309,7 @@ interface GroupLimits {
   readonly endOffset: number
 }
 
-/** Groups adjacent segments into cleaned segments, as many per group as fit, so that a log has few small segments. */
+/** Groups adjacent segments up to the size limits. Each group becomes one cleaned segment, so that small segments are merged. */
 function groupSegments(segments: readonly SizedSegment[], limits: GroupLimits): SizedSegment[][] {
   const groups: SizedSegment[][] = []
   let sums = { bytes: 0, offsetIndexBytes: 0, timeIndexBytes: 0 }

@@ -67,7 +67,7 @@ class Model {
   recoveryPoint = 0
   cleanShutdown = false
   firstDirtyOffset = 0
-  /** A truncation is in progress, and may have removed the records after this offset. */
+  /** The target of an in-progress truncation. Records after this offset may already have been removed. */
   truncatedAfter = Number.POSITIVE_INFINITY
   compactions = 0
   recordsGone = 0
@@ -96,7 +96,7 @@ class Model {
     for (const record of this.records) record.wasOutdated ||= truncatedKeys.has(record.key)
     for (const [producerId, batch] of this.lastBatch) {
       if (batchLastOffset(batch, 0) < logEndOffset) continue
-      // The model does not track which batch is now the producer's last, so the producer starts over, as after a restart.
+      // The model does not track which batch is now the producer's last, so reset the producer, as if it had restarted.
       this.lastBatch.delete(producerId)
       this.nextSequence.delete(producerId)
     }
@@ -117,7 +117,7 @@ class Incarnation {
   #compaction: Promise<void> | null = null
   /** Segment deletions in progress. Other steps continue meanwhile. */
   #removal: Promise<void> = Promise.resolve()
-  /** The failures found by the compaction's checks. */
+  /** The assertion error, if a check failed during compaction. */
   #wrong: unknown = null
 
   constructor(log: Log, model: Model, fixture: LogFixture) {
@@ -164,7 +164,7 @@ class Incarnation {
     this.#stop.abort()
   }
 
-  /** Resolves when nothing is running. */
+  /** Resolves when all background operations have finished. */
   async end(): Promise<void> {
     await this.#fixture.finished(Promise.all([this.#compaction, this.#removal]))
   }
@@ -246,7 +246,7 @@ class Incarnation {
       })
   }
 
-  /** Passes run back to back, as they do when the keys do not fit into memory. */
+  /** Runs consecutive compaction passes, as the cleaner does when the keys do not fit into memory. */
   async #runPasses(count: number): Promise<void> {
     for (let pass = 0; pass < count; pass++) {
       if (pass > 0) this.#crashSoon()
@@ -254,7 +254,7 @@ class Incarnation {
     }
   }
 
-  /** Often crash right after the last pass, whose renames may not be durable yet. */
+  /** With 50% probability, schedules a crash right after the last compaction pass, whose renames may not be durable yet. */
   #crashSoon(): void {
     const { random } = this.#model
     const { disk } = this.#fixture
@@ -284,7 +284,7 @@ class Incarnation {
       tombstonesDueMs: nowMs,
       onTombstonesRemoved: async () => {},
       signal: this.#stop.signal,
-      // Steps take simulated time, so that writes and reads interleave with them.
+      // Throttle the compaction, so that writes and reads interleave with it.
       bytesPerSecondMax: 10_000 + random.below(100_000),
     })
     if (outcome.kind !== 'compacted') return false
@@ -305,15 +305,15 @@ class Incarnation {
     checkRead(await this.#fixture.finished(reading), this.#model, { from, nowMs: this.#fixture.time.wallMs() })
   }
 
-  /** The compacted section has no duplicate keys, and no expired tombstones. */
+  /** Asserts that the compacted section has no duplicate keys and no expired tombstones. */
   #checkCompacted(endOffset: number, nowMs: number): void {
     const seen = new Set<string>()
     for (const batch of storedIn(this.#fixture.disk).toReversed()) {
       const isPast = hasDeleteHorizon(batchAttributes(batch, 0)) && batchBaseTimestamp(batch, 0) <= nowMs
-      // A batch that was only partly mapped is left to the next compaction.
+      // A batch that is only partly covered by the offset map is left to the next compaction.
       const isDue = isPast && batchLastOffset(batch, 0) < endOffset
       for (const { offset, key, value } of readRecords(batch).toReversed()) {
-        // Deleted records are no longer checked.
+        // Skip records that are deleted or outside the compacted section.
         if (offset >= endOffset || offset < this.#log.logStartOffset) continue
         assert.ok(!(isDue && value === null), `the tombstone at ${offset} has expired and should have been removed`)
         assert.ok(!seen.has(String(key)), `offset ${offset} is not the latest record of its key below ${endOffset}`)
@@ -323,7 +323,7 @@ class Incarnation {
   }
 }
 
-/** The batches in all segment files, regardless of what is in memory. */
+/** Reads the batches directly from the segment files, bypassing the in-memory state. */
 function storedIn(disk: Disk): Buffer[] {
   const names = disk.list(DIRECTORY).filter(({ name }) => name.endsWith('.log'))
   return names.flatMap(({ name }) => [...batchesIn(disk.readFile(`${DIRECTORY}/${name}`))])
@@ -334,7 +334,7 @@ interface ReadRange {
   readonly nowMs: number
 }
 
-/** Checks what a reader sees: only records that were appended, in order, including all that must not have been removed. */
+/** Asserts that a read returns only appended records, in order, and includes every record that compaction must retain. */
 function checkRead(batches: readonly Buffer[], model: Model, { from, nowMs }: ReadRange): void {
   const found = new Set<number>()
   let end = -1
@@ -433,7 +433,7 @@ async function run(seed: number): Promise<Model> {
   return model
 }
 
-test('a log that is compacted during writes, reads and crashes retains all required records', async () => {
+test('compaction loses no live records under concurrent writes, reads and crashes', async () => {
   let compactions = 0
   let recordsGone = 0
   const isWhole = await eachSeed({ file: import.meta.url, count: SEEDS }, async (seed) => {

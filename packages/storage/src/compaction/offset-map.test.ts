@@ -16,7 +16,7 @@ test('returns the latest offset of each key, and no offset for unknown keys, at 
   for (let i = 5000; i < 5100; i++) assert.equal(map.get(key(i)), -1)
 })
 
-test('a full map updates known keys and rejects new ones', () => {
+test('a full offset map updates existing keys and rejects new keys', () => {
   const map = new OffsetMap({ bytesMax: 10 * SLOT_BYTES, loadFactor: 0.5, keysMax: 1000 })
   assert.equal(map.capacity, 5)
   for (let i = 0; i < 5; i++) assert.ok(map.put(key(i), i))
@@ -35,7 +35,7 @@ test('stores offset 0 and offsets beyond 32 bits', () => {
   assert.equal(map.get(Buffer.alloc(0)), 17, 'the empty key is a valid key')
 })
 
-test('a map holds at least one key, so that every pass makes progress', () => {
+test('an offset map has capacity for at least one key, so that every compaction pass makes progress', () => {
   const map = new OffsetMap({ bytesMax: 1, loadFactor: 0.01, keysMax: 0 })
   assert.equal(map.capacity, 1)
   assert.ok(map.put(key(1), 1))

@@ -62,7 +62,7 @@ test('retains a tombstone for delete.retention.ms even if compacting the precedi
   log.roll()
   put(log, 'other', '1')
   await fixture.finished(log.whenSynced())
-  // The map fits three keys: the tombstone is in a segment that the first pass reads, but after the last mapped offset.
+  // Limit the offset map to three keys, so that the first pass reads the tombstone's segment but does not map the tombstone.
   const first = await compacted(log, fixture, { limits: { mapBytesMax: 4 * SLOT_BYTES } })
   assert.deepEqual([first.kind, first.kind === 'compacted' && first.nextDirtyOffset], ['compacted', 3])
   await fixture.time.run(deleteRetentionMs)
@@ -97,7 +97,7 @@ test('a follower retains an old tombstone for delete.retention.ms after removing
   assert.deepEqual(await linesRead(follower, fixture), [])
 })
 
-test('after a compaction, a read returns only the surviving version of a key, and serves newer records from memory', async () => {
+test('reads after a compaction omit superseded records, and still serve newer records from the tail cache', async () => {
   const fixture = compactionFixture()
   const log = await fixture.finished(fixture.open())
   for (let version = 0; version <= 300; version++) put(log, 'a', `${version}`)
@@ -114,7 +114,7 @@ test('after a compaction, a read returns only the surviving version of a key, an
   log.verify()
 })
 
-test('leased bytes are unaffected by compaction, and count against the memory budget until released', async () => {
+test('a buffer held by a reader is unaffected by compaction, and counts against the memory budget until released', async () => {
   const fixture = compactionFixture()
   const log = await fixture.finished(fixture.open())
   put(log, 'a', '1')
@@ -134,7 +134,7 @@ test('leased bytes are unaffected by compaction, and count against the memory bu
   assert.equal(fixture.tail.liveBytes, 0)
 })
 
-test('after a truncation below the compacted offset, new unwritten records are served from memory', async () => {
+test('records appended after a truncation into the compacted section are readable before they are written to disk', async () => {
   const fixture = compactionFixture()
   const log = await fixture.finished(fixture.open())
   for (const value of ['1', '2', '3']) {
@@ -202,7 +202,7 @@ const WRITES = 20
 const KEYS = 8
 const READERS = 2
 
-/** Returns how often a reader reached the end in time. */
+/** Runs readers concurrently with compaction. Returns how many times they read the whole log within `delete.retention.ms`. */
 async function readWhileCompacted(random: Random): Promise<number> {
   const fixture = compactionFixture({ random })
   const log = await fixture.finished(fixture.open())
@@ -231,7 +231,7 @@ async function readWhileCompacted(random: Random): Promise<number> {
   return readers.reduce((sum, { ends }) => sum + ends, 0)
 }
 
-test('a consumer that reads the whole log within delete.retention.ms gets the last state of each key', async () => {
+test('a consumer that reads the whole log within delete.retention.ms sees the latest value of each key', async () => {
   let ends = 0
   const isWhole = await eachSeed({ file: import.meta.url, count: 40 }, async (seed) => {
     ends += await readWhileCompacted(seededRandom(`readers ${seed}`))

@@ -96,7 +96,7 @@ export class BatchRetention {
 
   /**
    * Whether the batch gets a new delete horizon. It does if this compaction removes the records that its tombstones delete, or if an
-   * earlier compaction removed them without setting a horizon.
+   * earlier compaction removed those records without setting a horizon.
    */
   #beginsHorizon(batch: Buffer): boolean {
     const { mappedOffset } = this.#options
@@ -128,7 +128,7 @@ export class BatchRetention {
     if (cursor.position !== section.length) throw RecordFormatError.at(count, 'bytes-left')
   }
 
-  /** Whether the map has no newer record of the key. */
+  /** Whether this is the latest record for its key, according to the offset map. */
   #isNewest(record: RecordCursor, offset: number): boolean {
     const { map, mappedOffset, stats } = this.#options
     if (offset > mappedOffset) return true
@@ -245,7 +245,7 @@ function rebuilt(batch: Buffer, retained: RetainedRecords): Buffer {
   return assemble(batch, retained.joined(), retainedHeader(batch, retained))
 }
 
-/** The header for the retained records. The base timestamp is unchanged, and so are the deltas. */
+/** Builds the batch header for the retained records. The base timestamp is preserved, so the timestamp deltas stay valid. */
 function retainedHeader(batch: Buffer, retained: RetainedRecords): NewBatchHeader {
   const header = headerToRewrite(batch, 0)
   const newestMs = exactTimestamp(batch, 0, retained.maxDeltaMs)

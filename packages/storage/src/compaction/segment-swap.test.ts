@@ -9,7 +9,7 @@ import { formatAbortedTransactions } from '../segment/transaction-index.ts'
 import { compacted, compactionFixture, contents, keyedBatch, storedBatches } from '../testing/compaction-fixture.ts'
 import { DIRECTORY, type LogFixture, NOW_MS } from '../testing/log-fixture.ts'
 
-/** How often each crash point is tried, each time with different random choices. `SWAP_CHOICES` raises it. */
+/** The number of randomized runs per crash point. Set `SWAP_CHOICES` to override it. */
 const CHOICES_PER_POINT = Number(process.env['SWAP_CHOICES'] ?? 2)
 /** With these settings, three source segments are merged into one cleaned segment, and two more into another. */
 const GROUPED = { segmentBytes: 700, indexIntervalBytes: 100 }
@@ -38,7 +38,7 @@ async function write(log: Log, fixture: LogFixture): Promise<Written> {
   return { lines, newest, endOffset: log.logEndOffset }
 }
 
-/** This producer wrote nothing else, so compaction removes its index entry, and the index file must not reappear. */
+/** Indexes an aborted transaction that has no batches. Compaction removes the entry, and the index file must not reappear. */
 function addAborted(fixture: LogFixture): void {
   const file = fixture.disk.open(`${DIRECTORY}/00000000000000000002.txnindex`, { create: true })
   file.write(formatAbortedTransactions([{ producerId: 1, firstOffset: 2, lastOffset: 3, lastStableOffset: 4 }]), 0)
@@ -46,7 +46,7 @@ function addAborted(fixture: LogFixture): void {
   fixture.disk.syncAll()
 }
 
-/** Checks that the log contains only records that were written, in order, including the latest record of each key. */
+/** Asserts that the log has the latest record of each key, and that its records are in order and were all actually written. */
 async function check(log: Log, fixture: LogFixture, written: Written): Promise<number> {
   log.verify()
   assert.equal(log.logEndOffset, written.endOffset)
@@ -113,7 +113,7 @@ async function crashAt(
   return { crashed, records }
 }
 
-test('a crash at any operation of a compaction leaves the log unchanged, compacted, or partly compacted', async () => {
+test('the log recovers to a consistent state after a crash at any point during compaction', async () => {
   const sizes = new Set<number>()
   const points = await operations()
   for (let point = 1; point <= points; point++) {

@@ -1,4 +1,4 @@
-/** A log remains available while a slow disk makes its compacted segments durable. */
+/** Tests that a log remains available while its compacted segments are being fsynced to a slow disk. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { buildEndTransactionBatch } from '@ottla/protocol/records'
@@ -10,7 +10,7 @@ function put(log: Log, batch: Buffer): void {
   log.append(batch, 0, { leaderEpoch: 0, appendTimeMs: 0 })
 }
 
-/** Three segments: an aborted transaction, its marker, and a newer record of its key. */
+/** Creates a log with three segments: an aborted transaction, its abort marker, and a newer record with the same key. */
 async function logWithAborted(fixture: LogFixture): Promise<Log> {
   const log = await fixture.finished(fixture.open())
   const producer = { producerId: 1, producerEpoch: 0 }
@@ -24,7 +24,7 @@ async function logWithAborted(fixture: LogFixture): Promise<Log> {
   return log
 }
 
-/** Calls back whenever everything is waiting for an fsync in the log's directory, and then completes these fsyncs. */
+/** Calls `act` each time progress is blocked on fsyncs in the log's directory, and then completes those fsyncs. */
 async function atEachSync(fixture: LogFixture, running: Promise<unknown>, act: () => Promise<void>): Promise<number> {
   let isOver = false
   const over = running.finally(() => {

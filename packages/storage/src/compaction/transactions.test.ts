@@ -1,4 +1,4 @@
-/** Compaction of logs with transactions: the final state that a `read_committed` consumer sees, whatever happened in between. */
+/** Tests that compacting a transactional log does not change the final state that a `read_committed` consumer sees. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Random, seededRandom } from '@ottla/base'
@@ -138,7 +138,7 @@ test('a read_committed consumer sees the last committed value of each key after 
     let log = await fixture.finished(fixture.open())
     let entries: Entry[] = []
     let firstDirtyOffset = 0
-    /** Compaction relies on committed records, which are never truncated. */
+    /** The test never truncates below this offset, because compaction assumes that committed records are not truncated. */
     let committedOffset = 0
     for (let act = 0; act < ACTS; act++) {
       const choice = random.below(30)

@@ -28,8 +28,8 @@ export const CLEANER_OFFSET_NAME = 'cleaner-offset-checkpoint'
 /** Below this offset, tombstones may have been removed from the log. Specific to Ottla; Kafka and older Ottla versions ignore the file. */
 export const REMOVED_DELETIONS_NAME = 'removed-deletions-offset-checkpoint'
 /**
- * Stores the offset below which each tombstone has taken effect: the log contains a record that such a tombstone deletes only if it also
- * contains the tombstone. This file is also specific to Ottla.
+ * Stores the offset below which all tombstones have taken effect: if the log still contains a deleted record, it also
+ * contains that record's tombstone. This file is also specific to Ottla.
  */
 const CLEAN_OFFSET_NAME = 'clean-offset-checkpoint'
 
@@ -96,7 +96,7 @@ export class OffsetCheckpoint {
   #written: Promise<void> = Promise.resolve()
   /** The write that starts when the current write completes. */
   #next: Promise<void> | null = null
-  /** Why the file could not be read; null if it could. */
+  /** The error from reading the file, or null if the read succeeded. */
   #damage: CheckpointError | null = null
 
   private constructor(syncs: SyncQueue, path: string) {
@@ -200,7 +200,7 @@ export class LogDirectoryCheckpoints {
     this.remoteStarts = OffsetCheckpoint.load(ports, logDirectory, REMOTE_START_NAME)
   }
 
-  /** Why some of the checkpoints could not be read. The next flush replaces them. */
+  /** The errors for the checkpoint files that could not be read. The next flush overwrites those files. */
   get damages(): CheckpointError[] {
     return this.#all().flatMap(({ damage }) => (damage === null ? [] : [damage]))
   }
@@ -235,7 +235,7 @@ export class LogDirectoryCheckpoints {
   }
 
   /**
-   * Raises a log start offset in memory. It is never lowered, because a higher offset may be in flight to the disk, and the log advances to
+   * Raises a log start offset in memory. It is never lowered, because a write of a higher offset may be pending, and the log advances to
    * that offset once it is durable.
    */
   noteStart({ topic, partition }: PartitionName, offset: number): void {

@@ -6,7 +6,7 @@ import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { DelayedRemovals } from './delayed-removals.ts'
 
-/** The test completes removals manually. */
+/** A disk whose file removals block until the test completes them. */
 class SlowDisk extends MemoryDisk {
   readonly removing: { path: string; done: Deferred<void> }[] = []
 
@@ -32,7 +32,7 @@ function namesOf(disk: MemoryDisk): string {
     .join('')
 }
 
-test('resolves the paths of files and removes them only after the delay has elapsed', async () => {
+test('files are not looked up or removed until the deletion delay has elapsed', async () => {
   const disk = new MemoryDisk()
   const { time, removals } = setUp(disk)
   removals.after(100, () => ['/3', '/4'])

@@ -73,7 +73,7 @@ export class DelayedRemovals implements AsyncDisposable {
       await Promise.all([...this.#resolving, ...this.#removing.keys()])
   }
 
-  /** Removes all pending paths immediately, as far as time permits. */
+  /** Removes all pending paths immediately, waiting for at most `STOP_MS_MAX`. */
   async [Symbol.asyncDispose](): Promise<void> {
     for (const takePaths of [...this.#waiting.keys()]) this.#take(takePaths)
     const isTimeOver = deferred<void>()

@@ -43,7 +43,7 @@ export function offsetInName(name: string, suffix: string): number | null {
   return match !== null && match[2] === suffix ? Number(match[1]) : null
 }
 
-/** The base offsets of the segments that have a file with this suffix among the names, ascending. */
+/** Parses the base offsets from the file names that have this suffix, and returns them in ascending order. */
 export function segmentOffsetsIn(names: readonly string[], suffix = LOG_SUFFIX): number[] {
   const offsets = names.map((name) => offsetInName(name, suffix))
   return offsets.filter((offset) => offset !== null).sort((left, right) => left - right)

@@ -12,7 +12,7 @@ import { crc32c } from '@ottla/protocol/records'
 const SUFFIX = '.incarnation'
 const ID_BYTES = 8
 
-/** Creates an incarnation id. It begins with a checksum of the log directory's path, which identifies the journal that gets the entries. */
+/** Creates an incarnation id. Its prefix is a checksum of the log directory's path, which identifies the journal that the log uses. */
 export function newIncarnation(random: Random, logDirectory: string): string {
   return `${originOf(logDirectory)}${random.bytes(ID_BYTES).toString('hex')}`
 }

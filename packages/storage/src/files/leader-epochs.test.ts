@@ -53,7 +53,7 @@ test('truncation removes the epochs outside the log, and moves the first epoch t
   assert.deepEqual(pairs(epochs), [[2, 15]])
 })
 
-test('the file uses Kafka’s format, and survives a crash once it is saved and its directory is fsynced', async () => {
+test('the leader epoch checkpoint uses Kafka’s format, and survives a crash after a save and a directory fsync', async () => {
   const { epochs, fixture } = epochsOf([1, 0], [2, 10])
   fixture.disk.syncAll()
   assert.equal(await epochs.save(), true)
@@ -67,7 +67,7 @@ test('the file uses Kafka’s format, and survives a crash once it is saved and 
   ])
 })
 
-test('a corrupt file is treated as missing, so that the epochs are read from the batches', () => {
+test('a corrupt leader epoch checkpoint is treated as missing, so that it is rebuilt from the log', () => {
   const { fixture } = epochsOf()
   for (const text of ['1\n0\n', '0\n2\n1 0\n', '0\n1\n1\n', '0\n1\nx 0\n', '', '0\n2\n3 0\n1 5\n']) {
     fixture.disk.replaceFile(`${DIRECTORY}/leader-epoch-checkpoint`, Buffer.from(text))

@@ -27,7 +27,7 @@ export class LeaderEpochs {
   readonly #syncs: SyncQueue
   readonly #directory: string
   #entries: EpochStart[]
-  /** The entries that the file contains, from the log start offset on. Null if the file lacks some of `#entries`. */
+  /** The checkpointed entries, starting at the log start offset. Null if some of `#entries` have not been checkpointed. */
   #saved: readonly EpochStart[] | null
   /** Whether the file is missing or corrupt, so that recovery has to read the epochs from the batches. */
   readonly isLost: boolean
@@ -40,7 +40,7 @@ export class LeaderEpochs {
     this.isLost = entries === null
   }
 
-  /** Creates the cache from known entries. `isDirty` is whether the file lacks some of them. */
+  /** Creates the cache from known entries. `isDirty` must be true if some of them are not in the file yet. */
   static of(
     syncs: SyncQueue,
     directory: string,

@@ -25,7 +25,7 @@ import { findBatch } from '../segment/batch-search.ts'
 import { describeReference } from '../segment/diskless-reference.ts'
 import type { DumpedFields, DumpedLine, DumpOptions } from './dumped-line.ts'
 
-/** A page ends with the batch that reaches this size. */
+/** The target page size. The last batch of a page may exceed it. */
 const PAGE_BYTES = 1024 * 1024
 
 interface PlacedBatch {
@@ -143,7 +143,7 @@ function* recordLines({ bytes, position }: PlacedBatch, fromOffset: number): Gen
       if (record.offset >= fromOffset) yield { kind: 'record', fields: recordFields(record, timeName) }
     }
   } catch (error) {
-    // Corrupt bytes can cause any error in the decoders. The next batch is not affected.
+    // Catch every error, because corrupt data can make a decoder throw anything. The dump continues with the next batch.
     const text = `the records of the batch cannot be read: ${error instanceof Error ? error.message : String(error)}`
     yield { kind: 'problem', position, problem: text }
   }

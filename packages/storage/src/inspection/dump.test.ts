@@ -34,7 +34,7 @@ function values(lines: readonly DumpedLine[], name: string): unknown[] {
   return lines.map((line) => (line.kind === 'problem' ? line.problem : line.fields[name]))
 }
 
-test('every batch of a segment larger than a page is shown once, in order', async () => {
+test('a dump of a segment that spans several pages prints every batch exactly once, in order', async () => {
   const sizes = [10, 700_000, 700_000, 3 * MEBIBYTE, 10, 700_000]
   const fixture = await stoppedLog(sizes.map((valueBytes) => ({ valueBytes })))
   const lines = await dumped(fixture, FIRST)

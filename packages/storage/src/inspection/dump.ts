@@ -160,7 +160,7 @@ interface IndexForm {
   read(entry: Buffer, index: { readonly baseOffset: number; readonly path: string }): Entry
   /** The field that is compared with the requested offset. */
   readonly chosenBy: string
-  /** Fields that must increase from entry to entry. */
+  /** The fields whose values must increase from one entry to the next. */
   readonly rising: readonly string[]
 }
 

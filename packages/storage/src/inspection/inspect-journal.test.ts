@@ -36,14 +36,14 @@ async function dumped({ disk }: JournalFixture, path: string): Promise<unknown[]
   )
 }
 
-test('a torn segment that the journal repairs is not reported as damage', async () => {
+test('verify does not report a torn segment as corrupt if journal replay would repair it', async () => {
   const fixture = await crashed()
   assert.deepEqual(await damageIn(fixture), [])
   fixture.disk.open(SEGMENT).write(Buffer.alloc(100, 7), testBatch().length)
   assert.deepEqual(await damageIn(fixture), [])
 })
 
-test('a corrupt journal group and the records that were lost with it are both reported as damage', async () => {
+test('verify reports both corruption in the journal and the resulting loss of records', async () => {
   const [middle, last] = [await crashed(), await crashed()]
   corruptGroup(middle, 1)
   corruptGroup(last, 2)

@@ -86,7 +86,7 @@ function addEntry(byKey: Map<string, JournaledExtent[]>, { logKey, segment, posi
   else extents.push({ segment, from: position, ...end })
 }
 
-/** Each batch is shown with its partition and segment, and with its position in that segment. */
+/** Dumps the batches in a journal file, each with its partition, segment and position in the segment. */
 export async function* dumpJournal(file: ReadableFile, options: DumpOptions): AsyncGenerator<DumpedLine> {
   for await (const part of partsOf(options.disk, [file])) {
     if (part.kind === 'problem') {

@@ -30,7 +30,7 @@ export interface Finding {
   readonly problem: string
   /** The consequence of the problem, and how the broker handles it at startup. */
   readonly meaning: string
-  /** A `note` is unusual, but not necessarily an error. */
+  /** The severity `note` marks a finding that is unusual but not necessarily an error. */
   readonly severity: 'damage' | 'rebuilt' | 'note'
 }
 

@@ -28,13 +28,13 @@ function damage({ disk }: LogFixture, path: string, change: (bytes: Buffer) => u
   disk.replaceFile(path, Buffer.isBuffer(changed) ? changed : bytes)
 }
 
-test('reports no findings for a cleanly closed log', async () => {
+test('verify reports no problems for a cleanly closed log', async () => {
   const { found, verified } = await findings(await stoppedLog())
   assert.deepEqual(found, [])
   assert.deepEqual([verified.partitions, verified.segments, verified.batches], [1, 2, 10])
 })
 
-test('rejects a directory that contains no logs, because there is nothing to verify', async () => {
+test('verify rejects a directory that contains no logs', async () => {
   const fixture = await stoppedLog()
   fixture.disk.makeDirectory('/home/data')
   await assert.rejects(findings(fixture, '/home'), /"\/home": it holds no logs/)
@@ -43,7 +43,7 @@ test('rejects a directory that contains no logs, because there is nothing to ver
   assert.deepEqual((await findings(fixture, '/home/data')).verified.segments, 0)
 })
 
-test('reports no findings for an empty log', async () => {
+test('verify reports no problems for an empty log', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   await fixture.finished(log[Symbol.asyncDispose]())
@@ -92,7 +92,7 @@ for (const [what, path, change, expected] of [
   })
 }
 
-test('reports a missing index, a missing segment (as a note), and a checkpoint beyond the log end (as damage)', async () => {
+test('verify reports a missing index, a missing segment and a checkpoint beyond the log end offset', async () => {
   const fixture = await stoppedLog()
   fixture.disk.remove(FIRST.replace('log', 'index'))
   fixture.disk.replaceFile('/data/recovery-point-offset-checkpoint', Buffer.from('0\n1\nt 0 11\n'))
@@ -104,7 +104,7 @@ test('reports a missing index, a missing segment (as a note), and a checkpoint b
   assert.match(found[1]!.problem, /says 11 of t-0, whose log ends at 10/)
 })
 
-test('aborted transactions outside the segment, and a lagging recovery point, are reported as notes', async () => {
+test('verify reports out-of-range transaction index entries and a lagging recovery point as informational', async () => {
   const fixture = await stoppedLog()
   const path = FIRST.replace('log', 'txnindex')
   const entry = { producerId: 1, firstOffset: 0, lastOffset: 4, lastStableOffset: 0 }

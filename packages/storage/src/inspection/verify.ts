@@ -56,7 +56,7 @@ const LEFTOVERS = new Map([
   ],
 ])
 
-/** Rejects with DiskError if the path cannot be read, or if it cannot contain logs, so that nothing would be checked. */
+/** Rejects with DiskError if the path cannot be read, or is not a log directory, partition directory or segment file. */
 export async function verifyPath(path: string, options: VerifyOptions): Promise<Verified> {
   const verified: Verified = { partitions: 0, segments: 0, batches: 0, bytes: 0 }
   const { disk } = options
@@ -81,7 +81,7 @@ export async function verifyPath(path: string, options: VerifyOptions): Promise<
 interface Counting {
   readonly verified: Verified
   readonly options: VerifyOptions
-  /** The parts of the log that are in the journal. Defaults to none. */
+  /** The byte ranges of the log that a journal replay would write. Defaults to none. */
   readonly journaled?: readonly JournaledExtent[] | undefined
 }
 
@@ -125,7 +125,7 @@ async function verifyLogDirectory(path: string, verified: Verified, options: Ver
   for (const { name, isDirectory } of entries) {
     if (!isDirectory || !PARTITION_DIRECTORY.test(name)) continue
     const directory = `${path}/${name}`
-    // In a local cluster, each subdirectory is the log directory of a broker, and its name may look like a partition's.
+    // In a local cluster, each subdirectory is a broker's log directory, whose name may resemble that of a partition directory.
     if (options.disk.exists(`${directory}/${META_PROPERTIES_NAME}`)) {
       await verifyLogDirectory(directory, verified, options)
     } else logs.set(name, await verifyPartition(directory, { verified, options, journaled: journal.get(name) }))

@@ -37,7 +37,7 @@ export class GroupWriter {
     try {
       this.file.write(this.#zeros, from)
     } catch (error) {
-      // The disk has no space for the preallocation, but the group itself may still fit.
+      // Ignore a failed preallocation on a full disk, because the write itself may still fit.
       if (!isDiskFull(error)) throw error
     }
   }

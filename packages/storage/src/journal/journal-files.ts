@@ -29,7 +29,7 @@ export interface JournalFilesOptions {
   readonly directory: string
   /** The other log directories of the broker. An operator may have moved a log there after a crash. Default: none. */
   readonly otherDirectories?: readonly string[]
-  /** Durably records whether the directory has a journal, so that older releases cannot ignore it. Rejects with DiskError. */
+  /** Durably records whether the directory has a journal, so that older releases cannot ignore the journal. Rejects with DiskError. */
   readonly reserve?: (isReserved: boolean) => Promise<void>
 }
 
@@ -45,12 +45,12 @@ export interface FlushableLog {
 
 export interface JournalFile extends JournalFileName {
   readonly path: string
-  /** The logs that may need the file, by log key. Null for a log that an earlier process wrote. */
+  /** The logs that may still need this file, by log key. The value is null if the log's entries are from a previous process. */
   readonly logs: Map<string, FlushableLog | null>
   bytes: number
   /** The file's writer, or null until the first group is written. */
   writer: GroupWriter | null
-  /** Whether the file accepts no more groups. */
+  /** Whether the file is sealed against further writes. */
   isEnded: boolean
   /** Whether the file is renamed and preserved for an operator instead of being removed. */
   isDamaged: boolean
@@ -61,10 +61,10 @@ export class JournalFiles {
   readonly all: JournalFile[]
   readonly #options: JournalFilesOptions
   #lastNumber: number
-  /** Creations and removals are serialized, so that the calls of `reserve` happen in the same order. */
+  /** Serializes file creation and removal, so that `reserve` is called in the same order as those operations. */
   #changing: Promise<unknown> = Promise.resolve()
 
-  /** Throws DiskError. */
+  /** Lists the existing journal files. Throws DiskError. */
   constructor(options: JournalFilesOptions) {
     const { disk, directory } = options
     this.#options = options
@@ -86,7 +86,7 @@ export class JournalFiles {
     return this.all.some(({ logs }) => needsReplay(logs.get(logKey)))
   }
 
-  /** Creates the next file, empty, and makes its name durable. Rejects with DiskError, and may then leave a file that accepts no groups. */
+  /** Creates the next journal file and fsyncs the directory. Rejects with DiskError, which may leave behind a sealed file. */
   create(): Promise<JournalFile> {
     const { disk, directory, random, reserve } = this.#options
     return this.#change(async () => {
@@ -106,11 +106,11 @@ export class JournalFiles {
     })
   }
 
-  /** Removes each of the given files that no log needs. The files must accept no more groups and be closed. Rejects with DiskError. */
+  /** Removes those of the given files that no log needs. The files must be sealed and closed. Rejects with DiskError. */
   removeUnneeded(files: readonly JournalFile[]): Promise<void> {
     const { disk, directory, reserve } = this.#options
     return this.#change(async () => {
-      // Remove the oldest first, durably: in a journal written by an earlier release, later entries cancel earlier entries.
+      // Durably remove the oldest file first, because in a legacy journal later entries can cancel earlier ones.
       for (const file of files) {
         if (!this.all.includes(file) || file.logs.values().some((log) => log?.isFlushed !== true)) continue
         if (file.isDamaged && disk.exists(file.path)) disk.rename(file.path, file.path + DAMAGED_SUFFIX)
@@ -156,11 +156,11 @@ export function directoriesOfLog(
       if (found.length === 0 || !(error instanceof DiskError)) throw error
     }
   }
-  // Without an incarnation, a directory of the same name elsewhere may belong to another topic.
+  // Without an incarnation id, use only the first match, because a same-named directory elsewhere may belong to another topic.
   return incarnation === null ? found.slice(0, 1) : found
 }
 
-/** Calls `act` for each item, a few at a time. */
+/** Calls `act` for each item, with bounded concurrency. */
 export async function forEachLog<T>(items: IterableIterator<T>, act: (item: T) => Promise<void>): Promise<void> {
   const work = async (): Promise<void> => {
     for (const item of items) await act(item)

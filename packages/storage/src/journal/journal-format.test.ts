@@ -7,7 +7,7 @@ import { readGroups } from './journal-reading.ts'
 const KEY = Buffer.from('0123456789abcdef', 'hex')
 const RANGE = { segment: 7, position: 4096, previousBytes: 70, previousCrc: 0xfedc_ba98 }
 
-/** Groups with one entry each. */
+/** Builds a journal file with one entry per group. */
 function fileOf(contents: readonly (number | Buffer)[], { key = KEY, firstNumber = 0 } = {}): Buffer {
   const group = new GroupBuffer()
   const groups = contents.map((content, index) => {
@@ -48,13 +48,13 @@ test('a journal entry round-trips through encoding and decoding', async () => {
   assert.deepEqual((await read({ 1: content })).entries, [{ ...RANGE, logKey: 't-0/id', bytes: 7, batches }])
 })
 
-test('the group buffer grows to fit its batches, and shrinks again for the next group', async () => {
+test('the journal write buffer grows to fit large batches, and shrinks again for the next write', async () => {
   const content = fileOf([10, 300_000, 10])
   assert.equal(content.length, 76 * BLOCK_BYTES)
   assert.deepEqual((await read({ 1: content })).keys, ['t-0/id', 't-1/id', 't-2/id'])
 })
 
-test('ignores a torn group at the end of a file, regardless of the tear position', async () => {
+test('ignores a torn write at the end of a journal file, wherever the write was cut off', async () => {
   const whole = fileOf([5000, 5000])
   for (let end = 2 * BLOCK_BYTES; end < whole.length; end += 512) {
     for (const torn of [whole.subarray(0, end), Buffer.from(whole).fill(0, end)]) {
@@ -64,7 +64,7 @@ test('ignores a torn group at the end of a file, regardless of the tear position
   }
 })
 
-test('groups after a corrupt sector are read, and the damage is reported', async () => {
+test('the journal reader reports a corrupt sector and reads the entries after it', async () => {
   const content = fileOf([5000, 5000, 10])
   for (const [bad, left, position] of [
     [0, ['t-1/id', 't-2/id'], 2 * BLOCK_BYTES],
@@ -75,7 +75,7 @@ test('groups after a corrupt sector are read, and the damage is reported', async
   }
 })
 
-test('a group that is missing at the end of a journal file is detected when the next file is read', async () => {
+test('detects entries missing from the end of a journal file when the next file is read', async () => {
   const first = fileOf([10])
   const damageOf = async (number: number, firstNumber: number) =>
     (await read({ 1: first, [number]: fileOf([10], { firstNumber }) })).damage
@@ -84,7 +84,7 @@ test('a group that is missing at the end of a journal file is detected when the 
   assert.deepEqual(await damageOf(3, 9), [], 'the file between them was removed')
 })
 
-test('a record whose value looks like a journal group is not parsed as a group', async () => {
+test('a record value that mimics the journal format is not parsed as journal data', async () => {
   const forged = fileOf([10], { key: Buffer.alloc(8, 1) })
   const headerBytes = fileOf([Buffer.from('here')]).indexOf('here')
   const content = fileOf([Buffer.concat([Buffer.alloc(BLOCK_BYTES - headerBytes), forged])])

@@ -69,7 +69,7 @@ export interface SegmentRange {
 
 export interface Entry extends SegmentRange {
   readonly logKey: string
-  /** Empty in an entry of type 2. */
+  /** The record batches. Empty in a legacy cancellation entry (type 2). */
   readonly batches: Buffer
 }
 
@@ -89,7 +89,7 @@ export function parseJournalFileName(name: string): JournalFileName | null {
   return match === null ? null : { number: Number(match[1]), key: Buffer.from(match[2]!, 'hex') }
 }
 
-/** `name` is the name of the partition's directory. */
+/** Returns the key that identifies a log in the journal. `name` is the name of the partition's directory. */
 export function logKeyOf(name: string, incarnation: string): string {
   return `${name}/${incarnation}`
 }
@@ -104,7 +104,7 @@ export function paddedBytes(bytes: number): number {
   return Math.ceil(bytes / BLOCK_BYTES) * BLOCK_BYTES
 }
 
-/** Collects the entries of the next group. */
+/** Buffers the journal entries for the next group commit. */
 export class GroupBuffer {
   #buffer = Buffer.allocUnsafeSlow(RETAINED_BYTES)
   #bytes = GROUP_HEADER_BYTES
@@ -113,7 +113,7 @@ export class GroupBuffer {
     return this.#bytes
   }
 
-  /** `copy` writes the batches into the group. If it throws, the group is unchanged. */
+  /** Adds an entry, whose batches `copy` writes into the buffer. If `copy` throws, the buffer is unchanged. */
   add(logKey: Buffer, range: SegmentRange, copy: (into: Buffer, at: number) => void): void {
     const at = this.#bytes
     const batchesAt = at + ENTRY_HEADER_BYTES + logKey.length
@@ -130,7 +130,7 @@ export class GroupBuffer {
     this.#bytes = batchesAt + range.bytes
   }
 
-  /** The bytes to write, valid until `clear`. */
+  /** Finalizes the group and returns its bytes, which are valid until `clear` is called. */
   seal({ key, number }: JournalFileName): Buffer {
     const [buffer, end] = [this.#buffer, paddedBytes(this.#bytes)]
     buffer.writeUInt32BE(MAGIC, 0)

@@ -10,7 +10,7 @@ import { testBatch } from '../testing/log-fixture.ts'
 
 const FIRST = segmentOf({ directory: '/data/t-0' })
 
-/** Each log has one batch in its segment file, and three more in the journal, each in a separate group. */
+/** Creates logs that each have one batch in the segment file, and three more in separate journal commits. */
 async function journaled(count: number) {
   const fixture = new JournalFixture()
   await fixture.start()
@@ -40,7 +40,7 @@ test('an unreadable journal is retained, and its logs stay offline until it can 
   assert.deepEqual([await endOf(fixture, 't-0'), await endOf(fixture, 't-1'), fixture.files], [4, 4, []])
 })
 
-test('replay reports a corrupt group, preserves the journal file, and flags each log that is missing records', async () => {
+test('replay of a corrupt journal reports the corruption, preserves the file, and flags each log that lost records', async () => {
   const { fixture, logs } = await journaled(1)
   fixture.losePower(logs)
   const [path] = fixture.files
@@ -56,7 +56,7 @@ test('replay reports a corrupt group, preserves the journal file, and flags each
   assert.deepEqual([await endOf(fixture, 't-0'), fixture.disk.exists(`/data/t-0/${RECORDS_LOST_NAME}`)], [2, true])
 })
 
-test('before a failed log is reopened, the batches that its segment lost are restored from the journal', async () => {
+test('reopening a failed log restores its lost batches from the journal', async () => {
   const { fixture, logs } = await journaled(2)
   logs[0]!.takeOffline(new Error('failed'))
   await fixture.until(logs[0]![Symbol.asyncDispose]())
@@ -122,7 +122,7 @@ test('a log that was moved to another log directory cannot be opened until the j
   assert.equal(fixture.disk.readFile(path).length, 4 * testBatch().length)
 })
 
-test('an unreadable journal keeps a log that was moved out of its directory offline, without affecting unrelated logs', async () => {
+test('a moved log stays offline while the journal of its previous log directory is unreadable, and other logs are unaffected', async () => {
   const { fixture, logs } = await journaled(1)
   fixture.losePower(logs)
   fixture.disk.makeDirectory('/other/u-0')
@@ -134,7 +134,7 @@ test('an unreadable journal keeps a log that was moved out of its directory offl
   await fixture.journal.restore('/other/u-0')
 })
 
-test('replay restores batches to both copies of a duplicated log', async () => {
+test('replay restores batches to both copies of a log that exists in two log directories', async () => {
   const { fixture, logs } = await journaled(1)
   fixture.losePower(logs)
   const { disk } = fixture
@@ -176,7 +176,7 @@ test('replays a journal written by an earlier release, and skips truncated entri
   assert.deepEqual([fixture.files, fixture.messages], [[], []])
 })
 
-test('no log opens until a journal of an earlier release is replayed completely', async () => {
+test('logs cannot be opened until a journal written by an earlier release is fully replayed', async () => {
   const fixture = leftByEarlierRelease()
   fixture.disk.failNext({ operation: 'open', path: segmentOf({ directory: '/data/plain-0' }), code: 'EACCES' })
   await fixture.start()

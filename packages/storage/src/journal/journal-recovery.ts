@@ -22,7 +22,7 @@ import { LogReplay } from './restore-named-log.ts'
 
 /** The backoff after a failed replay. It is needed because thousands of offline logs may each request another replay. */
 const RETRY_BACKOFF_MS = 400
-/** The backoff between replay retries while no log is requesting a replay. */
+/** The backoff between background retries, when no log is waiting to be replayed. */
 const IDLE_RETRY_BACKOFF_MS = 30_000
 
 /** A replay buffers up to this many bytes of journal entries in memory, and then writes them log by log. */
@@ -35,7 +35,7 @@ export interface JournalRecoveryOptions extends JournalFilesOptions {
 export class JournalRecovery {
   /** Whether the previous process's files have been read. */
   isRead = false
-  /** The number of the group that follows the last group in those files. */
+  /** The next group sequence number after those in the previous process's files. */
   nextGroup = 0
   readonly #files: JournalFiles
   readonly #options: JournalRecoveryOptions
@@ -73,7 +73,7 @@ export class JournalRecovery {
 
   /** See `Journal.restore`. */
   async restore(directory: string): Promise<number | null> {
-    // A replay in progress may have begun before the log failed.
+    // Wait for any replay in progress to finish, because it may have started before this log failed.
     if (this.#needsReplay(directory)) await this.#replaying
     if (this.#mayRetryAfter(RETRY_BACKOFF_MS) && this.#needsReplay(directory)) await this.replay()
     if (this.#needsReplay(directory)) {
@@ -109,7 +109,7 @@ export class JournalRecovery {
     }
   }
 
-  /** Whether this process still holds the log although its directory is missing. An operator may restore the directory. */
+  /** Whether this process has opened the log but its directory is now missing, in which case an operator may restore the directory. */
   #isAwaited(logKey: string): boolean {
     if (!this.#files.all.some(({ logs }) => logs.get(logKey))) return false
     try {
@@ -142,7 +142,7 @@ export class JournalRecovery {
 
 interface Replayed {
   readonly logs: readonly LogReplay[]
-  /** The number of the next group. */
+  /** The sequence number of the next group commit. */
   readonly nextGroup: number
 }
 

@@ -36,7 +36,7 @@ test('small appends are made durable through the journal, and large appends bypa
   assert.deepEqual([large.value, metadata.value, error.value], [1, 1, 0])
 })
 
-test('batches that arrive during an fsync are committed together in the next group', async () => {
+test('batches appended during a journal fsync share the next group commit', async () => {
   const { fixture, logs } = await started(3)
   await fixture.append(logs)
   fixture.syncMs = () => 10
@@ -90,7 +90,7 @@ test('a segment with journaled batches stays open until it is flushed', async ()
   assert.equal(openAfterIdle(), 0)
 })
 
-test('appends block while the journal is full, and the stall is logged and counted', async () => {
+test('appends block while the journal is full, and the stall is logged and recorded in a metric', async () => {
   const { fixture, logs } = await started(16, { capacityBytes: 128 * 1024 })
   fixture.syncMs = (path) => (path.endsWith('.log') ? 100 : 1)
   for (let i = 0; i < 100; i++) {
@@ -103,7 +103,7 @@ test('appends block while the journal is full, and the stall is logged and count
   assert.match(fixture.messages[0]!, /^The journal is full/)
 })
 
-test('the journal capacity is a tenth of the disk size, within a minimum and a maximum', async () => {
+test('the journal capacity is 10% of the disk size, clamped to a minimum and a maximum', async () => {
   const mebibytes = []
   for (const diskMebibytes of [100, 10_000, 1_000_000]) {
     const fixture = new JournalFixture()
@@ -138,7 +138,7 @@ for (const [operation, code] of [
   ['sync', 'EIO'],
   ['sync', 'ENOSPC'],
 ] as const) {
-  test(`after ${code} in a journal ${operation}, the logs fsync their own files and the next group starts a new file`, async () => {
+  test(`after ${code} in a journal ${operation}, logs fsync their segments directly and the journal rolls to a new file`, async () => {
     const { fixture, logs } = await started(2)
     await fixture.append(logs)
     fixture.disk.failNext({ operation, path: fixture.files[0]!, code })
@@ -164,7 +164,7 @@ test('a journal that cannot create a file retries once a second', async () => {
   assert.equal(isJournaled(logs[0]!), true)
 })
 
-test('if the current journal file is removed, its logs are flushed and the next group starts a new file', async () => {
+test('if the current journal file is removed, its logs are flushed and the journal rolls to a new file', async () => {
   const { fixture, logs } = await started(2)
   await fixture.append(logs)
   fixture.disk.remove(fixture.files[0]!)
@@ -185,7 +185,7 @@ test('an offline log pins only the journal files that contain its entries, so th
   assert.equal(fixture.journal.isEmpty, false)
 })
 
-test('the journal frees its space without waiting for logs that a full disk has taken offline', async () => {
+test('journal space is reclaimed even while logs are offline because the disk is full', async () => {
   const { fixture, logs } = await started(2)
   await fixture.append(logs)
   fixture.disk.capacityBytes = 0
@@ -194,7 +194,7 @@ test('the journal frees its space without waiting for logs that a full disk has 
   assert.deepEqual([fixture.journal.bytes, fixture.journal.offlineCount], [0, 0])
 })
 
-test('a log that continuously fsyncs its own file does not delay the checkpoint', async () => {
+test('a log that continuously fsyncs its segment does not delay a journal checkpoint', async () => {
   const { fixture, logs } = await started(1, { fileMsMax: 500 })
   await fixture.append(logs)
   fixture.syncMs = () => 10
@@ -217,7 +217,7 @@ test('an offline log whose directory is missing pins its journal file until the 
   assert.deepEqual([fixture.journal.bytes, fixture.journal.offlineCount], [0, 0])
 })
 
-test('a log whose incarnation file was removed gets a new one after the next checkpoint', async () => {
+test('a deleted .incarnation file is replaced after the next journal checkpoint', async () => {
   const { fixture, logs } = await started(1)
   await fixture.append(logs)
   const { name } = fixture.disk.list('/data/t-0').find((file) => file.name.endsWith('.incarnation'))!
@@ -230,7 +230,7 @@ test('a log whose incarnation file was removed gets a new one after the next che
   assert.equal((await fixture.open('t-0')).logEndOffset, 5)
 })
 
-test('most small groups are written into preallocated space, and a large group preallocates nothing', async () => {
+test('the journal preallocates space for small writes but not for large writes', async () => {
   const { fixture, logs } = await started(1)
   const size = (): number => fixture.disk.stat(fixture.files[0]!)!.size
   await fixture.append(logs, testBatch({ valueBytes: 32_690 }))
@@ -243,7 +243,7 @@ test('most small groups are written into preallocated space, and a large group p
   assert.equal(sizes.size, 2)
 })
 
-test('a group is written if the disk has space for the group but not for the preallocation', async () => {
+test('a journal write succeeds even if preallocation fails on a nearly full disk', async () => {
   const { fixture, logs } = await started(1)
   fixture.disk.capacityBytes = 64 * 1024
   await fixture.append(logs)

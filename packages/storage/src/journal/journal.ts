@@ -48,7 +48,7 @@ const FILE_FACTOR_MAX = 8
 const INITIAL_SHARE = 0.25
 /** The size of a group is limited because it is copied and checksummed in one event loop iteration. */
 const GROUP_BYTES_MAX = 4 * 1024 * 1024
-/** The fraction of `fileBytesMax` that is zero-filled at a time. The group that is fsynced with the zeros has a higher latency. */
+/** The fraction of `fileBytesMax` that is preallocated at a time. Preallocation adds latency to the group commit that triggers it. */
 const FILL_SHARE = 1 / 64
 /** After two failures within this time, the journal waits for the same duration before it creates a new file. */
 const RETRY_BACKOFF_MS = 1000
@@ -75,7 +75,7 @@ export interface JournaledLog extends FlushableLog {
 
 /** The checkpoint in progress. */
 interface Checkpoint {
-  /** The size of the groups written since the checkpoint started. */
+  /** The number of bytes written to the journal since the checkpoint started. */
   bytes: number
   /** The fraction of the checkpoint's logs that have flushed, from 0 to 1. */
   progress: number
@@ -97,7 +97,7 @@ export class Journal {
   readonly #files: JournalFiles
   readonly #recovery: JournalRecovery
   readonly #group = new GroupBuffer()
-  /** The logs that are waiting for the next group, in request order. */
+  /** The logs that are waiting for the next group commit, in request order. */
   readonly #due = new Set<JournaledLog>()
   #current: JournalFile | null = null
   #firstGroupMs = 0
@@ -183,11 +183,11 @@ export class Journal {
     this.#due.add(log)
     if (this.#isScheduled || this.#writing !== null) return
     this.#isScheduled = true
-    // All logs with new batches in this event loop iteration join the same group.
+    // Defer the write, so that all logs appended to in this event loop iteration share one group commit.
     this.#options.timers.soon(this.#writeNext)
   }
 
-  /** Called every second. */
+  /** Checks the journal files and starts a checkpoint if one is due. Called every second. */
   checkFiles(): void {
     if (this.#isClosed) return
     const { clock, disk } = this.#options
@@ -223,7 +223,7 @@ export class Journal {
     })
   }
 
-  /** Whether logs must wait because groups are written faster than the checkpoint frees space. Also records the waiting time. */
+  /** Whether logs must wait because the journal is filling faster than the checkpoint frees space. Also records the waiting time. */
   #mustWait(): boolean {
     const { clock, logger, directory, probes } = this.#options
     const { bytes = 0, progress = 1 } = this.#checkpoint ?? {}
@@ -284,7 +284,7 @@ export class Journal {
     }
   }
 
-  /** Ends the current file, and starts the next one if the disk allows. Groups are written to the old file meanwhile. */
+  /** Seals the current file, and creates the next one if possible. Writes continue to go to the old file during the roll. */
   #roll(): Promise<void> {
     this.#rolling ??= this.#createFile().then((next) => {
       if (this.#current !== null) this.#current.isEnded = true
@@ -322,7 +322,7 @@ export class Journal {
   async #runCheckpoint(checkpoint: Checkpoint, rolls: boolean): Promise<void> {
     await (rolls ? this.#roll() : this.#rolling)
     const ended = this.#files.all.filter(({ isEnded }) => isEnded)
-    // Wait for the group in flight, because it may be the last group of these files.
+    // Wait for the in-flight write, because it may still be using one of these files.
     await this.#writing
     const logs = new Map(ended.flatMap((file) => [...file.logs]))
     await forEachLog(logs.entries(), async ([logKey, log]) => {
@@ -374,7 +374,7 @@ function capacityOf({ disk, directory }: JournalOptions): number {
     const bytes = Math.floor(disk.space(directory).totalBytes * CAPACITY.share)
     return Math.min(Math.max(bytes, CAPACITY.bytesMin), CAPACITY.bytesMax)
   } catch (error) {
-    // Some file systems do not report their size.
+    // Ignore the error, because some file systems do not report their size.
     ignoreDiskError(error)
     return CAPACITY.bytesMax
   }

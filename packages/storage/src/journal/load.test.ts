@@ -16,15 +16,15 @@ const LARGE_BATCH = testBatch({ valueBytes: 5_000 })
 /** A checkpoint of 400 logs takes half a second, so the journal sustains about 4 MB/s. */
 const LIMITS = { rangeBytesMax: 4_096, fileBytesMax: 64 * 1024, capacityBytes: 4 * 1024 * 1024 }
 
-/** Each disturbance returns how long it may delay the load. */
+/** The faults to inject. Each function returns the extra latency that it may cause. */
 const EVENTS: readonly ((fixture: JournalFixture, parts: { logs: Log[]; idle: Log[] }) => number)[] = [
-  // A reader leases the newest batches and never releases them.
+  // A reader pins the newest batches in memory and never releases them.
   (_, { logs }) => {
     const limits = { maxOffset: Number.POSITIVE_INFINITY, maxBytes: 1 << 20, minOneBatch: true }
     for (const log of logs) void log.read({ offset: log.logEndOffset - 1, ...limits })
     return 0
   },
-  // Many logs get their first record, and fill the queue of fsyncs.
+  // Many logs receive their first record at once, which fills the fsync queue.
   (fixture, { idle }) => {
     for (const log of idle) void fixture.send(log)
     return 0
@@ -88,7 +88,7 @@ test('while the load is below the journal’s capacity, an acknowledgement takes
     const { openSegments } = fixture.shared
     for (let i = 0; i < 2; i++) openSegments.unloadIdle()
     const unflushed = logs.filter((log) => log.flushedOffset < log.syncedOffset)
-    // A flush also makes the batches of an in-flight group durable, but does not count them as flushed.
+    // The bound is loose because a flush also persists the batches of an in-flight group without advancing `flushedOffset` past them.
     assert.ok(openSegments.fileCount >= Math.floor(unflushed.length / 2), 'segments stay open until they are flushed')
     await fixture.until(fixture.journal.close())
     assert.deepEqual(fixture.files, [])

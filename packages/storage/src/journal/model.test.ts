@@ -38,7 +38,7 @@ class LogModel {
     this.name = name
   }
 
-  /** Values repeat after a truncation or deletion, so that stale journal entries would appear to match the log. */
+  /** Returns the next value. Values are reused after a truncation or deletion, so that stale journal entries appear to match. */
   next(offset: number): string {
     const value = offset % 4 === 3 ? `${this.#serial++}` : 'same'
     this.records.set(offset, { value, mustStay: false, mayGo: false })

@@ -17,7 +17,7 @@ export class LogReplay {
   readonly logKey: string
   /** If set, the log cannot be opened until another replay succeeds. */
   error: DiskError | null = null
-  /** The copies that were written to, by directory. Empty if the log was deleted, or was truncated or compacted since. */
+  /** The copies of the log that replay wrote to, by directory. Empty if the log was deleted, or was truncated or compacted since. */
   readonly copies = new Map<string, { misfit: Misfit | null; lastSegment: number }>()
   readonly #segments = new Set<number>()
   readonly #options: JournalFilesOptions

@@ -71,7 +71,7 @@ export class LogProducers {
     this.#states?.removeExpired(this.#clock.wallMs())
   }
 
-  /** Notes that all records below `highWatermark` is replicated. */
+  /** Called when all records below `highWatermark` have been replicated. */
   committed(highWatermark: number): void {
     this.#states?.committed(highWatermark)
   }

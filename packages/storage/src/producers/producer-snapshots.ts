@@ -66,7 +66,7 @@ export class ProducerSnapshots {
   }
 
   /**
-   * Removes snapshots beyond the end of the log; returns whether there were any. Durable once the directory is synced.
+   * Removes snapshots beyond the log end offset, and returns whether there were any. The caller must then fsync the directory.
    */
   removeBeyond(logEndOffset: number): boolean {
     const count = this.#offsets.length
@@ -78,7 +78,7 @@ export class ProducerSnapshots {
     this.#remove(() => true)
   }
 
-  /** Removes the snapshots that belong to no segment, except the newest. */
+  /** Removes snapshots whose offset is not a segment base offset, but always retains the newest snapshots. */
   prune(isBaseOffset: (offset: number) => boolean): void {
     this.#remove(this.#isUnwanted(isBaseOffset))
   }
@@ -92,7 +92,7 @@ export class ProducerSnapshots {
   }
 
   /**
-   * A faster `prune` for use after a single `take`, which pushes at most one snapshot out of the newest ones, which are always retained.
+   * A faster `prune` for use after a single `take`. At most one snapshot can have become obsolete, so only that one is checked.
    */
   pruneAfterTake(isBaseOffset: (offset: number) => boolean): void {
     const at = this.#offsets.length - 1 - NEWEST_RETAINED

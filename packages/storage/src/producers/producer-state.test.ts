@@ -89,7 +89,7 @@ test('a producer with future timestamps also expires, even after a restart', () 
   }
 })
 
-test('producers expire after ten idle minutes if a partition has too many producers', () => {
+test('idle producers expire early, after ten minutes, if a partition has too many producers', () => {
   const states = statesAfter(batch(0, { producerId: 0, transactional: true }))
   const [first, minuteMs] = [batch(0), 60_000]
   const append = (producerId: number, nowMs: number) => {
@@ -129,7 +129,7 @@ test('a snapshot matches Kafka’s layout byte for byte', () => {
   assert.deepEqual(restored.toSnapshot(), bytes)
 })
 
-test('a snapshot contains every batch that may still be in flight, oldest first', () => {
+test('a producer snapshot includes the metadata of every batch that may still be retried, oldest first', () => {
   const seven = Array.from({ length: 7 }, (_, i) => batch(i, { baseOffset: 4 + i }))
   const bytes = statesAfter(...seven).toSnapshot()
   assert.equal(bytes.readInt32BE(6), 5, 'the snapshot has as many batches as a client may have in flight')
@@ -159,7 +159,7 @@ test('a snapshot that is too short, too long or corrupt in any byte is rejected,
   assert.equal(check(states, batch(6)).kind, 'append')
 })
 
-test('a transaction marker ends the transaction and leaves the sequences unchanged', () => {
+test('a transaction marker ends the transaction and leaves the sequence numbers unchanged', () => {
   const states = statesAfter(batch(0, { transactional: true }))
   const marker = {
     producerId: 7,

@@ -138,7 +138,7 @@ class ProducerState {
 
 /** The latest state of a producer. Compaction retains the batch at `lastDataOffset`, even if it is empty. */
 export interface LastOfProducer {
-  /** −1 if only a transaction marker is known. */
+  /** −1 if the producer is known only from a transaction marker. */
   readonly lastDataOffset: number
   readonly epoch: number
 }
@@ -188,7 +188,7 @@ export class ProducerStates {
     return this.#ended.length
   }
 
-  /** Notes that all records below `highWatermark` is replicated. This offset decreases only when the log is truncated. */
+  /** Called when all records below `highWatermark` have been replicated. This offset decreases only when the log is truncated. */
   committed(highWatermark: number): void {
     const isAnyReplicated = this.#ended.length > 0 && this.#ended[0]!.markerOffset < highWatermark
     if (isAnyReplicated) this.#ended = this.#ended.filter(({ markerOffset }) => markerOffset >= highWatermark)
@@ -229,7 +229,7 @@ export class ProducerStates {
     return (this.#states.get(producerId)?.batches.length ?? 0) > 0
   }
 
-  /** The last state of each producer, which compaction must keep in the log. O(producers). */
+  /** The last data offset and epoch of each producer. Compaction uses them to retain each producer's last batch. O(producers). */
   lastOfEach(): Map<number, LastOfProducer> {
     const last = new Map<number, LastOfProducer>()
     for (const [producerId, { batches, epoch }] of this.#states) {
@@ -343,7 +343,7 @@ export class ProducerStates {
 
   #removeIdle(nowMs: number, idleMs: number): void {
     for (const [producerId, state] of this.#states) {
-      // A snapshot may contain a record's timestamp, which can be in the future, instead of the append time.
+      // Clamp to the current time, because a snapshot may hold a future record timestamp instead of the append time.
       if (state.newestMs > nowMs) state.seenMs = nowMs
       if (isIdle(state, nowMs, idleMs)) this.#states.delete(producerId)
     }
@@ -444,14 +444,14 @@ export interface StoredProducer {
   readonly producerEpoch: number
   readonly coordinatorEpoch: number
   readonly currentTxnFirstOffset: number
-  /** Negative if only a transaction marker is known. */
+  /** Negative if the producer is known only from a transaction marker. */
   readonly lastSequence: number
   readonly lastOffset: number
   readonly offsetDelta: number
   readonly timestampMs: number
 }
 
-/** Yields the entries of a snapshot. If `isSnapshot` rejects it, yields only the complete entries. */
+/** Yields the entries of a snapshot. For an invalid snapshot, yields only the entries that are complete. */
 export function* storedProducers(bytes: Buffer): Generator<StoredProducer> {
   for (let at = ENTRIES_AT; at + ENTRY_BYTES <= bytes.length; at += ENTRY_BYTES) {
     yield {
@@ -470,7 +470,7 @@ export function* storedProducers(bytes: Buffer): Generator<StoredProducer> {
 interface SnapshotEntry {
   readonly producerId: number
   readonly state: ProducerState
-  /** Undefined if only a transaction marker is known. */
+  /** Undefined if the producer is known only from a transaction marker. */
   readonly batch: RememberedBatch | undefined
 }
 

@@ -40,7 +40,7 @@ class Model {
   truncatingTo: number | null = null
   readonly nextSequence = new Map<number, number>()
   cleanShutdown = false
-  /** Lets the next process open the log without reading its files. */
+  /** The clean shutdown summary, which lets the next process open the log without reading its files. */
   summary: LogSummary | null = null
   /** Whether the next process is a version that ignores journal files. */
   knowsNoJournal = false
@@ -69,7 +69,7 @@ function nextBatch(model: Model): TestBatch {
 }
 
 function append(log: Log, model: Model): void {
-  // A new leader with the same records takes over.
+  // Occasionally simulate a leader change that needs no truncation.
   if (model.random.below(10) === 0) model.leaderEpoch++
   const batch = testBatch(nextBatch(model))
   model.batches.push(batch)
@@ -94,10 +94,10 @@ async function truncate(log: Log, model: Model, fixture: LogFixture): Promise<vo
   await fixture.finished(log.changes.truncateTo(offset))
   model.truncatingTo = null
   if (offset < model.logEndOffset) resetHistory(model, retained, end)
-  // Sometimes fsync the state that the next append depends on before that append.
+  // Randomly run retention or an fsync between the truncation and the next append.
   if (model.random.below(2) === 0) await retain(log, model, fixture)
   if (model.random.below(2) === 0) await sync(log, model, fixture)
-  // The next batches may have the same epoch, as in a mirror of another cluster's log.
+  // Do not always bump the epoch, because a mirrored log can continue in the same leader epoch after a truncation.
   if (model.random.below(2) === 0) model.leaderEpoch++
 }
 
@@ -131,7 +131,7 @@ async function step(log: Log, model: Model, fixture: LogFixture): Promise<void> 
   else if (kind < 15) await sync(log, model, fixture)
   else if (kind < 16) log.roll()
   else if (kind < 17) {
-    // Otherwise the next journal, which has no record of the truncation, would restore the removed batches.
+    // Do not truncate in a version without journal support, because the next journal replay would restore the removed batches.
     if (!model.knowsNoJournal) await truncate(log, model, fixture)
   } else if (kind < 18) fixture.time.turn()
   else if (kind < 19) await fixture.finished(readBatches(log))
@@ -205,7 +205,7 @@ function useNeighbour(journal: Journal): void {
   })
 }
 
-/** Some processes use no journal, and only replay the journal files of the previous process. */
+/** Opens the journal. Some simulated processes run with it disabled, and only replay the files of the previous process. */
 function openJournal(
   model: Model,
   { disk, time: timers, logger }: LogFixture,

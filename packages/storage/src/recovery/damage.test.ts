@@ -1,4 +1,4 @@
-/** Corrupt log files: what is detected, what is rebuilt, and that nothing acknowledged is dropped silently. */
+/** Tests that recovery detects corrupt log files, rebuilds derived data, and never silently drops acknowledged records. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fileName } from '../files/file-names.ts'
@@ -87,7 +87,7 @@ for (const [what, change] of [
   ['a flipped bit in a batch length', (bytes: Buffer) => flip(bytes, 4 * BATCH_BYTES + 9)],
   ['a zeroed batch', (bytes: Buffer) => bytes.fill(0, 4 * BATCH_BYTES, 5 * BATCH_BYTES)],
 ] as const) {
-  test(`recovery saves a copy of the valid batches that follow ${what} after the recovery point, and logs it`, async () => {
+  test(`recovery backs up and reports valid batches found after ${what} beyond the recovery point`, async () => {
     const one = await DamagedLog.make()
     one.damage(FIRST, change)
     const before = one.fixture.disk.readFile(FIRST)
@@ -109,7 +109,7 @@ for (const [what, change] of [
   })
 }
 
-test('recovery saves a copy of any bytes that it truncates below the recovery point, and logs it', async () => {
+test('recovery saves a copy of any bytes that it truncates below the recovery point, and logs the truncation', async () => {
   const one = await DamagedLog.make()
   one.damage(FIRST, (bytes) => bytes.subarray(0, bytes.length - 1))
   const log = await one.open({ recoveryPoint: 10 })
@@ -118,7 +118,7 @@ test('recovery saves a copy of any bytes that it truncates below the recovery po
   assert.equal(one.logged('error').length, 1)
 })
 
-test('a bad checksum below the recovery point truncates a replicated log, but a sole replica keeps its other batches', async () => {
+test('an invalid checksum below the recovery point causes truncation only if the log has other replicas', async () => {
   const PRODUCER_ID_AT = 50
   for (const isReplicated of [true, false]) {
     const one = await DamagedLog.make()
@@ -139,7 +139,7 @@ test('a corrupt base offset does not advance the log end offset, even in the las
   }
 })
 
-test('a corrupt base offset does not advance the log end offset when its batch fills a whole read', async () => {
+test('a corrupt base offset does not advance the log end offset when its batch fills the read buffer', async () => {
   const fixture = new LogFixture()
   const written = await fixture.finished(fixture.open())
   for (const valueBytes of [10, SCAN_BYTES_MAX, 10]) fixture.append(written, { valueBytes })
@@ -151,7 +151,7 @@ test('a corrupt base offset does not advance the log end offset when its batch f
   assert.equal(log.logEndOffset, 1)
 })
 
-test('a base offset that spans two sectors reveals corruption in the preceding batch, without false positives when torn', async () => {
+test('recovery distinguishes a corrupt base offset from a torn write when the next batch header spans two sectors', async () => {
   const boundary = 1024
   const valueBytes = 500 + boundary - 7 - BATCH_BYTES - testBatch({ valueBytes: 500 }).length
   const cases = [
@@ -176,7 +176,7 @@ test('a base offset that spans two sectors reveals corruption in the preceding b
   }
 })
 
-test('the segments that follow a corrupt batch are saved unchanged, together with the corrupt part', async () => {
+test('recovery backs up a corrupt batch and all later segments unchanged', async () => {
   const one = await DamagedLog.make({ segmentBytes: 2 * BATCH_BYTES })
   const path = `${DIRECTORY}/00000000000000000004.log`
   const later = one.fixture.disk.readFile(`${DIRECTORY}/00000000000000000006.log`)
@@ -247,7 +247,7 @@ test('recovery keeps all records of a Kafka log that was compacted beyond its re
   assert.deepEqual(found, [0, 1, 5, 6, 10, 11, 12, 13])
 })
 
-test('startup reports a segment missing from the middle of a log after any shutdown, and serves the other segments', async () => {
+test('a segment missing from the middle of a log is reported after a clean or unclean shutdown, and the rest stays readable', async () => {
   const gone = '00000000000000000004'
   for (const cleanShutdown of [true, false]) {
     for (const traces of [['index', 'timeindex', 'snapshot'], ['snapshot'], ['index']]) {

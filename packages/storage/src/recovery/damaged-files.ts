@@ -72,7 +72,7 @@ export class DamagedFiles {
     }
   }
 
-  /** Copies the end of a segment's file, durably, and returns the path of the copy. */
+  /** Durably copies the end of a segment file, and returns the path of the copy. */
   async #copyEnd(file: DiskFile, { from, to }: Span, baseOffset: number): Promise<string> {
     const { disk, directory } = this.#options
     const copy = disk.open(`${directory}/${fileName(baseOffset, DAMAGED_SUFFIX)}.tmp`, { create: true })

@@ -53,7 +53,7 @@ export async function finishInterruptedOperations(
   const unfinished = await unfinishedSwaps(disk, directory, names)
   const swaps = names.filter((name) => name.endsWith(SWAP_SUFFIX))
   for (const name of swaps) if (unfinished.has(offsetOf(name))) disk.remove(`${directory}/${name}`)
-  // A killed process may have left directory entries that are not durable. A power failure must not undo what the next steps rely on.
+  // Fsync the directory first, because the next steps rely on renames that a killed process may not have made durable.
   if (swaps.length > 0) await options.syncs.syncNames(directory)
   for (const name of names) {
     if (name.endsWith(CLEANED_SUFFIX) || name.endsWith('.tmp')) disk.remove(`${directory}/${name}`)

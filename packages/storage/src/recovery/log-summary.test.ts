@@ -1,4 +1,4 @@
-/** The producer state of logs that were closed cleanly and are reopened without reading their files. */
+/** Tests the producer state of logs that were closed cleanly and are reopened without reading their files. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fileName } from '../files/file-names.ts'
@@ -8,7 +8,7 @@ import { DIRECTORY, LogFixture, NOW_MS, testBatch } from '../testing/log-fixture
 const PRODUCER = { producerId: 7, producerEpoch: 0 }
 const WRITTEN = 3
 
-/** Reopens, from its summary, a log that was closed after one producer had written this many single-record batches. */
+/** Writes single-record batches from one producer, closes the log, and reopens it from its shutdown summary. */
 async function resumed(fixture: LogFixture): Promise<Log> {
   const log = await fixture.finished(fixture.open())
   for (let i = 0; i < WRITTEN; i++) fixture.append(log, { ...PRODUCER, baseSequence: i })
@@ -25,7 +25,7 @@ const checkResult = (log: Log, baseSequence: number): string => {
   return log.checkSequence(testBatch({ ...PRODUCER, baseSequence }), 0, NOW_MS).kind
 }
 
-test('a reopened follower appends further batches of a producer whose state is in a snapshot', async () => {
+test('a reopened follower log accepts batches from a producer whose state has not been loaded from the snapshot yet', async () => {
   const fixture = new LogFixture()
   const log = await resumed(fixture)
   replicate(log, { ...PRODUCER, baseSequence: WRITTEN })
@@ -35,7 +35,7 @@ test('a reopened follower appends further batches of a producer whose state is i
   log.verify()
 })
 
-test('batches without a producer id, on a leader or a follower, preserve the stored producer state', async () => {
+test('appending batches without a producer id as leader or follower preserves the snapshotted producer state', async () => {
   for (const append of [replicate, (log: Log) => void new LogFixture().append(log)]) {
     const fixture = new LogFixture()
     const log = await resumed(fixture)

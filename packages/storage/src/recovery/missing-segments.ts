@@ -50,7 +50,7 @@ export function lostSegmentIn(
   const segments = segmentOffsetsIn(names)
   const all = new Set(names)
   const isSwapping = names.some((name) => name.endsWith(SWAP_SUFFIX))
-  // The source segments of a finished compaction remain on disk for a while under the same base offset, together with their own index.
+  // Ignore `.deleted` segments that a finished compaction replaced. They remain on disk for a while, with their own index files.
   const isOldSource = (name: string): boolean =>
     !isSwapping && name.endsWith(DELETED_SUFFIX) && all.has(name.replace(LOG_SUFFIX, OFFSET_INDEX_SUFFIX))
   const withLogFile = new Set(
@@ -90,7 +90,7 @@ async function endOffsetOf(
 ): Promise<number> {
   await logFiles.openSegments.acquire(segment, indexIntervalBytes)
   try {
-    // A crash may have torn the last indexed batch. The last complete batch is then somewhere before it.
+    // Fall back to scanning from the start of the segment, because a crash may have torn the last indexed batch.
     for (const from of [segment.offsetIndex.lastPosition, 0]) {
       let endOffset = segment.baseOffset
       await segment.scan({ from, to: segment.bytes, depth: 'headers' }, (buffer, at) => {

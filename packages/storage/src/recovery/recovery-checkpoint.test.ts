@@ -14,7 +14,7 @@ const PRODUCER = { producerId: 7, producerEpoch: 0 }
 const BATCHES = 60
 const PATH = `${DIRECTORY}/${RECOVERY_CHECKPOINT_NAME}`
 
-/** One single-record batch per offset, from one producer, with increasing timestamps. */
+/** Fills the log with single-record batches from one producer, with increasing timestamps. */
 async function fill(fixture: LogFixture, log: Log, fields: TestBatch = {}): Promise<void> {
   for (let i = 0; i < BATCHES; i++) {
     const offset = log.logEndOffset
@@ -57,7 +57,7 @@ async function recover(fixture: LogFixture, { recoveryPoint = 10, end = BATCHES 
   return checked
 }
 
-test('after kill -9 a log is scanned only from its recovery checkpoint on', async () => {
+test('recovery after kill -9 scans only the batches after the recovery checkpoint', async () => {
   const fixture = new LogFixture({ settings: SETTINGS })
   const log = await filled(fixture)
   const mark = markIn(fixture)!
@@ -140,7 +140,7 @@ test('a crash at any point of a truncation leaves no recovery checkpoint beyond 
   }
 })
 
-test('ignores a recovery checkpoint without a recovery point, or one that does not match the log, indexes or producers', async () => {
+test('a recovery checkpoint is ignored if it is inconsistent with the files of the log, or if the recovery point is 0', async () => {
   const spoilers: readonly ((fixture: LogFixture) => void)[] = [
     ({ disk }) => disk.replaceFile(PATH, disk.readFile(PATH).fill(' ', 40, 41)),
     ({ disk }) => disk.remove(`${DIRECTORY}/${'0'.repeat(20)}.index`),
@@ -170,7 +170,7 @@ test('a recovery checkpoint is ignored if another leader has replaced the batche
   assert.equal(await recover(fixture), log.bytes)
 })
 
-test('leader epochs survive a kill right after the epoch file is renamed, followed by a power failure', async () => {
+test('leader epochs survive a power failure after the process is killed right after renaming the epoch checkpoint', async () => {
   for (let seed = 0; seed < 20; seed++) {
     const fixture = new LogFixture({ settings: SETTINGS, random: seededRandom(seed) })
     const log = await filled(fixture)

@@ -34,7 +34,7 @@ const TITLE_BYTES = TITLE.length + 8 + 1
 export interface CheckpointRule {
   /** The minimum number of bytes that must be appended between two checkpoints. */
   readonly bytesMin: number
-  /** With this many new bytes a checkpoint is due immediately; with fewer, once the previous one is `intervalMs` old. */
+  /** The number of new bytes that triggers a checkpoint immediately. Below it, a checkpoint is written every `intervalMs`. */
   readonly bytesMax: number
   readonly intervalMs: number
   /**
@@ -71,7 +71,7 @@ export interface RecoveryCheckpoint {
   readonly indexes: IndexesEnd
 }
 
-/** Throws DiskError. */
+/** Overwrites the checkpoint file, without an fsync. Throws DiskError. */
 export function writeRecoveryCheckpoint(logFiles: LogFiles, mark: RecoveryCheckpoint): void {
   const body = Buffer.from(`${JSON.stringify(mark).padEnd(SECTOR_BYTES - TITLE_BYTES - 1)}\n`)
   const file = logFiles.open(pathIn(logFiles), { create: true })

@@ -74,10 +74,10 @@ test('recovery persists a leader epoch that began in a segment that the next rec
   }
 })
 
-test('records survive a kill right after a segment roll, followed by a power failure', async () => {
+test('records survive a power failure after the process is killed right after a segment roll', async () => {
   for (let seed = 0; seed < 20; seed++) {
     const fixture = new LogFixture({ random: seededRandom(seed) })
-    // Once the process is dead, its timers stop.
+    // Use separate timers, so that they stop when the simulated process is killed.
     const timers = new FakeTime({ wallMs: NOW_MS })
     const log = await fixture.open({ timers })
     fixture.writeOwner()
@@ -184,7 +184,7 @@ test('a stray empty segment at offset 0 does not reset the log start offset', as
     fixture.disk.replaceFile(`${DIRECTORY}/${fileName(0, '.log')}`, Buffer.alloc(0))
     fixture.disk.replaceFile(`${DIRECTORY}/${fileName(27, '.log')}`, testBatch({ baseOffset: 27 }))
     const { logStartOffset, logEndOffset } = await fixture.finished(fixture.open({ cleanShutdown }))
-    // After a crash the first segment may have lost its records, which leaves a gap before the second.
+    // After a crash, the empty segment may be one that lost its records, so recovery truncates the log at the gap that follows it.
     assert.deepEqual([logStartOffset, logEndOffset], cleanShutdown ? [27, 28] : [0, 0])
   }
 })

@@ -173,7 +173,7 @@ class Recovery {
     return leaderEpochs.isSavedBelow(this.#segments.at(-1)!.baseOffset) ? false : leaderEpochs.save()
   }
 
-  /** The directory entry of a segment is durable before the recovery point moves beyond its base offset. */
+  /** Whether the directory needs no fsync. A segment's directory entry is durable before the recovery point passes its base offset. */
   #areNamesDurable(logEndOffset: number): boolean {
     // A power failure could restore a segment that the previous process deleted, and with it an earlier log start offset.
     if (this.#options.wasInterrupted) return false
@@ -233,7 +233,7 @@ class Recovery {
       })
       return { first: this.#segments.findIndex(({ baseOffset }) => baseOffset === mark.baseOffset), mark }
     }
-    // The indexes that the checkpoint describes are about to be rebuilt.
+    // Remove the checkpoint, because the indexes that it describes are about to be rebuilt.
     removeRecoveryCheckpoint(logFiles)
     await logFiles.syncNames()
     return { first, mark: null }
@@ -280,7 +280,7 @@ class Recovery {
     return endOffset
   }
 
-  /** All batches below this offset were fsynced before. A gap below it is caused by compaction or corruption. */
+  /** All batches below this offset were fsynced before this recovery. A gap below it is caused by compaction or corruption. */
   get #durableOffset(): number {
     const { recoveryPoint, compactedOffset = 0 } = this.#options
     return Math.max(this.#recoveryPoint, recoveryPoint, compactedOffset)
@@ -504,7 +504,7 @@ interface Expected {
   readonly checkedOffset: number
 }
 
-/** Offsets must increase. Gaps are allowed, because compaction leaves them. */
+/** Whether this is a valid next batch. Offsets must increase, but gaps are allowed because compaction leaves them. */
 function isNextBatch(buffer: Buffer, at: number, { endOffset, checkedOffset }: Expected): boolean {
   if (batchBaseOffset(buffer, at) < endOffset || batchLastOffsetDelta(buffer, at) < 0) return false
   return batchLastOffset(buffer, at) < checkedOffset || checkCrc(buffer, at)

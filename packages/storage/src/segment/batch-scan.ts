@@ -49,7 +49,7 @@ export async function scanBatches(
     position += at
     if (stopped || read < wanted) return position
     if (at === 0) {
-      // The batch is larger than the buffer. Its size was checked against the end of the range.
+      // Grow the buffer if the batch does not fit. The batch size has already been validated against the end of the range.
       if (batchSize(piece, 0) <= buffer.length) return position
       buffer = Buffer.allocUnsafeSlow(batchSize(piece, 0))
     } else if (pieceBytes < SCAN_BYTES_MAX) {

@@ -87,7 +87,7 @@ export function formatReference(batch: Buffer, { object, position, size }: Batch
   return reference
 }
 
-/** Throws CorruptLogError. */
+/** Parses the object store location from a reference. Throws CorruptLogError if it is invalid. */
 export function placeOf(reference: Buffer, at: number): BatchPlace {
   const place = {
     object: {
@@ -154,7 +154,7 @@ export function restorePart(part: Buffer, at: number, reference: Buffer): void {
   if (at < head.length) head.copy(part, 0, at)
 }
 
-/** The ledger of the broker's deleted and quarantined objects: see deleted-objects.ts. */
+/** The key of the object that lists the broker's deleted and quarantined objects. See deleted-objects.ts. */
 export function deletedKey(clusterId: string, brokerId: number): string {
   return `${DELETED_PREFIX}${clusterId}/${brokerId}`
 }

@@ -152,7 +152,7 @@ export class IndexEntries {
   }
 }
 
-/** Whether only zeros follow, as they do after the last entry of a preallocated index. */
+/** Whether all bytes starting at `from` are zero, as in the unused part of a preallocated index. */
 export function isZeroFrom(bytes: Buffer, from: number): boolean {
   for (let i = from; i < bytes.length; i++) if (bytes[i] !== 0) return false
   return true

@@ -30,7 +30,7 @@ export class OffsetIndex {
   readonly entries: StoredEntries
   readonly #baseOffset: number
   readonly #entries: IndexEntries
-  /** The offset of the last entry, relative to the base offset; 0 without entries. */
+  /** The offset of the last entry, relative to the base offset; 0 if the index is empty. */
   #lastRelative = 0
   #lastPosition = 0
 
@@ -41,7 +41,7 @@ export class OffsetIndex {
     this.#readLast()
   }
 
-  /** Reads the bytes of an index file. Returns null if they are not the index of a segment of this size. */
+  /** Parses an index file. Returns null if it is not a valid index for a segment of this size. */
   static parse(bytes: Buffer, baseOffset: number, segmentBytes: number): OffsetIndex | null {
     const count = countEntries(bytes, segmentBytes)
     return count === null ? null : new OffsetIndex(baseOffset, new IndexEntries(OFFSET_ENTRY_BYTES, bytes, count))
@@ -63,7 +63,7 @@ export class OffsetIndex {
   get isWhole(): boolean {
     return this.#entries.heldFrom === 0
   }
-  /** The position of the last indexed batch; 0 without entries. */
+  /** The position of the last indexed batch; 0 if the index is empty. */
   get lastPosition(): number {
     return this.#lastPosition
   }
@@ -144,7 +144,7 @@ export class OffsetIndex {
   }
 }
 
-/** The number of entries; null if the bytes are not the index of a segment of this size. */
+/** The number of entries, or null if the bytes are not a valid index for a segment of this size. */
 function countEntries(bytes: Buffer, segmentBytes: number): number | null {
   const entries = Math.floor(bytes.length / OFFSET_ENTRY_BYTES)
   let count = 0

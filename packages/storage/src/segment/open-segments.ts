@@ -29,7 +29,7 @@ const DEFAULT_LIMITS: OpenSegmentsLimits = {
   freeBlockBytesMax: 16 * 1024 * 1024,
 }
 
-/** Free blocks are not charged to the response budget, so their total size is limited to that budget divided by this number. */
+/** Limits the pooled free blocks to a fraction of the response memory budget, because they are not charged to that budget. */
 const FREE_BLOCKS_DIVISOR = 6
 
 /** The segment interface that OpenSegments uses. */
@@ -239,7 +239,7 @@ export class OpenSegments {
     this.#open.add(segment)
   }
 
-  /** Returns whether a segment could be closed. */
+  /** Closes some unused segments to free file descriptors. Returns whether any were closed. */
   #closeSome(): boolean {
     let closed = 0
     for (const segment of this.#open) {

@@ -2,7 +2,7 @@
  * Caches where recent reads of a segment ended, so that a sequential reader needs no search. The index entry for an offset usually
  * points to the preceding batch, and skipping a batch of a megabyte would take a second file read.
  *
- * The cache is valid until a batch below these positions changes. A truncation discards the cache, which also covers reads in flight.
+ * The cache is valid until a batch below these positions changes. A truncation discards it, including updates from in-flight reads.
  */
 
 /** How many readers are tracked at once: consumer groups and followers at different positions in one segment. */

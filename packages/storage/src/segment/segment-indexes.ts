@@ -93,7 +93,7 @@ export class SegmentIndexes {
     return new SegmentIndexes(offset, time)
   }
 
-  /** Creates unloaded indexes. `areFilesSure` is whether the files durably contain exactly these entries. */
+  /** Creates unloaded indexes. `areFilesSure` indicates that the files durably contain exactly these entries. */
   static unloaded(baseOffset: number, end: IndexesEnd, areFilesSure: boolean): SegmentIndexes {
     const indexes = new SegmentIndexes(
       OffsetIndex.unloaded(baseOffset, end.offset, areFilesSure),
@@ -146,7 +146,7 @@ export class SegmentIndexes {
     this.#maxTimestampOffset = lastOffset
   }
 
-  /** Starts restoring the largest timestamp. The caller then passes each batch from the last index entry on to `noteTimestamp`. */
+  /** Starts restoring the largest timestamp. The caller must then call `noteTimestamp` for each batch, from the last index entry on. */
   beginEnd(): void {
     this.#maxTimestamp = this.time.lastTimestamp
     this.#maxTimestampOffset = this.time.lastOffset
@@ -248,7 +248,7 @@ async function isOf(
   if (batchBaseOffset(header, 0) < baseOffset || batchBaseOffset(header, 0) > end.lastOffset) return false
   // Batches of the message formats v0 and v1 are not checked further: a read of them fails anyway.
   if (batchMagic(header, 0) < MAGIC_V2) return true
-  // Earlier versions could leave an empty time index after a crash.
+  // Reject an empty time index for a segment that has timestamps. Earlier versions could leave such an index after a crash.
   if (time.count === 0 && batchMaxTimestamp(header, 0) >= 0) return false
   // Kafka before 4.0 wrote one entry for several batches, with the offset of the last batch and the position of the first batch.
   return nextBatchAt(header, 0) !== BATCH_MALFORMED && batchLastOffset(header, 0) <= end.lastOffset

@@ -59,7 +59,7 @@ test('after a truncation, a reader does not resume at its cached position', asyn
   await fixture.finished(log[Symbol.asyncDispose]())
 })
 
-test('an idle segment frees the read state that it cached for its readers', async () => {
+test('an idle segment frees its cached read positions', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   fixture.append(log)

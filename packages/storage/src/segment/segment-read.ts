@@ -89,7 +89,7 @@ type Selection =
     }
   /** The batch that contains the offset exists, but the request's limits exclude it. */
   | { readonly kind: 'nothing' }
-  /** The next read must begin at `at` and have at least `bytes`. */
+  /** Another file read is needed, of at least `bytes` starting at `at`. */
   | { readonly kind: 'more'; readonly at: number; readonly bytes: number }
 
 interface ReadPlace {

@@ -104,7 +104,7 @@ export class Segment {
     return segment
   }
 
-  /** A segment that is on the disk. It is not opened or read yet. */
+  /** Creates a segment for an existing file, without opening or reading it. */
   static existing(logFiles: LogFiles, baseOffset: number): Segment {
     return Segment.#stored(logFiles, baseOffset, 'named')
   }
@@ -195,7 +195,7 @@ export class Segment {
   }
 
   /**
-   * Adopts the indexes in the files without loading them. `areFilesSure` is whether the files durably contain exactly the entries up to
+   * Adopts the indexes in the files without loading them. `areFilesSure` means that the files durably contain exactly the entries up to
    * `end`.
    */
   resumeIndexes(end: IndexesEnd, { areFilesSure }: { areFilesSure: boolean }): void {
@@ -329,7 +329,7 @@ export class Segment {
   async learnRetentionTime(): Promise<boolean> {
     if (this.largestTimestamp === null) {
       const timestamp = await readLastTimestamp(this.#logFiles, this.path(TIME_INDEX_SUFFIX))
-      // If the segment was loaded during the read, the value from the file is not needed. If the segment was replaced, the value is stale.
+      // Discard the value read from the file if the segment was loaded or replaced in the meantime.
       if (!this.isRetired) this.#largestTimestamp ??= timestamp
     }
     const largest = this.largestTimestamp
@@ -466,13 +466,13 @@ export class Segment {
     if (this.hasIndexes) return
     const offset = await this.#logFiles.readWhole(this.path(OFFSET_INDEX_SUFFIX))
     const time = await this.#logFiles.readWhole(this.path(TIME_INDEX_SUFFIX))
-    // If the segment was replaced meanwhile, these files belong to the new segment.
+    // Ignore the index files if the segment was replaced meanwhile, because they then belong to the new segment.
     const areTaken = !this.isRetired && (await this.#takeIndexes(offset, time))
     if (!areTaken) await this.#rebuildIndexes(indexIntervalBytes)
     if (!this.#isActive) this.#largestTimestamp = this.#loadedIndexes().maxTimestamp
   }
 
-  /** Returns false if a file is missing or not valid. */
+  /** Loads the indexes from the contents of their files. Returns false if a file is missing or invalid. */
   async #takeIndexes(offset: Buffer | null, time: Buffer | null): Promise<boolean> {
     if (offset === null || time === null) return false
     if (this.#indexes !== null) return this.#indexes.restore({ offset, time }, this.bytes)

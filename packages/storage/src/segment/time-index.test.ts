@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LogFixture, NOW_MS } from '../testing/log-fixture.ts'
 
-test('records with timestamps in 1970 can be looked up by timestamp and keep their age, even after a restart', async () => {
+test('timestamp lookup and retention handle timestamps at or near 0 after a restart', async () => {
   for (const times of [[0], [0, 0, 5]]) {
     const fixture = new LogFixture({ settings: { indexIntervalBytes: 0 } })
     const log = await fixture.finished(fixture.open())

@@ -178,7 +178,7 @@ export async function readLastTimestamp(logFiles: LogFiles, path: string): Promi
     const entry = Buffer.allocUnsafe(TIME_ENTRY_BYTES)
     const read = await file.read(entry, bytes - TIME_ENTRY_BYTES)
     const timestamp = readTimestamp(entry, 0)
-    // Zeros may follow the last entry.
+    // A zero timestamp may be preallocated space rather than the last entry.
     return read === TIME_ENTRY_BYTES && timestamp > 0 ? storedTimestamp(timestamp) : null
   } finally {
     file.close()

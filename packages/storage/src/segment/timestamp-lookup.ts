@@ -90,7 +90,7 @@ function largestInBatch(buffer: Buffer, at: number, startOffset: number): number
   return largest
 }
 
-/** The decompressed size needs no check here: it was checked when the batch was appended. */
+/** Finds the target record in one batch. The decompressed size is not limited here, because it was validated on append. */
 function findInBatch(batch: Buffer, target: TimestampTarget): TimestampOffset | null {
   for (const { offset, timestamp } of recordsOf(batch)) {
     if (timestamp >= target.timestamp && offset >= target.startOffset) return { offset, timestamp }

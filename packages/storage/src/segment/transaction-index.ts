@@ -33,7 +33,7 @@ const VERSION = 0
 export const LAST_OFFSET_AT = 18
 export const TRANSACTION_ENTRY_BYTES = 34
 
-/** Throws CorruptLogError for an unknown version. `path` is used in its message. */
+/** Parses a transaction index. Throws a CorruptLogError that mentions `path` if an entry has an unknown version. */
 export function parseAbortedTransactions(bytes: Buffer, path: string): AbortedTransaction[] {
   const entries: AbortedTransaction[] = []
   for (let at = 0; at + TRANSACTION_ENTRY_BYTES <= bytes.length; at += TRANSACTION_ENTRY_BYTES) {

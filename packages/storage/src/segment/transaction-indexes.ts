@@ -92,7 +92,7 @@ export class TransactionIndexes {
     { found, scanned }: { readonly found: AbortedTransaction[]; readonly scanned: AbortedTransaction[] },
   ): Promise<boolean> {
     const path = segment.path(TRANSACTION_INDEX_SUFFIX)
-    // Compaction removes a file when no entries remain in it.
+    // The index file may be missing, because compaction deletes it once it is empty.
     if (!this.#logFiles.disk.exists(path)) return false
     const file = this.#logFiles.open(path, { readOnly: true })
     try {
@@ -135,7 +135,7 @@ export class TransactionIndexes {
 
   /** Called when `segment` has replaced the consecutive segments in `others`. Throws DiskError. */
   replaced(others: readonly IndexedSegment[], segment: IndexedSegment): void {
-    // The new segment's file may still have a temporary name, which a directory listing would miss.
+    // Update the cached list, because a directory listing would miss the new index file while it has a temporary name.
     const bases = this.#listed()
     const first = countBefore(bases, (base) => base < others[0]!.baseOffset)
     const end = countBefore(bases, (base) => base <= others.at(-1)!.baseOffset)
@@ -223,7 +223,7 @@ async function bytesBefore(
   { baseOffset, from }: { readonly baseOffset: number; readonly from: number },
 ): Promise<number> {
   const block = Buffer.alloc(BLOCK_ENTRIES * TRANSACTION_ENTRY_BYTES)
-  // No transaction ends at offset 0.
+  // Start at 1 or above to exclude zero-filled entries, because an abort marker is never at offset 0.
   let nextOffset = Math.max(baseOffset, 1)
   for (let start = 0; ; start += block.length) {
     const bytes = await file.read(block, start)

@@ -6,7 +6,7 @@ import { type BudgetedTail, CHUNK_BYTES_MAX, CHUNK_BYTES_MIN, TailBudget, TailCh
 
 const OTHER = '/data/t-1'
 
-test('a log without appends holds no tail memory, and a log with few appends holds one small chunk', async () => {
+test('the tail cache uses no memory for an unwritten log, and one small chunk for a low-traffic log', async () => {
   const fixture = new LogFixture()
   const log = await fixture.open()
   assert.equal(fixture.tail.liveBytes, 0)
@@ -14,7 +14,7 @@ test('a log without appends holds no tail memory, and a log with few appends hol
   assert.equal(fixture.tail.liveBytes, CHUNK_BYTES_MIN)
 })
 
-test('the least recently used tail is evicted, and its records are read from the file', async () => {
+test('the least recently used tail cache is evicted, and its records are then read from disk', async () => {
   const fixture = new LogFixture({ tailBytesMax: 2 * CHUNK_BYTES_MIN })
   const [idle, busy] = [await fixture.open(), await fixture.open({ directory: OTHER })]
   fixture.append(idle)
@@ -29,7 +29,7 @@ test('the least recently used tail is evicted, and its records are read from the
   assert.ok((await lease).bytes > 0)
 })
 
-test('chunks that are leased or not yet written are not evicted, even if the memory limit is exceeded', async () => {
+test('cache chunks that are in use by a reader or not yet written are not evicted, even over the memory limit', async () => {
   const fixture = new LogFixture({ tailBytesMax: CHUNK_BYTES_MIN })
   const log = await fixture.open()
   fixture.append(log, { valueBytes: 10_000 })
@@ -98,7 +98,7 @@ test('the number of open sealed segments stays within the limit', async () => {
   }
 })
 
-test('a closed log’s memory is reused by other logs, or mostly freed if unused', () => {
+test('released cache chunks are reused, and the pool shrinks when it is idle', () => {
   const budget = new TailBudget(16 * CHUNK_BYTES_MAX)
   const takeAll = () => Array.from({ length: 16 }, () => budget.take(CHUNK_BYTES_MAX))
   const first = takeAll()
@@ -124,7 +124,7 @@ test('frees idle pooled memory even while part of the pool is in constant use', 
   assert.equal(budget.pooledBytes, 3 * CHUNK_BYTES_MAX)
 })
 
-test('allocating a small chunk frees only one pooled chunk', () => {
+test('allocating a small chunk at the memory limit frees only one pooled chunk', () => {
   const budget = new TailBudget(16 * CHUNK_BYTES_MAX)
   const chunks = Array.from({ length: 16 }, () => budget.take(CHUNK_BYTES_MAX))
   for (const chunk of chunks) budget.give(chunk)
@@ -132,7 +132,7 @@ test('allocating a small chunk frees only one pooled chunk', () => {
   assert.equal(budget.pooledBytes, 15 * CHUNK_BYTES_MAX)
 })
 
-test('eviction skips empty tails, however many there are', async () => {
+test('the cost of eviction does not grow with the number of empty tail caches', async () => {
   const budget = new TailBudget(4 * CHUNK_BYTES_MIN)
   let evictCalls = 0
   for (let i = 0; i < 1000; i++) {
@@ -144,7 +144,7 @@ test('eviction skips empty tails, however many there are', async () => {
   assert.ok(budget.liveBytes <= 4 * CHUNK_BYTES_MIN)
 })
 
-test('an allocation does not visit every tail when no tail can evict a chunk', async () => {
+test('an allocation does not scan all tail caches when nothing can be evicted', async () => {
   const budget = new TailBudget(CHUNK_BYTES_MIN)
   let evictCalls = 0
   for (let i = 0; i < 1000; i++) budget.touch(unevictableTail(() => evictCalls++))
@@ -152,7 +152,7 @@ test('an allocation does not visit every tail when no tail can evict a chunk', a
   assert.ok(evictCalls <= 1000, `eviction visited ${evictCalls} tails for 10 chunks`)
 })
 
-test('a chunk that replaced a log’s only chunk can still be evicted', async () => {
+test('a tail cache remains evictable after an append evicts its only chunk', async () => {
   const fixture = new LogFixture({ tailBytesMax: CHUNK_BYTES_MIN })
   const [first, second] = [await fixture.open(), await fixture.open({ directory: OTHER })]
   for (let i = 0; i < 2; i++) {
@@ -187,7 +187,7 @@ function unevictableTail(onEvict: () => void): BudgetedTail {
   return { older: null, newer: null, recent: false, evictOldest }
 }
 
-test('the memory of chunks that the budget does not pool is freed immediately', () => {
+test('chunks that are not returned to the pool are freed immediately', () => {
   const budget = new TailBudget(4 * CHUNK_BYTES_MAX)
   const [large, idle] = [budget.take(2 * CHUNK_BYTES_MAX), budget.take(CHUNK_BYTES_MAX)]
   budget.give(large)

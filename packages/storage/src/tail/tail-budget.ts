@@ -14,7 +14,7 @@ import { assert, FreeList, freeBuffer, getOrInsert } from '@ottla/base'
 /** The smallest chunk size. It is small enough that ten thousand low-traffic logs can each keep their newest batches in memory. */
 export const CHUNK_BYTES_MIN = 4 * 1024
 export const CHUNK_BYTES_MAX = 1024 * 1024
-/** A new chunk preallocates one batch position per this many bytes. */
+/** The assumed average batch size, used to presize a new chunk's array of batch positions. */
 const BYTES_PER_BATCH = 512
 /** An eviction pass stops after visiting this many tails that have nothing to evict. */
 const FAILED_EVICTIONS_MAX = 64
@@ -85,7 +85,7 @@ export class TailChunk {
 export interface BudgetedTail {
   older: BudgetedTail | null
   newer: BudgetedTail | null
-  /** Whether the tail was used since the budget last checked it. */
+  /** Whether the tail was used since the last idle check. */
   recent: boolean
   /** Evicts the oldest chunk, and returns whether it succeeded. A tail without chunks is removed from the budget. */
   evictOldest(): boolean
@@ -129,7 +129,7 @@ export class TailBudget {
     return pooled
   }
 
-  /** Lends a chunk to one more reader, until `takeBack`. Returns false if readers already hold their share of the memory. */
+  /** Pins a chunk for a reader until `takeBack` is called. Returns false if readers have reached their memory limit. */
   lend(chunk: TailChunk): boolean {
     if (chunk.leases === 0) {
       if (this.#lentBytes >= this.#bytesMax * LENT_SHARE) return false
@@ -228,7 +228,7 @@ export class TailBudget {
       if (this.#pooledBytes > 0) this.#shrinkPool(Math.max(0, this.#bytesMax - this.#liveBytes - bytes))
       else if (oldest === null) return
       else if (!oldest.evictOldest()) {
-        // This tail's oldest chunk is not written yet, so the next search starts with other tails.
+        // This tail's oldest chunk is not written yet, so move the tail to the end of the LRU list and try the others first.
         this.touch(oldest)
         failures++
       }

@@ -42,7 +42,7 @@ export class Tail implements BudgetedTail {
     if (last !== undefined && last.buffer.length - last.usedBytes >= bytes) return last
     this.#budget.touch(this)
     const chunk = this.#budget.take(Math.max(bytes, this.#nextChunkBytes))
-    // `take` may have evicted this tail's last chunk, and so removed the tail from the budget.
+    // Touch the tail again, because `take` may have evicted its last chunk and removed it from the LRU list.
     this.#budget.touch(this)
     this.#nextChunkBytes = Math.min(this.#nextChunkBytes * 2, CHUNK_BYTES_MAX)
     this.#chunks.push(chunk)
@@ -110,7 +110,7 @@ export class Tail implements BudgetedTail {
   }
 
   /**
-   * Compaction has replaced the segments below `offset`. Reads below it now go to the files. Outstanding leases stay
+   * Called when compaction has replaced the segments below `offset`, so that reads below it go to the files. Outstanding leases stay
    * valid.
    */
   compactedBelow(offset: number): void {
@@ -203,7 +203,7 @@ function endOfBatches(chunk: TailChunk, limit: { from: number; maxOffset: number
   if (last < limit.from) return start
   const endMax = start + limit.maxBytes
   if (chunk.endOf(last) <= endMax) return chunk.endOf(last)
-  // The result is the start of the last batch that starts at or before the limit, because that batch ends beyond it.
+  // Binary search for the batch that crosses the size limit. Its start position is the result.
   let low = limit.from
   let high = last
   while (low < high) {

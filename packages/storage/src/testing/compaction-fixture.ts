@@ -60,7 +60,7 @@ export function compacted(
 
 const TAIL_BYTES_MAX = 64 * 1024
 
-/** A fixture with a small tail budget. */
+/** Creates a fixture with a small tail cache. */
 export function compactionFixture(
   options: { settings?: Partial<LogSettings>; random?: Random; syncMs?: () => number } = {},
 ): LogFixture {

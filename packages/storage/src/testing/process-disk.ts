@@ -18,7 +18,7 @@ export interface ProcessDiskOptions {
   readonly lie?: Lie | null
   /** Called for each fsync that blocks the event loop. */
   readonly onBlockingSync?: (path: string) => void
-  /** Whether reads of the file fail with EIO now. */
+  /** Whether reads of the file should currently fail with EIO. */
   readonly isUnreadable?: (path: string) => boolean
 }
 
