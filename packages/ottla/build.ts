@@ -271,7 +271,7 @@ function licenseOf(folder: string): string {
   const { license } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'))
   if (license === 'Apache-2.0') return readFileSync(join(ROOT, 'LICENSE'), 'utf8')
   if (license === '(Apache-2.0 AND BSD-3-Clause)' && folder.endsWith('@bufbuild/protobuf')) {
-    // The BSD license covers one file, whose first comment contains the license text.
+    // Only varint.js is BSD-licensed, so extract the license text from its header comment.
     const [notice] = /^(\/\/.*\n)+/.exec(readFileSync(join(folder, 'dist/esm/wire/varint.js'), 'utf8'))!
     return `${readFileSync(join(ROOT, 'LICENSE'), 'utf8')}\n${notice.replaceAll(/^\/\/ ?/gm, '')}`
   }
@@ -334,11 +334,11 @@ async function main(): Promise<void> {
   await build({
     ...COMMON,
     entry: PUBLIC,
-    // The format is ESM because, with CommonJS, tsdown would also emit the code again.
+    // Use ESM for the declarations, because with CommonJS tsdown would emit the JavaScript a second time.
     format: 'esm',
     outExtensions: () => ({ dts: '.d.cts' }),
     dts: { dtsOnly: true },
-    // The reference is added because a user's project may not include Node's types.
+    // Add a reference directive, because a user's project may not include Node's types.
     banner: { dts: '/// <reference types="node" />' },
     tsconfig: join(SOURCES, 'ottla/tsconfig.json'),
   })

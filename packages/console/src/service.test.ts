@@ -62,7 +62,7 @@ test('lists a created topic with its statistics, and no longer lists it once it 
   assert.deepEqual(await console.get('/topics'), [])
 })
 
-test('reports the size in the object store only for a tiered topic', async (t) => {
+test('reports the remote storage size only for a tiered topic', async (t) => {
   const objects = mkdtempSync(join(tmpdir(), 'ottla-objects-'))
   t.after(() => rmSync(objects, { recursive: true }))
   const settings = { 'remote.log.storage.system.enable': 'true', 'object.store': pathToFileURL(objects).href }
@@ -99,7 +99,7 @@ test('deletes old records as previewed, and reports the timestamp of the oldest 
   assert.equal((await console.request('/api/v1/topics/orders/deletions', { body: { plan: [{}] } })).status, 400)
 })
 
-test('a failed change invalidates the cache', async () => {
+test('a modifying request invalidates the cache even if it fails', async () => {
   await using opened = await open()
   const { broker, console } = opened
   assert.deepEqual(await console.get('/topics'), [])
@@ -130,7 +130,7 @@ test('changes and resets a setting, and reports its default and documentation', 
   assert.equal((await setting()).isDefault, true)
 })
 
-test('pages still load while a broker that has just stopped is unreachable', { timeout: 20_000 }, async () => {
+test('pages still load immediately after a broker has stopped', { timeout: 20_000 }, async () => {
   await using cluster = await LocalCluster.start({ storage: 'memory', port: 0, brokers: 3 })
   await using console = new TestConsole(cluster.bootstrap)
   await console.get('/topics', { body: { name: 'orders', partitions: 3, replicationFactor: 1 } })
@@ -170,7 +170,7 @@ test('reports an unresponsive broker promptly, without blocking the statistics o
   )
 })
 
-test('no response contains a password', async () => {
+test('API responses never contain a password', async () => {
   const settings = { 'console.schema.registry.user.info': 'me:hidden-one' }
   await using broker = await Broker.start({ storage: 'memory', port: 0, settings })
   await using console = new TestConsole(broker.bootstrap)
@@ -205,7 +205,7 @@ test('an error response contains a status, a message and Kafka’s error name', 
   assert.equal((await console.request('http://[')).status, 400)
 })
 
-test('rejects a record that cannot be produced without modification', async () => {
+test('rejects a record with a missing value or invalid base64', async () => {
   await using opened = await open()
   const { console } = opened
   await console.get('/topics', { body: { name: 'a' } })

@@ -1,4 +1,4 @@
-/** The console service, which serves its API below `/api/v1` and the files of its pages at every other path. */
+/** The console service, which serves its API under `/api/v1` and its static files at all other paths. */
 import { NodeDisk } from '@ottla/base/disk'
 import { fieldsIn, Masks, type SchemasTime } from '@ottla/insight/records'
 import { HttpError, type Service, type ServiceContext } from '@ottla/service'
@@ -8,7 +8,7 @@ import { registrySource } from './server/registry-source.ts'
 
 export const service: Service = consoleService()
 
-/** Tests pass `registryTime`, the clock for the schema registry's timeouts. */
+/** Creates the console service. `registryTime` lets tests replace the clock for schema registry timeouts. */
 export function consoleService(registryTime?: SchemasTime): Service {
   return ({ routes, settings, traffic }) => {
     const masks = Masks.of({ hidden: fieldsIn(settings, 'masked.fields'), shown: fieldsIn(settings, 'shown.fields') })

@@ -123,7 +123,7 @@ test('revoking an ACL ends the event stream of the affected caller only', async 
   assert.equal((await other.take(2))[1]!.data.value, 'v')
 })
 
-test('does not serve cached records to a denied caller, even if they were fetched for the same user', async () => {
+test('a new deny ACL also applies to records that are already cached for the user', async () => {
   await using fixture = await gatewayFixture({ users: ['ada'] })
   const { gateway, admin } = fixture
   await fixture.create({ name: 't' })
@@ -134,7 +134,7 @@ test('does not serve cached records to a denied caller, even if they were fetche
   assert.equal((await gateway.request(URL, { user: 'ada' })).status, 403)
 })
 
-test('the gateway inherits the console’s access restrictions unless it has its own', async () => {
+test('the gateway inherits the console’s access restrictions unless gateway restrictions are configured', async () => {
   const statusesWith = async (settings: Record<string, string>): Promise<number[]> => {
     await using fixture = await gatewayFixture({ settings })
     await fixture.create({ name: 't' })

@@ -25,7 +25,7 @@ const ROUND_TRIPS: readonly (readonly [name: string, type: string, schema: strin
 ]
 
 for (const [name, type, schema, values] of ROUND_TRIPS) {
-  test(`decodes ${name} to the JSON that was written, with and without masks`, async () => {
+  test(`round-trips ${name}, with and without field masking`, async () => {
     for (const settings of [{}, MASKED]) {
       await using fixture = await gatewayFixture({ settings, call: registryWith(schema, type) })
       for (const body of values) await fixture.gateway.request(`${URL}?encode=value`, { body })
@@ -52,7 +52,7 @@ test('preserves the bytes of JSON that is not valid UTF-8', async () => {
   assert.match(undecoded, /not valid UTF-8/)
 })
 
-test('masks do not change or flag JSON that ends with a line break', async () => {
+test('JSON with a trailing line break and no masked fields is returned unchanged when masking is enabled', async () => {
   await using fixture = await gatewayFixture({ settings: MASKED })
   const body = '{"total":12,"note":"[1] "}\r\n'
   await fixture.gateway.request(URL, { body })
@@ -60,7 +60,7 @@ test('masks do not change or flag JSON that ends with a line break', async () =>
   assert.deepEqual([value, masked], [body, undefined])
 })
 
-test('decodes values after many binary keys that resemble schema ids', async () => {
+test('still decodes values after reading many binary keys that look like schema ids', async () => {
   await using fixture = await gatewayFixture({ call: registryWith(POINT) })
   const lines = Array.from({ length: 150 }, (_, i) => ({
     key: { base64: Buffer.from([0, 6, 0, 0, i, 0, 0, 0]).toString('base64') },
@@ -70,7 +70,7 @@ test('decodes values after many binary keys that resemble schema ids', async () 
   assert.deepEqual((await fixture.gateway.request(`${URL}?decode=true`)).lines.at(-1).value, { x: 1, y: 2 })
 })
 
-test('reports the number of headers that a decoded record omits', async () => {
+test('reports the number of omitted headers when a decoded record exceeds the header limit', async () => {
   await using fixture = await gatewayFixture()
   await fixture.gateway.postLines(URL, [{ value: 'v', headers: Array(100_002).fill({ key: 'h', value: null }) }])
   const { headers, omittedHeaders } = (await fixture.gateway.request(`${URL}?decode=true`)).json

@@ -22,7 +22,7 @@ export interface RegistryAccess {
 
 export type Part = 'key' | 'value'
 
-/** Rejects if the text is not JSON, or does not match the schema. */
+/** Encodes JSON text with a schema. Rejects if the text is not JSON, or does not match the schema. */
 export type Encode = (json: string) => Promise<Buffer>
 
 /** The maximum time until a newly registered schema version is used for encoding. */
@@ -60,7 +60,7 @@ export class CallerSchemas {
     this.#reader = new RecordReader(new Schemas(this.#registry?.connection ?? null), masks)
   }
 
-  /** Returns one line of JSON. With `decode` or masks, rejects with HttpError while the registry is unavailable. */
+  /** Serializes a record as a JSON line. If decoding or masking is enabled, rejects with HttpError while the registry is unavailable. */
   jsonOf(record: ConsumerRecord, { decode }: { readonly decode: boolean }): string | Promise<string> {
     if (decode || this.#isMasked) return this.#displayed(record, decode)
     const { topic, partition, offset, timestampMs: timestamp } = record
@@ -69,7 +69,7 @@ export class CallerSchemas {
     return JSON.stringify({ topic, partition, offset, timestamp, key, value, headers })
   }
 
-  /** Uses the latest schema of the topic's subject. Rejects with HttpError. */
+  /** Returns an encoder for the latest schema of the topic's subject. Rejects with HttpError. */
   encoderOf(topic: string, part: Part): Promise<Encode> {
     const subject = `${topic}-${part}`
     return this.#latest.get(subject, async () => {
@@ -98,7 +98,7 @@ export class CallerSchemas {
   async #displayed(record: ConsumerRecord, decode: boolean): Promise<string> {
     const row = await this.#reader.rowOf(record, { isWhole: true })
     const undecoded = [row.key, row.value].find(({ reasonCode }) => reasonCode !== undefined)
-    // Masking hides the whole value if it cannot be decoded. The read fails instead, so that the caller does not skip the record's content.
+    // Fail the read on a transient decoding error. Otherwise the whole value would be masked, and the caller would miss its content.
     const delayed = [row.key, row.value].find(({ reasonCode }) => TEMPORARY.includes(reasonCode))
     if (delayed !== undefined)
       throw new HttpError(
@@ -108,7 +108,7 @@ export class CallerSchemas {
     const jsonOf = (content: Content, bytes: Buffer | null, isDecoded: boolean): string => {
       // Line breaks in valid JSON occur only as whitespace, so they can be replaced safely.
       if (isDecoded && isJson(content)) return content.text.replace(/[\r\n]/g, ' ')
-      // The stored bytes may contain data that is missing from the decoded text, and therefore was not masked.
+      // With masking, return the text instead of the raw bytes, which may contain unmasked data that the decoded text omits.
       const isText = bytes !== null && (this.#isMasked || content.scalar !== undefined)
       return JSON.stringify(isText ? content.text : jsonBytes(bytes))
     }
@@ -131,7 +131,7 @@ export class CallerSchemas {
   }
 }
 
-/** Whether the text can be embedded as JSON. Parses it, because it may be masked, and large values are not validated earlier. */
+/** Whether the text can be embedded as JSON. It is parsed because masking may have changed it, and large values are not yet validated. */
 function isJson({ as, text, scalar }: Content): boolean {
   if (as === 'null' || as === 'text' || as === 'hex' || scalar === 'string') return false
   try {

@@ -17,7 +17,7 @@ export interface Parameter {
 
 export interface RouteDefinition {
   readonly method: 'GET' | 'POST'
-  /** `{name}` is the name of a topic or a queue. */
+  /** The path template, in which `{name}` stands for a topic or queue name. */
   readonly path: string
   readonly operationId: string
   readonly summary: string
@@ -36,7 +36,7 @@ export interface Call {
   readonly body: Uint8Array
   readonly client: Client
   readonly retainClient: Caller['retainClient']
-  /** Null if the cluster has no authentication. */
+  /** The authenticated user, or null if authentication is disabled. */
   readonly user: string | null
   readonly schemas: CallerSchemas
   /** Aborts when the caller has disconnected, or the response is complete. */
@@ -57,7 +57,7 @@ export function jsonResponse(json: string, status = 200): Response {
   return new TextResponse(`${json}\n`, { status, headers: { 'content-type': JSON_TYPE } })
 }
 
-/** URLSearchParams would replace bytes that are not UTF-8, so different keys would be stored as the same key. */
+/** Parses the query string. Throws on invalid UTF-8, which URLSearchParams would replace, making different record keys identical. */
 function parametersOf(url: string): URLSearchParams {
   const at = url.indexOf('?')
   const query = at < 0 ? '' : url.slice(at)
@@ -107,7 +107,7 @@ export class Query {
     throw invalid(`Invalid ${name}=${text}: expected an integer from ${minimum} to ${maximum}`)
   }
 
-  /** False if the parameter is absent. */
+  /** Parses a boolean parameter. Returns false if it is absent. */
   flag(name: string): boolean {
     const text = this.text(name) ?? 'false'
     if (text === 'true' || text === 'false') return text === 'true'

@@ -1,4 +1,4 @@
-/** The gateway as a service: records and job queues over HTTP. README.md has the design. */
+/** The gateway service, which exposes records and job queues over HTTP. See README.md for the design. */
 import { httpRequest } from '@ottla/base/http'
 import type { Client } from '@ottla/client'
 import { fieldsIn, Masks } from '@ottla/insight/records'
@@ -71,7 +71,7 @@ function patternOf(path: string): string {
   return path.replace('{name}', ':name')
 }
 
-/** An operator who has restricted the console does not expect a second, unrestricted API on the same port. */
+/** Returns the access check. By default it inherits the console's restrictions, because both APIs are served on the same port. */
 function accessCheck(settings: ServiceSettings): (route: RouteDefinition, caller: Caller) => void {
   const isOwnReadOnly = settings.text('read.only') !== null
   const isReadOnly = settings.boolean(isOwnReadOnly ? 'read.only' : 'console.read.only')

@@ -5,7 +5,7 @@ import { HeldObjects } from '@ottla/base/testing/held-objects.ts'
 import type { Client } from '@ottla/client'
 import { ClusterMemory, GrowthRates } from './cluster-memory.ts'
 
-test('does not cache a failure, even a slow one', async () => {
+test('does not cache a failed computation, regardless of its duration', async () => {
   const time = new FakeTime()
   const memory = new ClusterMemory(time)
   const failing = memory.shared('overview', async () => {
@@ -22,7 +22,7 @@ test('does not cache a failure, even a slow one', async () => {
   assert.equal(await memory.shared('overview', async () => 'well'), 'well')
 })
 
-test('a result delayed by an unresponsive broker expires after one second, together with its cached inputs', async () => {
+test('cached results expire after one second when a broker is unresponsive', async () => {
   const time = new FakeTime()
   const memory = new ClusterMemory(time)
   const topics = memory.shared('topics', async () => {
@@ -72,7 +72,7 @@ test('evicts results that are no longer requested', async () => {
   assert.equal((await held.left()).length, 1)
 })
 
-test('a user who may not describe the brokers sees unknown traffic rather than zero', async () => {
+test('reports traffic as unknown rather than zero if the user is not authorized to describe the brokers', async () => {
   const time = new FakeTime()
   const memory = new ClusterMemory(time)
   const rates = async (traffic: { brokers: number; inBytes: number; outBytes: number } | null) => {
@@ -86,7 +86,7 @@ test('a user who may not describe the brokers sees unknown traffic rather than z
   }
 })
 
-test('a rate is the increase per second, and ignores deleted records', () => {
+test('computes rates per second, and ignores decreases caused by record deletion', () => {
   const time = new FakeTime()
   const rates = new GrowthRates(time)
   assert.equal(rates.of('orders', 1_000, 1), null)
@@ -110,7 +110,7 @@ test('the rate of an idle topic is zero after ten seconds', () => {
   assert.equal(rate, 0)
 })
 
-test('the recovery of a partition leader is not counted as traffic', () => {
+test('a partition that comes back online does not cause a spike in the rate', () => {
   const time = new FakeTime()
   const rates = new GrowthRates(time)
   const counts = [

@@ -16,7 +16,7 @@ import type { GroupSummary, GroupsBehind, Rates } from './views.ts'
 
 const FRESH_MS = 1_000
 const SHARE_OF_TIME = 10
-/** The maximum age of a cached result, however long it took to compute, so that a broker's recovery is visible promptly. */
+/** The maximum age of a cached result, regardless of its computation time, so that a broker's recovery is visible promptly. */
 const SHARED_MS_MAX = 30_000
 /** Above this partition count, listing all end offsets is too expensive for a single statistic on the Overview page. */
 const COUNTED_PARTITIONS_MAX = 2_000
@@ -110,7 +110,7 @@ export class ClusterMemory {
       if (Number.isFinite(entry.untilMs)) entry.untilMs = Math.min(entry.untilMs, untilMs)
   }
 
-  /** Clears the cache after a change, so that the caller sees its effect. */
+  /** Clears the cache after a modification, so that the caller's next read reflects it. */
   forget(): void {
     this.#shared.clear()
   }
@@ -161,7 +161,7 @@ class KnownGroups {
   /** The most recently refreshed groups are last. */
   #groups = new Map<string, GroupSummary>()
 
-  /** Groups that were not refreshed yet have only a name and a state. */
+  /** All known groups. A group whose statistics have not been loaded yet has only a name and a state. */
   get all(): readonly GroupSummary[] {
     return [...this.#groups.values()]
   }
@@ -184,10 +184,10 @@ class KnownGroups {
     const found = new Map((await groupStats(access, names)).map((group) => [group.name, group]))
     for (const name of names) {
       const last = this.#groups.get(name)
-      // The group was deleted meanwhile.
+      // Skip a group that was deleted during the refresh.
       if (last === undefined) continue
       this.#groups.delete(name)
-      // The cached statistics of a group whose coordinator does not respond are stale.
+      // If the group's coordinator did not respond, discard the stale statistics.
       this.#groups.set(name, found.get(name) ?? { ...last, ...UNKNOWN })
     }
   }
@@ -236,9 +236,9 @@ export class GrowthRates {
   }
 
   /**
-   * Returns the rate per second. Returns null for the first count of a name, and if the count covers a different number of partitions than
-   * before, because a partition that comes back online would appear to gain all its records at once. Decreases caused by deleted records
-   * are ignored.
+   * Returns the rate per second. Returns null for the first sample of a series, and if the sample covers a different number of partitions
+   * than before, because a partition that comes back online would appear to gain all its records at once. Decreases caused by deleted
+   * records are ignored.
    */
   of(name: string, count: number, parts: number): number | null {
     const atMs = this.#clock.monotonicMs()

@@ -2,7 +2,7 @@
 
 const AT_A_TIME_MAX = 32
 
-/** The results are in the order of the items. */
+/** Runs `work` for each item with bounded concurrency, and returns the results in input order. */
 export async function inParallel<T, R>(items: readonly T[], work: (item: T) => Promise<R>): Promise<R[]> {
   const results: R[] = []
   let next = 0

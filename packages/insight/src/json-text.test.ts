@@ -11,13 +11,13 @@ function written(node: JsonNode): string {
   return node.kind === 'text' ? JSON.stringify(node.text) : node.text
 }
 
-test('preserves every digit', () => {
+test('parses numbers without losing precision', () => {
   for (const text of ['9223372036854775807', '0.10', '1E400', '-0', '{"a":1.0,"a":2}']) {
     assert.equal(written(readJson(text)!), text)
   }
 })
 
-test('parses what JSON.parse parses', () => {
+test('parses valid JSON to the same result as JSON.parse', () => {
   fc.assert(
     fc.property(fc.json(), fc.boolean(), (text, isWide) => {
       const given = isWide ? JSON.stringify(JSON.parse(text), null, 2) : text
@@ -33,7 +33,7 @@ test('returns null for invalid JSON', () => {
   }
 })
 
-test('parsing a truncated text returns the parts that are complete', () => {
+test('parsing truncated JSON returns the elements that are complete', () => {
   const text = '{"a":{"b":[1,2,{"c":"long"}]},"d":1}'
   const at = (length: number) => written(readJson(text.slice(0, length), { isCut: true })!)
   assert.equal(at(text.length), text)
@@ -42,7 +42,7 @@ test('parsing a truncated text returns the parts that are complete', () => {
   for (let length = 1; length <= text.length; length++) assert.ok(at(length).startsWith('{'), `${length}`)
 })
 
-test('a field is found by its path', () => {
+test('looks up a nested field by its dotted path', () => {
   const node = readJson('{"customer":{"id":9223372036854775807,"tags":["a"]}}')
   assert.equal(fieldText(node, 'customer.id'), '9223372036854775807')
   assert.equal(fieldText(node, 'customer.tags.0'), 'a')

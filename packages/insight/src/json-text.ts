@@ -103,7 +103,7 @@ class JsonReader {
     if (first === '[') return { kind: 'list', ...this.#list(']', () => this.#node(depth + 1)) }
     if (first === '"') return { kind: 'text', text: this.#string() }
     const literal = this.#some(LITERAL)
-    // A number that ends at the point of truncation may have more digits.
+    // Discard a number at the very end of a truncated text, because it may be incomplete.
     if (this.#isCut && this.#at === this.#text.length) throw new SyntaxError('Truncated within a value')
     return { kind: 'word', text: literal }
   }

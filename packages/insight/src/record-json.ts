@@ -6,7 +6,7 @@ import { isUtf8 } from 'node:buffer'
 import { parseIsoTime } from '@ottla/base/time'
 import type { ProducerRecord } from '@ottla/client/producer'
 
-/** A line of the input is malformed. */
+/** Thrown if an input line is malformed. */
 export class InputError extends Error {
   constructor(lineNumber: number, reason: string) {
     super(`Line ${lineNumber}: ${reason}`)
@@ -14,7 +14,7 @@ export class InputError extends Error {
   }
 }
 
-/** JSON needs text, so bytes that are not UTF-8 are written in base64. */
+/** Converts bytes to a JSON value: a string if they are valid UTF-8, and base64 otherwise. */
 export function jsonBytes(bytes: Buffer | null): string | null | { base64: string } {
   if (bytes === null) return null
   return isUtf8(bytes) ? bytes.toString('utf8') : { base64: bytes.toString('base64') }

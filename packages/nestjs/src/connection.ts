@@ -42,7 +42,7 @@ export class Connection {
     this.#options = options
   }
 
-  /** Throws if nothing is connected. */
+  /** The underlying `Kafka` instance. Throws if the connection is not open. */
   get kafka(): Kafka {
     if (this.#kafka !== null) return this.#kafka
     throw new Error('Not connected: the server is not listening yet, or the client has not connected')

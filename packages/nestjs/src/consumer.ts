@@ -192,11 +192,11 @@ export class KafkajsConsumer {
   #onJoined(groupId: string): void {
     const assigned = partitionsByTopic(this.#consumer?.assignment ?? [])
     this.#events.emit(CONSUMER_EVENTS.GROUP_JOIN, { groupId, memberAssignment: Object.fromEntries(assigned) })
-    // CONNECT is emitted because NestJS would otherwise report indefinitely that the group is rebalancing.
+    // Also emit CONNECT, because the status in NestJS would otherwise remain "rebalancing" after the group has been joined.
     this.#events.emit(CONSUMER_EVENTS.CONNECT)
   }
 
-  /** As with kafkajs, a regular expression matches only the topics that exist at startup. */
+  /** Resolves the subscription to topic names. As with kafkajs, a regular expression matches only the topics that exist at startup. */
   async #topicNames(kafka: Kafka, client: Client): Promise<string[]> {
     const names = new Set(this.#topics.filter((topic) => typeof topic === 'string'))
     const patterns = this.#topics.filter((topic) => typeof topic !== 'string')

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { clientOptions, consumerOptions, producerOptions } from './kafkajs-options.ts'
 import { producerRecord, receivedMessage } from './messages.ts'
 
-test('a header with several values round-trips as an array, whatever its name', () => {
+test('a multi-valued header round-trips as an array, regardless of the header name', () => {
   const headers = { a: ['1', Buffer.from('2')], ['__proto__']: 'x', empty: null, count: 3 }
   const record = producerRecord({ value: 'v', headers, timestamp: '5' })
   assert.deepEqual(record, {

@@ -31,7 +31,7 @@ const CONSUMER: Names = {
   maxBytes: 'fetchBytesMax',
   maxWaitTimeInMs: 'fetchWaitMs',
   rackId: 'rack',
-  // With the consumer protocol, the broker chooses the assignor. With the classic protocol, other members may use kafkajs.
+  // Ignored, because the broker chooses the assignor in the consumer protocol, and members of a classic group may use kafkajs.
   partitionAssigners: null,
   metadataMaxAge: null,
   maxInFlightRequests: null,
@@ -94,7 +94,7 @@ function renamed(options: Given, names: Names): object {
   return Object.fromEntries(entries)
 }
 
-/** Certificate verification cannot be disabled. Other Node TLS options are rejected with an error that names the option. */
+/** Maps the `ssl` option. Unsupported TLS options, including `rejectUnauthorized: false`, are passed on for the client to reject. */
 function sslOptions(ssl: boolean | Given): boolean | object {
   if (typeof ssl === 'boolean') return ssl
   const { rejectUnauthorized, ...rest } = ssl

@@ -58,7 +58,7 @@ export class KafkajsProducer {
   async disconnect(): Promise<void> {
     if (this.#kafka === null) return
     this.#kafka = null
-    // If a producer could not be created, its sends have already reported the error.
+    // Ignore producers that failed to initialize, because their send calls have already reported the error.
     await Promise.allSettled(this.#producers.values().map(async (producer) => await (await producer).close()))
     this.#producers.clear()
     await this.#connection.leave()

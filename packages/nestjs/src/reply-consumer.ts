@@ -45,7 +45,7 @@ export class ReplyConsumer {
     return Promise.resolve()
   }
 
-  /** Resolves when replies can be received. */
+  /** Starts consuming, and resolves once the consumer is ready to receive replies. */
   async run({ eachMessage }: RunOptions): Promise<void> {
     if (this.#connected === null) throw new Error('The client is not connected')
     if (this.#topics.size === 0) return

@@ -93,7 +93,7 @@ test('a message whose handler fails is redelivered, and is dead-lettered after t
   assert.deepEqual(buried, ['bad'])
 })
 
-test('closing a server finishes and commits the current message, and the next server resumes after it', async () => {
+test('closing a server waits for the in-flight message and commits its offset, so that it is not redelivered', async () => {
   const seen: string[] = []
   const started = deferred<void>()
   const end = deferred<void>()
@@ -172,7 +172,7 @@ test('unsupported options are rejected when the server starts', async () => {
   await assert.rejects(listening('ottla', options('refused', { client }), {}), /rejectUnauthorized/)
 })
 
-test('a new group receives an event that is sent right after listen', async () => {
+test('a new consumer group receives an event that is produced immediately after listen() resolves', async () => {
   const event = deferred<unknown>()
   await using _service = await listening('ottla', options('after-listen', { subscribe: {} }), {
     events: { 'after-listen': (data) => event.resolve(data) },

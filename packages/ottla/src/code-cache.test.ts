@@ -21,7 +21,7 @@ function installed(context: TestContext) {
   return { run, write, cache, cacheFile: () => join(cache, readdirSync(cache)[0]!) }
 }
 
-test('reuses the code cache unless the source has changed, even if its length is the same', (context) => {
+test('reuses the code cache, and invalidates it on a source change of the same length', (context) => {
   const { run, write, cacheFile } = installed(context)
   assert.equal(run(), 'one')
   const { ino } = statSync(cacheFile())
@@ -30,7 +30,7 @@ test('reuses the code cache unless the source has changed, even if its length is
   assert.equal(run(), 'two')
 })
 
-test('a cache that is damaged or empty is recreated', (context) => {
+test('a corrupt or empty code cache is recreated', (context) => {
   const { run, cacheFile } = installed(context)
   run()
   const whole = readFileSync(cacheFile())

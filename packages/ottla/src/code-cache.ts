@@ -42,7 +42,7 @@ export function useCodeCache(sourceDirectory: string, cacheDirectory: string): v
   const ofNode = prototype._compile
   const uncached: Uncached[] = []
   prototype._compile = function (source, path, ...more) {
-    // Files with a dynamic import are left to Node, because a vm.Script cannot import ES modules.
+    // Use Node's default compilation for files with a dynamic import, because a vm.Script cannot import ES modules.
     if (dirname(path) !== sourceDirectory || source.includes('import(')) return ofNode.call(this, source, path, ...more)
     const cachePath = join(cacheDirectory, `${basename(path)}.${process.version}.${process.arch}`)
     const sourceCrc = crc32(source)

@@ -45,13 +45,13 @@ export interface Acl {
   readonly resourceName: string
   /** `type:name`. `User:*` matches all users. */
   readonly principal: string
-  /** An address, or `*` for every address. */
+  /** The client's IP address, or `*` for all hosts. */
   readonly host: string
   readonly operation: AclOperationName
   readonly permission: AclPermission
 }
 
-/** Selects ACLs. Null matches any string. */
+/** A filter that selects ACLs. A null field matches any value. */
 export interface AclFilter {
   readonly resourceType: AclResourceType | 'any'
   readonly patternType: AclPatternType | 'any' | 'match'

@@ -47,7 +47,7 @@ test('encodes only the fields of the requested version, in schema order', () => 
   assert.equal(hex(3, { id: 1, maybe: { flag: true } }), '00000001010101' + '00' + '00')
 })
 
-test('decoding returns the default value for fields that the version lacks', () => {
+test('decoding returns the default value for fields that are not in the message version', () => {
   for (const version of [0, 1, 2, 3]) {
     const read = decode(Sample.at(version), encode(Sample.at(version), { id: 1 }))
     assert.deepEqual(read, { ...defaults, inner: { level: 5, names: [] } })
@@ -65,7 +65,7 @@ test('decoded messages do not share their default objects', () => {
   assert.deepEqual(decode(Sample.at(0), buffer).inner, { level: 5, names: [] })
 })
 
-test('writing a field that the version lacks fails, unless the value is the default or the field is ignorable', () => {
+test('encoding a field that is not in the message version fails, unless the value is the default or the field is ignorable', () => {
   const unsupported = (error: unknown) => error instanceof EncodeError && error.unsupportedVersion
   assert.throws(() => hex(0, { id: 1, list: [1] }), unsupported)
   assert.throws(() => hex(3, { id: 1, limit: 4 }), unsupported)
@@ -190,12 +190,12 @@ test('a codec is compiled only once, and defining a schema does not compile it',
   }
 })
 
-test('requesting the codec of an unknown version throws a programming error', () => {
+test('requesting a codec for an unsupported version throws', () => {
   assert.throws(() => Sample.at(4), /Sample supports versions 0 to 3, not 4/)
   assert.throws(() => Fetch.request.at(3), /FetchRequest supports versions 4 to 18, not 3/)
 })
 
-test('a field name that is not an identifier is rejected, and not compiled', () => {
+test('codec compilation rejects a field name that is not a valid identifier', () => {
   const Bad = data('Bad', { versions: [0, 0] }, { 'x; evil()': int32 })
   assert.throws(() => Bad.at(0), /is not a valid field name/)
 })

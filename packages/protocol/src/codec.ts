@@ -33,7 +33,7 @@ export interface Codec<Out, In = Out> {
   write(writer: Writer, value: In): void
 }
 
-/** The first and the last version, both inclusive. */
+/** An inclusive range of message versions. */
 export type VersionRange = readonly [number, number]
 
 /** A message schema, covering all its versions. */
@@ -150,7 +150,7 @@ type Row = {
   readonly type: FieldType
   readonly nullable: boolean
   readonly present: boolean
-  /** Null if the field is not tagged in this version. */
+  /** The tag number, or null if the field is not tagged in this version. */
   readonly tag: number | null
 }
 
@@ -418,7 +418,7 @@ return { read: ${read}, write(w, v) { try { ${write}(w, v) } catch (error) { thr
     return `${this.#family}${nullable ? 'Nullable' : ''}${kind === 'string' ? 'String' : 'Bytes'}`
   }
 
-  /** The default as source text. Arrays and buffers are shared, so it must not be used for a value that the caller could mutate. */
+  /** Returns the field's default as source code. Arrays and buffers are shared, so do not use this for values that callers may mutate. */
   #literal(field: AnyField): string {
     const value = defaultOf(field)
     if (Array.isArray(value)) return 'noElements'

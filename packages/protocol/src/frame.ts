@@ -64,7 +64,7 @@ export function writeRequestHeader(
   if (version === 2) writer.uvarint(0)
 }
 
-/** Returns the correlation id. */
+/** Reads a response header, and returns its correlation id. */
 export function readResponseHeader(reader: Reader, version: 0 | 1): number {
   const correlationId = reader.int32()
   if (version === 1) reader.skipTags()

@@ -46,7 +46,7 @@ const mutations: readonly Mutation[] = [
   },
 ]
 
-/** Reads one frame, and returns whether it was accepted. Anything but a value or a DecodeError fails the test. */
+/** Reads one frame, and returns whether it was accepted. Any error other than DecodeError fails the test. */
 function attack(codec: Codec<Value, Value>, frame: Buffer, tools: { reader: Reader; writer: Writer }): boolean {
   const { reader, writer } = tools
   reader.reset(frame)
@@ -86,7 +86,7 @@ function attackVersion(message: AnyMessage, version: number, tools: { reader: Re
 test('malformed frames either decode or throw a DecodeError, with allocations bounded by their size', {
   timeout: 120_000,
 }, () => {
-  // Capturing a stack trace takes ten times as long as rejecting a frame.
+  // Disable stack traces, because capturing one takes ten times as long as rejecting a frame.
   const { stackTraceLimit } = Error
   Error.stackTraceLimit = 0
   const tools = { reader: new Reader(Buffer.alloc(0)), writer: new Writer() }
@@ -114,7 +114,7 @@ test('malformed request headers either decode or throw a DecodeError', () => {
   }
 })
 
-test('an array longer than the element budget is rejected before any element is allocated', () => {
+test('an array that exceeds the element limit is rejected before any element is allocated', () => {
   const writer = new Writer()
   writer.int32(elementsMax + 1)
   const reader = new Reader(Buffer.concat([writer.toBuffer(), Buffer.alloc(3 * (elementsMax + 1))]))
@@ -122,7 +122,7 @@ test('an array longer than the element budget is rejected before any element is 
   assert.equal(reader.at, 4)
 })
 
-test('the element budget applies to the whole message, not to each array separately', () => {
+test('the array element limit applies to the whole message, not to each array separately', () => {
   const partitions = Array.from({ length: elementsMax / 4 }, () => 7)
   const forgetting = (topics: number): Buffer => {
     const forgottenTopicsData = Array.from({ length: topics }, () => ({ topic: 't', partitions }))

@@ -9,7 +9,7 @@ export class Reader {
   buffer: Buffer
   at: number
   end: number
-  /** The maximum number of array elements in a message. A client may raise it for responses, because it has requested the data. */
+  /** The maximum number of array elements in a message. A client may raise this limit for responses to its own requests. */
   elementsMax = elementsMax
   #elements = 0
 
@@ -87,7 +87,7 @@ export class Reader {
     return value
   }
 
-  /** Clamps a value to the safe integers, so Long.MAX still means "unlimited" or "the end". */
+  /** Reads an int64 and clamps it to the safe integer range, so that Long.MAX still means "unlimited" or "the end". */
   int64Saturating(): number {
     const high = this.int32()
     const value = high * 0x1_0000_0000 + this.uint32()

@@ -1,4 +1,4 @@
-/** The records of a topic (newest first, search results, or live), with the open record beside them. */
+/** The record browser of a topic. It lists the newest records, search results or a live view, next to the selected record's details. */
 
 import { fieldText, type JsonNode, readJson, UNKNOWN_FIELD } from '@ottla/insight/json-text'
 import { h, type JSX } from 'preact'
@@ -20,13 +20,13 @@ import { originOf, SendAllDialog } from './send-all.ts'
 import { type Column, table } from './table.ts'
 
 const FIELDS_BESIDE_VALUE_MAX = 2
-/** After this time the page shows why the search is slow. */
+/** If a search takes longer than this, the page displays a hint that explains why it is slow. */
 const SLOW_SEARCH_MS = 2_000
 
 interface RecordsTabProps {
   readonly name: string
   readonly partitions: number
-  /** A counter that changes whenever this page has produced a record. */
+  /** A counter that changes whenever the user produces a record from this page. */
   readonly sent: number
 }
 
@@ -64,7 +64,7 @@ export function RecordsTab({ name, partitions, sent }: RecordsTabProps): JSX.Ele
     if (rows.some((row) => fields.some((path) => cellText(row, path) === UNKNOWN_FIELD))) again()
   }, [fields])
   useEffect(() => {
-    // The first page is read after the live view has started, so no records are missed between the two.
+    // Reload the list once the live stream is open, so that records produced while the stream was connecting are not missed.
     if (live.isOpen) again()
   }, [live.isOpen, again])
   const shownSent = useRef(sent)
@@ -121,7 +121,7 @@ export function RecordsTab({ name, partitions, sent }: RecordsTabProps): JSX.Ele
   )
 }
 
-/** When the record is closed, the keyboard focus returns to its row. */
+/** Returns the keyboard focus to the record's row when its detail panel is closed. */
 function useFocusBack(opened: string | null): void {
   const last = useRef<string | null>(null)
   useEffect(() => {
@@ -144,7 +144,7 @@ function useCloseByEscape(close: (() => void) | null): void {
 }
 
 interface ColumnContext extends Pick<ReturnType<typeof useConsole>, 't' | 'format'> {
-  /** Whether a record is open beside the list, which makes the list narrower. */
+  /** Whether the detail panel is open next to the list, which makes the list narrower. */
   readonly isSplit: boolean
   /** Paths of the JSON fields that are shown as columns. */
   readonly fields: readonly string[]
@@ -165,7 +165,7 @@ function columnsOf({ t, format, isSplit, fields, setFields }: ColumnContext): Co
     ...{ id: 'value', title: t.value, kind: 'code', phone: 'fact' },
     cell: (row) => h(ContentLine, { content: row.value }),
   }
-  // Field columns replace the value column.
+  // Hide the value column if the JSON field columns need its space.
   const hasValue = fields.length <= (isSplit ? 0 : FIELDS_BESIDE_VALUE_MAX)
   return [
     {
@@ -236,7 +236,7 @@ function useFieldColumns(topic: string): [readonly string[], (fields: readonly s
   return [fields, change]
 }
 
-/** The status line: records read and found, the Stop button, and why the search ended. */
+/** The props of the status line, which shows the scanned and matched record counts, the Stop button, and why the search ended. */
 interface SearchStatusProps {
   readonly topic: string
   readonly partitions: number
@@ -268,7 +268,7 @@ function SearchStatus({ topic, partitions, search, queryString, isFiltered }: Se
     { class: 'progress' },
     h('span', { role: 'status' }, end === null ? '' : `${counts} ${endText(search, t)}`),
     h('button', { type: 'button', class: 'quiet', onClick: search.again }, t.refresh),
-    // Offer to resend only search results or the failed records of a dead-letter topic.
+    // Offer a bulk resend only for search results, or for the records of a dead-letter topic.
     rows.length < 2 || !(isFiltered || originOf(topic) !== null)
       ? null
       : h(ChangeButton, { title: t.sendTheseAgain, quiet: true, onClick: () => setSending(true) }),

@@ -1,4 +1,4 @@
-/** Lays out a schema as lines, and compares the lines of two versions. */
+/** Pretty-prints schemas, and computes a line-by-line diff between two schema versions. */
 import type { SchemaVersion } from '../api.ts'
 
 export interface DiffLine {
@@ -8,7 +8,7 @@ export interface DiffLine {
 
 /** This limit bounds the time and memory of a comparison. A larger changed region is shown as entirely removed and added. */
 const CELLS_MAX = 4_000_000
-/** The indentation is capped, because the size of the layout would otherwise grow quadratically with the nesting depth. */
+/** The indentation is capped, because the size of the output would otherwise grow quadratically with the nesting depth. */
 const INDENT_MAX = 40
 const TOKENS = /"(?:[^"\\]|\\.)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s"{}[\],:]+/g
 
@@ -47,7 +47,7 @@ export function diffLines(before: readonly string[], after: readonly string[]): 
   return lines.concat(after.slice(endB).map(same))
 }
 
-/** Returns the length of the longest common subsequence of `a` from `i` on and `b` from `j` on. */
+/** Returns the length of the longest common subsequence of `a.slice(i)` and `b.slice(j)`. */
 function commonLengths(a: readonly string[], b: readonly string[]): (i: number, j: number) => number {
   if (a.length * b.length > CELLS_MAX) return () => 0
   const width = b.length + 1

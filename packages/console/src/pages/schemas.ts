@@ -75,7 +75,7 @@ export function SubjectPage({ name }: { name: string }): JSX.Element {
   )
 }
 
-/** By default, the latest version is compared with the one before it. `compare=0` shows a version alone. */
+/** By default, the latest version is compared with the one before it. `compare=0` shows a version without a diff. */
 function Versions({ subject }: { subject: SubjectDetail }): JSX.Element {
   const { t, place, go } = useConsole()
   const { name, versions } = subject

@@ -13,10 +13,10 @@ import { bytesOfContent, canSendAgain } from './send-record.ts'
 import type { Texts } from './texts-en.ts'
 import { wholeRecords } from './whole-records.ts'
 
-/** The maximum number of records that the page resends. More would take too long in a browser, and need the command-line tool. */
+/** The maximum number of records to resend. Larger sets would take too long in a browser, and require the CLI tool. */
 const RECORDS_MAX = 10_000
 const PAGE_RECORDS = 1_000
-/** The number of truncated records that are fetched in full at a time. */
+/** The maximum number of truncated records whose full content is fetched concurrently. */
 const LOADED_MAX = 8
 
 /** Returns the source of a dead-letter topic, for example `orders` for `orders.dead-letter`. Returns null for other topics. */
@@ -38,7 +38,7 @@ export function SendAllDialog({ topic, partitions, search, queryString, onClose 
   const { rows, end } = search
   const [target, setTarget] = useState(originOf(topic) ?? topic)
   // If the search is incomplete, the user must choose the scope. The list may contain only the newest records, and sending those first
-  // would change the order.
+  // would reorder the records in the target topic.
   const [scope, setScope] = useState<'shown' | 'all' | null>(end?.cursor == null ? 'shown' : null)
   const [skipsSent, setSkipsSent] = useState(true)
   const [progress, setProgress] = useState({ sent: 0, all: 0 })

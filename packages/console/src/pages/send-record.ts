@@ -21,7 +21,7 @@ interface Draft {
 
 const NULL: Draft = { form: 'null', text: '' }
 
-/** Whether the record can be resent. This requires that the page has its exact bytes, and that its transaction was not aborted. */
+/** Whether the record can be resent. The record's exact bytes must be available, and its transaction must not be aborted. */
 export function canSendAgain({ key, value, headers, moreHeaders, transaction }: RecordRow): boolean {
   if (transaction !== undefined || moreHeaders !== undefined) return false
   const isExact = ({ as, cut, masked, original }: Content): boolean =>

@@ -18,7 +18,7 @@ test('parses human-readable durations and sizes, and leaves other values unchang
   for (const [name, text, expected] of rows) assert.equal(plainValue(name, text), expected, `${name}=${text}`)
 })
 
-test('shows a large number in a readable unit', () => {
+test('formats large durations and sizes in human-readable units', () => {
   const format = new Format({ language: 'en', isUtc: true })
   assert.equal(readableValue('retention.ms', '604800000', format), '7 days')
   assert.equal(readableValue('segment.bytes', '1073741824', format), '1\u00a0GiB')

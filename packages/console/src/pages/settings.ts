@@ -11,9 +11,9 @@ import { Field, inputOf, Waiting } from './parts.ts'
 import { plainValue, readableValue } from './setting-value.ts'
 
 interface SettingsListProps {
-  /** The API path. */
+  /** The API path of the topic's or broker's settings. */
   readonly path: string
-  /** Returns the command for a change such as `--set NAME=VALUE`. */
+  /** Returns the equivalent CLI command for a change such as `--set NAME=VALUE`. */
   readonly command: (change: string) => string
 }
 

@@ -14,7 +14,7 @@ export interface Column<Row> {
   readonly hint?: string
   readonly width?: string
   readonly kind?: 'number' | 'code'
-  /** The cell's position on a phone: in the first line, at the end of that line, or below it with its title. Hidden if absent. */
+  /** The cell's position in the mobile layout: in the first line, at the end of that line, or below it with a label. Hidden if unset. */
   readonly phone?: 'name' | 'end' | 'fact'
   readonly cell: (row: Row) => ComponentChildren
   /** If set, the column header gets a button that removes the column. */
@@ -154,7 +154,7 @@ function sortedRows<Row>(
   return rows.toSorted((left, right) => sign * compare(order(left), order(right)))
 }
 
-/** The rows to render, based on the position of the table in the window. */
+/** Returns the range of rows to render, based on the position of the table in the viewport. */
 function useShownRange(
   body: RefObject<HTMLTableSectionElement | null>,
   count: number,
@@ -182,7 +182,7 @@ function useShownRange(
   return range
 }
 
-/** The arrow keys move between rows. */
+/** Moves the focus between rows when an arrow key is pressed. */
 function moveByKey(event: KeyboardEvent): void {
   if (event.key !== 'ArrowDown' && event.key !== 'ArrowUp') return
   const row = (event.target as HTMLElement).closest('tr')

@@ -1,6 +1,6 @@
 import type { ProblemCode, ProblemValues, ReasonCode } from '../api.ts'
 
-/** The English texts of the pages. Every translation implements `Texts` (texts-zh.ts). Counts of type string are already formatted. */
+/** The English UI strings. Every translation implements `Texts` (texts-zh.ts). Counts of type string are already formatted. */
 
 function many(count: number, one: string, more: string): string {
   return `${count} ${count === 1 ? one : more}`
@@ -90,7 +90,7 @@ export const english = {
   shell: 'Shell',
   program: 'Code',
 
-  // First steps
+  // Getting started
   firstSteps: 'Your first record',
   stepTopic: 'Create a topic',
   stepTopicText: 'A topic is a named log of records. Producers append to it, and consumers read from any offset.',
@@ -247,7 +247,7 @@ export const english = {
   onlyBeginning: 'This preview is truncated. The stored record is complete.',
   showAllOf: (size: string) => `Show all ${size}`,
 
-  // Sending
+  // Producing records
   sendRecord: 'Send a record',
   send: 'Send',
   byKey: 'By key',

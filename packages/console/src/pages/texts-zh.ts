@@ -127,7 +127,7 @@ export const chinese: Texts = {
   shell: '命令行',
   program: '代码',
 
-  // First steps
+  // Getting started
   firstSteps: '第一条消息',
   stepTopic: '创建主题',
   stepTopicText: '主题是有名称的消息日志。生产者在末尾追加，消费者可从任意位置读取。',
@@ -287,7 +287,7 @@ export const chinese: Texts = {
   onlyBeginning: '只显示了开头部分，消息本身是完整的。',
   showAllOf: (size) => `显示全部 ${size}`,
 
-  // Sending
+  // Producing records
   sendRecord: '发送消息',
   send: '发送',
   byKey: '由键决定',

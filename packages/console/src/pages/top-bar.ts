@@ -1,4 +1,4 @@
-/** The bar above each page: the cluster, a search for topics and groups, the time zone, theme and language. */
+/** The top bar, which shows the cluster, a search box for topics and groups, and the time zone, theme and language selectors. */
 import { h, type JSX } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { GroupSummary, TopicSummary } from '../api.ts'

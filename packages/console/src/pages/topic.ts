@@ -101,7 +101,7 @@ function Summary({ name, topic }: { name: string; topic: Topic | null }): JSX.El
         'dd',
         null,
         format.bytes(stats?.bytes),
-        // Show the replication factor, because every replica takes this much disk space.
+        // Show the replication factor, because the displayed size is that of a single replica.
         stats?.bytes != null && replicationFactor > 1
           ? h('span', { class: 'dim' }, ` × ${t.copies(replicationFactor)}`)
           : null,

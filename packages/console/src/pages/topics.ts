@@ -12,7 +12,7 @@ import { type Column, table } from './table.ts'
 import { usePageTitle } from './title.ts'
 
 const TOPICS_EVERY_MS = 10_000
-/** Above this number of topics the list is polled less often, because it can take a megabyte. */
+/** Above this number of topics the list is polled less often, because the response can be a megabyte in size. */
 const MANY_TOPICS = 1_000
 const MANY_TOPICS_EVERY_MS = 60_000
 

@@ -31,7 +31,7 @@ test('applies each user’s own permissions, even immediately after a request fr
   assert.deepEqual([guests.user, guests.topics], ['guest', 0])
 })
 
-test('a user with Describe but not Read permission gets all statistics that do not require a fetch', async () => {
+test('a user with Describe but not Read permission gets all statistics except those that require reading records', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0, settings: SETTINGS })
   await using console = new TestConsole(broker.bootstrap, { mechanisms: ['PLAIN'] })
   const sasl = { mechanism: 'PLAIN', username: 'admin', password: 'one' } as const
@@ -64,7 +64,7 @@ test('a user with Describe but not Read permission gets all statistics that do n
   assert.equal((await console.request('/api/v1/topics/closed/records', as('guest:two'))).text.includes('"x"'), false)
 })
 
-test('does not log a wrong password if the user has credentials for another SASL mechanism', async () => {
+test('the broker logs a SASL mechanism mismatch, not a wrong password, when the console falls back to another mechanism', async () => {
   const logger = new MemoryLogger()
   const settings = { ...SETTINGS, 'sasl.enabled.mechanisms': 'SCRAM-SHA-256,SCRAM-SHA-512' }
   const addScram = ['SCRAM-SHA-512=[name=admin,password=one]']
@@ -79,7 +79,7 @@ test('does not log a wrong password if the user has credentials for another SASL
   ])
 })
 
-test('responds to a wrong password with a new challenge, and never echoes the password', async () => {
+test('responds to a wrong password with status 401 and a Basic challenge, and never echoes the password', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0, settings: SETTINGS })
   await using console = new TestConsole(broker.bootstrap, { mechanisms: ['PLAIN'] })
   const { status, headers, text } = await console.request('/api/v1/cluster', as('admin:wrong-one'))
@@ -87,7 +87,7 @@ test('responds to a wrong password with a new challenge, and never echoes the pa
   assert.doesNotMatch(text, /wrong-one/)
 })
 
-test('a certificate mismatch does not prompt for a password', async () => {
+test('an untrusted broker certificate results in status 502 instead of a password prompt', async () => {
   const [own, other] = [selfSigned('broker'), selfSigned('other')]
   const settings = {
     listeners: 'SASL_SSL://127.0.0.1:0',

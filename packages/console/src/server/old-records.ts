@@ -7,7 +7,7 @@ import { HttpError, orThrow } from '@ottla/service'
 import type { DeletionPlan } from '../api.ts'
 import { objectOf, wholeIn } from './api/route.ts'
 
-/** Computes the plan without deleting anything. Each partition is retained from its first record at or after the timestamp. */
+/** Computes the plan without deleting anything. Each partition's new start offset is its first record at or after the timestamp. */
 export async function planDeletion(client: Client, topic: string, beforeMs: number): Promise<DeletionPlan> {
   const partitions = await partitionsOf(client, topic)
   const offsetsAt = async (at: 'beginning' | 'end' | { readonly timestampMs: number }) =>
@@ -40,7 +40,7 @@ export async function carryOutDeletion(client: Client, topic: string, body: unkn
   for (const outcome of await deleteRecords(client, deletions)) orThrow(outcome)
 }
 
-/** Returns null if the topic is empty, or if the caller is not authorized to read it. */
+/** Returns the timestamp of the oldest record, or null if the topic is empty or the caller is not authorized to read it. */
 export async function oldestRecordMs({ client, memory }: Access, topic: string): Promise<number | null> {
   const partitions = await partitionsOf(client, topic)
   const queries = (at: 'beginning' | 'end') => partitions.map((partition) => ({ topic, partition, at }))

@@ -62,7 +62,7 @@ function configuredRegistry(settings: ServiceSettings): RegistryConnection | nul
   })
 }
 
-/** Sends no request while the topic `_schemas` is known to be absent, because a request would start the registry's thread. */
+/** Wraps the connection to skip requests while the `_schemas` topic does not exist, because they would start the registry's thread. */
 function ifUsed(connection: RegistryConnection, client: Client): NonNullable<CallerRegistry['registry']> {
   let isUsed = false
   const requireUse = async (): Promise<void> => {

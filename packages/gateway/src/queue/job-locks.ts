@@ -12,7 +12,7 @@ import type { Receipt } from './receipt.ts'
 import { ExclusiveLanes, type SessionLane, SessionLanes } from './session-lanes.ts'
 
 const FINAL_EPOCH = -1
-/** The `shareAcquireMode` in which a broker never returns more than `maxRecords`. Like lock renewals, it requires API version 2. */
+/** The `shareAcquireMode` in which a broker never returns more than `maxRecords`. Like lock renewal, this mode requires API version 2. */
 const RECORD_LIMIT = 1
 const REQUEST = { versionMin: 2, timeoutMs: 10_000 }
 const FETCH_BYTES_MAX = 1024 * 1024
@@ -54,7 +54,7 @@ export class JobLocks {
   readonly #lanes: SessionLanes
   readonly #exclusiveLanes: ExclusiveLanes
   readonly #acknowledgeLanes: readonly Lane[]
-  /** Whether a response has identified the brokers as Ottla brokers, which let sessions share a connection. */
+  /** Whether the brokers are known to be Ottla brokers, which support multiple share sessions per connection. */
   #isOttla = false
   #turn = 0
 

@@ -86,7 +86,7 @@ test('never reports a lock duration longer than the idle timeout of a connection
   assert.equal(job!.lockMs, 9 * 60_000)
 })
 
-test('a job stays locked after it is acquired or renewed, even if the caller limit is exceeded', async () => {
+test('a client that holds a job lock is not evicted when the maximum number of callers is exceeded', async () => {
   const visitors = ['ann', 'bob']
   await using fixture = await gatewayFixture({ users: visitors, callersMax: 2 })
   const [first, second] = [fixture.gateway, await fixture.openGateway()]
@@ -130,7 +130,7 @@ test('delivers the jobs of a new partition after the worker’s group ACL was te
   assert.deepEqual(shown((await poll(WAIT)).json.jobs), ['a x1'])
 })
 
-test('a job whose schema the worker may not read does not block other jobs, and uses up no attempt', async () => {
+test('a job with an unauthorized schema does not block other jobs, and its delivery count is not incremented', async () => {
   await using fixture = await gatewayFixture({ call: async () => ({ status: 403, body: '{}' }) })
   const { gateway } = fixture
   const encoded = '\0\0\0\0\x07a'

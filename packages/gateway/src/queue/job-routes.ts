@@ -30,7 +30,7 @@ const LOCK_LOST: readonly ErrorName[] = [
 
 interface OpenQueue {
   readonly source: Promise<JobSource>
-  /** Null until `source` has resolved. */
+  /** The resolved value of `source`, or null while it is pending. */
   opened: JobSource | null
   idle: Timer | null
 }
@@ -49,7 +49,7 @@ export class JobRoutes {
     const source = await sourceOf(worker, { client, name })
     const acquire = (waitMs: number): Promise<Job[]> =>
       source.take({ limit, waitMs, signal }).catch((error) => {
-        // The next request recreates the queue.
+        // If the topic was deleted, close the queue so that the next request recreates it.
         if (error instanceof ProtocolError && error.error === 'UNKNOWN_TOPIC_OR_PARTITION') close(worker, name)
         throw error
       })
@@ -68,19 +68,19 @@ export class JobRoutes {
             (text) => texts.set(job, text),
             (error) => errors.push(error),
           )
-        // Undecodable jobs stay locked while the request looks behind them, unless returning more jobs would use up their attempts.
+        // Keep undecodable jobs locked and fetch the next ones, unless the broker counts each released job as a delivery attempt.
         if (texts.size > 0 || errors.length >= UNDECODABLE_JOBS_MAX || jobs[0]!.undo !== 'unprocessed') break
       }
       if (texts.size === 0 && errors.length > 0) throw errors[0]
       signal.throwIfAborted()
       for (const job of texts.keys()) {
         undelivered.delete(job)
-        // A lock is released when the connection on which it was acquired or renewed closes.
+        // Keep the client open for the lock duration, because closing its connection would release the lock.
         retainClient(job.lockMs)
       }
       return jsonResponse(`{"jobs":[${[...texts.values()].join(',')}]}`)
     } finally {
-      // These jobs are returned to the queue. If that fails, their locks expire.
+      // Release the undelivered jobs. Errors are ignored, because the locks eventually expire.
       await Promise.allSettled(
         undelivered.values().map(({ receipt, undo }) => worker.locks.acknowledge(name, { receipt, type: undo })),
       )
@@ -133,7 +133,7 @@ function sourceOf(worker: Worker, { client, name }: Pick<Call, 'client' | 'name'
   return queue.source
 }
 
-/** Acquired jobs stay locked, because their sessions do not belong to the group member. */
+/** Closes the queue. Acquired jobs stay locked, because their share sessions are independent of the group member. */
 function close({ queues }: Worker, name: string): void {
   const queue = queues.get(name)
   queues.delete(name)

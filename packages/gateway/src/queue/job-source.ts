@@ -40,7 +40,7 @@ export class JobSource implements AsyncDisposable {
   readonly #member: ShareConsumer
   readonly #pollLanes: SessionLanes
   readonly #fetches = new Semaphore({ permitsMax: CONCURRENT_FETCHES_MAX })
-  /** The requests that wait for a job, oldest first. The first one polls. */
+  /** The requests that are waiting for a job, in FIFO order. Only the first request polls the brokers. */
   readonly #line = new Set<AbortController>()
   /** The ids of members whose session holds no job, by leader. They are reused so that empty polls do not accumulate sessions. */
   readonly #idleMembers = new Map<number, string[]>()
@@ -67,7 +67,7 @@ export class JobSource implements AsyncDisposable {
     return this.#member.hasEnded
   }
 
-  /** Rejects only if no job was acquired and a leader failed in the last attempt. The caller must release jobs that it cannot deliver. */
+  /** Acquires jobs. Rejects only if none was acquired and a leader failed in the last attempt. The caller must release undelivered jobs. */
   async take(options: TakeOptions): Promise<Job[]> {
     const deadlineMs = this.#nowMs + options.waitMs
     const acquisition: Acquisition = { ...options, jobs: [], bytes: 0, error: null }
@@ -109,7 +109,7 @@ export class JobSource implements AsyncDisposable {
     }
   }
 
-  /** Acquires the jobs that are available at the leaders now, without waiting. */
+  /** Acquires the currently available jobs from the partition leaders, without long polling. */
   async #sweep(acquisition: Acquisition): Promise<void> {
     acquisition.error = null
     const wantsMore = (): boolean =>

@@ -7,7 +7,7 @@ export interface Receipt {
   readonly topicId: string
   readonly partition: number
   readonly offset: number
-  /** A random member id that holds only this job. */
+  /** The random member id that acquired the job. This member holds no other job. */
   readonly memberId: string
 }
 

@@ -10,12 +10,12 @@ import type { Client, Lane } from '@ottla/client'
 const ROTATION_MS = 15_000
 /** A grace period for requests that are still in flight when a connection is replaced. */
 const MARGIN_MS = 10_000
-/** The maximum number of lanes per caller. If another gateway acknowledges a job, the job's lane stays open for the full lock duration. */
+/** The connection limit per caller. If another gateway acknowledges a job, its connection stays open for the full lock duration. */
 export const EXCLUSIVE_LANES_MAX = 500
 
 export interface SessionLane {
   readonly lane: Lane
-  /** Keeps the lane open for a lock that was just acquired or renewed. */
+  /** Keeps the connection open for the duration of a lock that was just acquired or renewed. */
   holdFor(lockMs: number): void
   close(): void
 }
@@ -49,7 +49,7 @@ export class ExclusiveLanes {
     this.#client = client
   }
 
-  /** Returns null if the member has no lane and the limit is reached. */
+  /** Returns the member's connection, or null if it has none and the connection limit is reached. */
   of(memberId: string): SessionLane | null {
     if (!this.#byMember.has(memberId) && this.#byMember.size >= EXCLUSIVE_LANES_MAX) return null
     const lane = getOrInsert(this.#byMember, memberId, () =>

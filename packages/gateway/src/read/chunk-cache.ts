@@ -15,7 +15,7 @@ export interface Chunk {
   /** The end offset of the range, exclusive. */
   readonly until: number
   readonly records: readonly { readonly offset: number; readonly json: string }[]
-  /** Whether the range is below the log start offset. */
+  /** Whether the records in this range were deleted, that is, the range is below the log start offset. */
   readonly isDeleted?: boolean
 }
 

@@ -5,7 +5,7 @@
 import { invalid } from '../route.ts'
 
 export interface Cursor {
-  /** Detects a recreated topic, in which the same offsets refer to different records. */
+  /** Used to detect a recreated topic, in which the same offsets refer to different records. */
   readonly topicId: string
   /** The next offset of each partition, or null if the partition is not read. */
   readonly offsets: readonly (number | null)[]

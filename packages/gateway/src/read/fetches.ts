@@ -24,7 +24,7 @@ export interface Place {
 
 export type FetchedPartition = ResponseOf<typeof Fetch>['responses'][number]['partitions'][number]
 
-/** Returns metadata that is current as of this call. A refresh is rate-limited, so it runs only if the cached metadata differs. */
+/** Returns up-to-date topic metadata. Metadata refreshes are rate-limited, so the cache is refreshed only if it is stale. */
 export async function currentTopic(client: Client, name: string): Promise<TopicMetadata> {
   const find = () => client.metadata.find(name, { timeoutMs: 0, autoCreate: false })
   const described = (await describeTopics(client, [name], { timeoutMs: REQUEST_TIMEOUT_MS }))[0]!
@@ -95,7 +95,7 @@ export interface ChunkOptions extends Place {
   readonly budget: { length: number }
 }
 
-/** Rejects only if the first record is corrupt or cannot be decoded, so that readers receive all records that precede a bad one. */
+/** Converts fetched records to a chunk, stopping at a corrupt or undecodable record. Rejects only if that is the first record. */
 export async function chunkOf(
   fetched: FetchedPartition,
   { topic, partition, offset: from, jsonOf, budget }: ChunkOptions,

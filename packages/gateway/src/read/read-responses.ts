@@ -6,17 +6,17 @@ import type { TopicReader } from './topic-reader.ts'
 
 /** A body chunk is flushed once it reaches this length. The host pulls the next chunk after the caller has read the previous one. */
 const PART_LENGTH_MAX = 64 * 1024
-/** A part that contains a large record is split at this length. */
+/** A body chunk that contains a large record is split at this length. */
 const SPLIT_LENGTH = 2 * PART_LENGTH_MAX
 const PAGE_LENGTH_MAX = 4 * 1024 * 1024
-/** Proxies close connections that are idle, typically after a minute. */
+/** The heartbeat interval of an event stream. Proxies typically close idle connections after a minute. */
 const HEARTBEAT_MS = 15_000
-/** A read fails if it makes no progress for this long. Only an event stream waits indefinitely. */
+/** The timeout for a read that makes no progress. It does not apply to event streams, which wait indefinitely. */
 const STALL_MS_MAX = 30_000
 
 /**
- * Collects the text of a response without copying it. A record is a string of the cache, which readers share, so a reader that stalls
- * within a large record holds a copy of only one part.
+ * Collects the text of a response without copying it. Readers share the cached record strings, so a reader that stalls
+ * in the middle of a large record holds a copy of only one body chunk.
  */
 class PendingText {
   readonly #texts: string[] = []
@@ -73,7 +73,7 @@ async function nextLines(reader: TopicReader, count: { left: number }): Promise<
   let [cursor, movedMs] = [reader.cursor, clock.monotonicMs()]
   while (text.length === 0 && !reader.isFinished) {
     await reader.read((item) => {
-      // When the client retries with the same cursor, it receives status 410 before any record.
+      // A gap cannot be reported mid-response, so fail the read. A retry with the same cursor receives status 410.
       if (typeof item !== 'string') throw new HttpError(503, 'Records were deleted during the read: try again')
       text.add(item, '\n')
       return --count.left > 0 && text.length < PART_LENGTH_MAX
@@ -110,7 +110,7 @@ export async function* eventParts(reader: TopicReader, gaps: readonly Gap[]): As
     } catch (error) {
       return yield failureEvent(String(errorResponse(error).body))
     }
-    // An id without data dispatches no event.
+    // If there are no records, send only the cursor. The client does not dispatch an event that has an id but no data.
     if (text.length === 0) text.add(`id: ${reader.cursor}\n\n`)
     yield* text.parts()
   }

@@ -13,7 +13,7 @@ const valuesOf = (records: readonly { value: string }[]): string =>
     .toSorted()
     .join('')
 
-test('reads from an offset or a time, and continues from the cursor of each page', async () => {
+test('reads from an offset or a timestamp, and paginates with cursors', async () => {
   await using fixture = await gatewayFixture()
   const { gateway } = fixture
   await fixture.create({ name: 't', partitions: 3, configs: { 'retention.ms': '-1' } })
@@ -88,7 +88,7 @@ test('an event stream that starts above the last stable offset delivers records 
   const { events } = await producer.transaction(async (transaction) => {
     for (const value of ['0', '1']) await transaction.send('t', { value })
     const events = (await gateway.follow(`${URL}?from=1`)).take(2)
-    // This read ends after the follower's first fetch has been sent.
+    // This read completes only after the event stream has sent its first fetch.
     assert.equal((await gateway.request(URL)).text, '')
     return { events }
   })
@@ -140,7 +140,7 @@ test('event streams share fetch requests, and a stalled stream does not delay th
   assert.deepEqual([gateway.metric('followers'), gateway.metric('cache_bytes')], [0, 0])
 })
 
-test('no route returns a field that the console masks', async () => {
+test('the console’s field masking applies to all gateway routes', async () => {
   await using fixture = await gatewayFixture({ settings: { 'console.masked.fields': 'password' } })
   const { gateway } = fixture
   const hidden = Buffer.from('\xffsecret', 'latin1').toString('base64')
@@ -177,7 +177,7 @@ test('accepts a start time whose time zone has an unescaped plus sign', async ()
   assert.equal(valuesOf((await fixture.gateway.request(`${URL}?from=1970-01-01T01:00:01+01:00`)).lines), '12')
 })
 
-test('an unreadable record is not refetched on behalf of subscribers to other partitions', async () => {
+test('an unreadable record is not fetched again while other partitions are being streamed', async () => {
   await using fixture = await gatewayFixture({ call: async () => ({ status: 403, body: '{}' }) })
   const { gateway } = fixture
   await fixture.create({ name: 't', partitions: 2 })
@@ -195,10 +195,10 @@ test('an unreadable record is not refetched on behalf of subscribers to other pa
   assert.equal((await next).data.value, 'last')
 })
 
-test('sends a large record in small parts, so that a stalled reader holds no copy of it', async () => {
+test('streams a large record in small chunks instead of copying it for each reader', async () => {
   await using fixture = await gatewayFixture()
   const { gateway } = fixture
-  // The letter shifts the surrogate pairs, so that one of the splits falls within a pair.
+  // The "a" shifts the surrogate pairs, so that one of the splits falls within a pair.
   const value = `${'😀'.repeat(100_000)}a${'😀'.repeat(100_000)}`
   await gateway.request(URL, { body: value })
   for (const accept of ['*/*', 'text/event-stream']) {

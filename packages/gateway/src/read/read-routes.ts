@@ -49,13 +49,13 @@ export class ReadRoutes {
 
   async #readLines(call: Call, cursor: Cursor | null): Promise<Response> {
     const [limit, from] = [call.query.integer('limit'), call.query.text('from') ?? 'beginning']
-    // The caller would take a truncated response for a complete one, and its cursor would skip the missing records.
+    // An HTTP/1.0 client cannot detect a truncated streaming response, so its cursor would skip the missing records.
     if (limit === null && call.isHttp10)
       throw invalid('A read without limit needs HTTP/1.1: add limit=N, or set "proxy_http_version 1.1" in nginx')
     const selection = await selectionOf(call)
     const start = cursor === null ? await startFrom(selection, from) : await startAfter(selection, cursor)
     if (start.gaps.length > 0) return gapResponse(start.gaps[0]!, cursorText(start))
-    // The start offset may be above the last stable offset.
+    // Clamp each end offset to at least the start offset, which may be above the last stable offset.
     const ends = (await offsetsAt(selection, 'end')).map((end, i) =>
       end === null ? null : Math.max(end, start.offsets[i]!),
     )

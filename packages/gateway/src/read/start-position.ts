@@ -28,7 +28,7 @@ export interface Start extends Cursor {
 export interface Selection {
   readonly client: Client
   readonly topic: TopicMetadata
-  /** Null for all partitions. */
+  /** The partition to read, or null to read all partitions. */
   readonly partition: number | null
 }
 
@@ -46,7 +46,7 @@ export async function offsetsAt(
   return partition === null ? found.map(({ offset }) => offset) : only(partition, found[0]!.offset)
 }
 
-/** Rejects with HttpError if `from` is invalid. */
+/** Resolves the `from` parameter to start offsets. Rejects with HttpError if it is invalid. */
 export async function startFrom(selection: Selection, from: string): Promise<Start> {
   const { topicId, partitions } = selection.topic
   if (from === 'beginning' || from === 'end') return { topicId, offsets: await offsetsAt(selection, from), gaps: [] }
@@ -68,7 +68,7 @@ export async function startFrom(selection: Selection, from: string): Promise<Sta
   return { topicId, offsets: found.map((offset, i) => (offset === -1 ? ends[i]! : offset)), gaps: [] }
 }
 
-/** A partition that is missing from the cursor is new, and is read from its beginning. */
+/** Returns the start position for a cursor. Partitions that were added after the cursor was issued are read from the beginning. */
 export async function startAfter(selection: Selection, cursor: Cursor): Promise<Start> {
   const { topicId } = selection.topic
   if (cursor.topicId !== topicId)
@@ -85,7 +85,7 @@ export async function startAfter(selection: Selection, cursor: Cursor): Promise<
   return { topicId, offsets, gaps }
 }
 
-/** A leaderless partition must not stop an event stream from reading the other partitions. The feed reports any gap in it later. */
+/** Like `startAfter`, but defers gap detection on a retriable error, so that a leaderless partition does not block an event stream. */
 export async function resumeAfter(selection: Selection, cursor: Cursor): Promise<Start> {
   try {
     return await startAfter(selection, cursor)

@@ -21,7 +21,7 @@ const BACKOFF_MS = 200
 const METADATA_AGE_MS_MAX = 2_000
 /** The maximum length of the JSON produced from one response. It is well below the cache size. */
 const RESPONSE_LENGTH_MAX = 8 * 1024 * 1024
-/** Each wake-up costs one socket write per reader. This pause lets records accumulate, and limits the writes to 5,000 per second. */
+/** A pause that lets records accumulate. Each wake-up costs one socket write per reader, so this limits writes to 5,000 per second. */
 const PAUSE_MS_PER_READER = 0.2
 
 /** The interface through which a feed controls a reader. */
@@ -31,7 +31,7 @@ export interface Subscriber {
   isAt(place: Place): boolean
   /** Makes the reader check its authorization before its next record. */
   expireAuthorization(): void
-  /** Fails the reader, which then unsubscribes. */
+  /** Terminates the reader with an error. The reader then unsubscribes. */
   fail(error: unknown): void
 }
 
@@ -71,7 +71,7 @@ export class TopicFeed {
     this.#parts = parts
   }
 
-  /** `topic` may contain partitions that are new to the feed. */
+  /** Adds a subscriber. `topic` may contain partitions that the feed does not know about yet. */
   subscribe(subscriber: Subscriber, topic: TopicMetadata): void {
     this.#subscribers.add(subscriber)
     if (topic.partitions.length > this.topic.partitions.length) this.topic = topic
@@ -110,7 +110,7 @@ export class TopicFeed {
     else void this.#loop(loop, { key, leaderId })
   }
 
-  /** Never rejects. */
+  /** Runs a fetch loop for one leader. Never rejects. */
   async #loop(loop: Loop, { key, leaderId }: { key: string; leaderId: number }): Promise<void> {
     const state = { isRequested: true }
     this.#loops.set(key, state)
@@ -133,7 +133,7 @@ export class TopicFeed {
     const places = this.#placesOf(loop, leaderId)
     if (places.length === 0 || this.#subscribers.size === 0) return this.changes.notifyAll()
     this.#parts.onFetch()
-    // A broker responds as soon as it has read records that exist, but it may have to load them from an object store.
+    // Also allow a wait for offsets below the tail, because the broker may have to load those records from an object store.
     const waits = loop === 'tail' || places.some(({ partition, offset }) => offset < this.#tailOf(partition))
     // The tail loop wakes the readers that are beyond the known tail offset. Waking them here would cause a busy loop of requests.
     const areAboveTail = places.every(({ partition, offset }) => offset > (this.#stateOf(partition).tail ?? offset))
@@ -160,7 +160,7 @@ export class TopicFeed {
     return this.#stateOf(partition).tail ?? -1
   }
 
-  /** The partition order rotates, because the first partitions may fill the response. */
+  /** Returns the positions to fetch. The partition order rotates for fairness, because the first partitions may fill the response. */
   #placesOf(loop: Loop, leaderId: number): Place[] {
     const places: Place[] = []
     for (const [partition, { tail, requested, chunks }] of this.#partitions) {
@@ -181,7 +181,7 @@ export class TopicFeed {
     return null
   }
 
-  /** Returns whether the cache has a new chunk. */
+  /** Returns whether a new chunk was added to the cache. */
   async #take(
     row: FetchedPartition,
     { owner, place, budget }: { owner: Subscriber; place: Place; budget: { length: number } },
@@ -220,7 +220,7 @@ export class TopicFeed {
 
   async #recover(owner: Subscriber, error: unknown): Promise<void> {
     const { client } = owner
-    // The tail loop's connection is closed when the feed switches to another client.
+    // Also retry if the owner has unsubscribed, because switching to another client closes the tail loop's connection.
     if (isRetriable(error) || !this.#subscribers.has(owner)) {
       await client.ports.timers.sleep(BACKOFF_MS)
       await this.#update(client, { refresh: true })
@@ -239,7 +239,7 @@ export class TopicFeed {
     void this.#update(client, { refresh: false })
   }
 
-  /** Never rejects. If the brokers are unavailable, a later round tries again. */
+  /** Updates the topic metadata. Never rejects: if the brokers are unavailable, a later fetch round retries. */
   async #update(client: Client, { refresh }: { readonly refresh: boolean }): Promise<void> {
     const { name, topicId } = this.topic
     try {

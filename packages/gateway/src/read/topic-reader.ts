@@ -99,7 +99,7 @@ export class TopicReader implements Subscriber {
 
   /** Returns whether the reader's position has advanced. */
   #drain(take: Take): boolean {
-    // The feed may have ended during the last await.
+    // Check for a failure again, because the feed may have ended during the preceding await.
     if (this.#failure !== null) throw this.#failure.error
     let hasMoved = false
     for (let left = this.#offsets.length; left > 0; left--) {

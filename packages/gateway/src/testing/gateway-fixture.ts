@@ -11,11 +11,11 @@ import { service } from '../service.ts'
 type Texts = Readonly<Record<string, string>>
 
 export interface Sent {
-  /** Default: POST with a body, otherwise GET. */
+  /** The HTTP method. Defaults to POST if there is a body, and to GET otherwise. */
   readonly method?: string
   readonly body?: string | Uint8Array
   readonly headers?: Texts
-  /** Each user's password is its name. */
+  /** The user to authenticate as. The password equals the user name. */
   readonly user?: string
   readonly signal?: AbortSignal
 }

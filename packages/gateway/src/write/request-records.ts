@@ -14,7 +14,7 @@ const NEWLINE = 10
 
 export interface RequestRecord {
   readonly record: ProducerRecord
-  /** Null for a single record. */
+  /** The line number in the request body, or null for a single-record request. */
   readonly line: number | null
 }
 
@@ -22,7 +22,7 @@ export function hasJsonLines({ headers }: Call['request']): boolean {
   return JSON_LINES_TYPES.test(headers.get('content-type') ?? '')
 }
 
-/** An error in one record of the request. */
+/** Creates an error for an invalid record in the request. */
 export function recordError({ line }: Pick<RequestRecord, 'line'>, reason: string, status = 400): HttpError {
   return new HttpError(status, `${line === null ? 'Invalid record' : `Line ${line}`}: ${reason}. Nothing was written`)
 }
@@ -86,7 +86,7 @@ function parsed(
   }
 }
 
-/** Removes a byte order mark, and converts UTF-16. */
+/** Returns the body as UTF-8. Strips a byte order mark, and transcodes UTF-16. */
 function utf8Of(body: Buffer): Buffer {
   const encoding = textEncoding(body)
   if (encoding === null) return body
@@ -105,7 +105,7 @@ function headersOf(query: Call['query']): { key: string; value: string }[] {
   })
 }
 
-/** A null key or value stays null, so that a tombstone needs no schema. */
+/** Encodes the keys or values of the records. Null is passed through unencoded, so that a tombstone needs no schema. */
 async function encoded(
   records: readonly RequestRecord[],
   { call, part }: { call: Call; part: Part },

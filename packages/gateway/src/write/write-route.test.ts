@@ -40,7 +40,7 @@ test('stores the request body verbatim as the value, with the key and headers fr
   )
 })
 
-test('stores the JSON value of a line verbatim, and accepts the output of a read as input', async () => {
+test('stores JSON Lines values verbatim, and accepts a read response as a request body', async () => {
   await using fixture = await gatewayFixture()
   const { gateway } = fixture
   const value = '{"b": 9223372036854775807, "1": [1.0, "\\"value\\":},"], "value": 2}'
@@ -64,7 +64,7 @@ test('stores the JSON value of a line verbatim, and accepts the output of a read
   assert.ok((await gateway.request(`${URL}?decode=true`)).text.includes(`"value":${value},`))
 })
 
-test('accepts lines in UTF-16, with a byte order mark, CRLF and empty lines', async () => {
+test('accepts JSON Lines in UTF-16, with a byte order mark, CRLF and empty lines', async () => {
   await using fixture = await gatewayFixture()
   const text = '\ufeff{"value":"ü"}\r\n\r\n{"value":"b"}\r\n'
   for (const body of [Buffer.from(text), Buffer.from(text, 'utf16le')])
@@ -115,7 +115,7 @@ test('writes nothing if any part of the request is invalid', async () => {
 })
 
 for (const isRecreated of [false, true]) {
-  test(`writes to a topic that was ${isRecreated ? 'recreated with fewer partitions' : 'deleted'}`, async () => {
+  test(`a write succeeds after the topic was ${isRecreated ? 'recreated with fewer partitions' : 'deleted'}`, async () => {
     await using fixture = await gatewayFixture()
     const { gateway, create, admin } = fixture
     await create({ name: 't', partitions: 4 })
@@ -197,7 +197,7 @@ const SCHEMAS = {
 }
 
 for (const [schemaType, schema] of Object.entries(SCHEMAS)) {
-  test(`encodes and decodes with the topic's ${schemaType} schema, without losing digits`, async () => {
+  test(`encodes and decodes with the topic's ${schemaType} schema, without losing precision`, async () => {
     await using fixture = await gatewayFixture({
       call: async ({ url }) =>
         ['/registry/subjects/t-value/versions/latest', '/registry/schemas/ids/7'].includes(url)
@@ -220,7 +220,7 @@ for (const [schemaType, schema] of Object.entries(SCHEMAS)) {
   })
 }
 
-test('a JSON schema validates each number, and stores it as it was written', async () => {
+test('validates numbers against a JSON schema, and stores them verbatim', async () => {
   const schema = '{"type":"array","items":{"type":"number","minimum":0}}'
   await using fixture = await gatewayFixture({
     call: async () => ({ status: 200, body: JSON.stringify({ id: 7, schemaType: 'JSON', schema }) }),

@@ -20,7 +20,7 @@ const RECORD_BYTES_MAX = 32 * 1024 * 1024
 const DELIVERY_TIMEOUT_MS = 25_000
 const NEW_TOPIC_TIMEOUT_MS = 3_000
 const RULES_AGE_MS_MAX = 5_000
-/** How long the requests of one caller share a check that the topic was not deleted, and how long they wait for that check. */
+/** How long the result of a topic existence check is cached per caller, and the timeout of that check. */
 const TOPIC_CHECK_AGE_MS_MAX = 250
 const TOPIC_CHECK_TIMEOUT_MS = 1_000
 /** A single record up to this size is sent without looking up the topic's settings. */
@@ -57,7 +57,7 @@ interface Writer {
    */
   readonly forSingle: Producer
   readonly forMany: Producer
-  /** Sends one request at a time. */
+  /** A producer that sends the records of only one HTTP request at a time. */
   readonly exclusive: Producer
   readonly exclusiveTurn: Semaphore
   readonly rules: RecentResults<TopicRules | null>
@@ -115,7 +115,7 @@ function newWriter(client: Client): Writer {
   }
 }
 
-/** The producer is closed together with the client. */
+/** Creates a producer that is closed when the client is closed. */
 function newProducer(client: Client): Producer {
   return new Producer(client, {
     recordBytesMax: RECORD_BYTES_MAX,
@@ -166,12 +166,12 @@ async function validate(
   const find = () => client.metadata.find(name, { timeoutMs: NEW_TOPIC_TIMEOUT_MS, autoCreate: true, signal })
   let count = (await find()).partitions.length
   if (records.some(({ record }) => (record.partition ?? 0) >= count)) {
-    // The partition may be newer than the cached metadata.
+    // Refresh the metadata, because the partition may have been added after it was cached.
     await client.metadata.refresh({ signal })
     count = (await find()).partitions.length
   }
-  // The rejection of a single record cannot cause a partial write. But an oversized one makes the producer retry the records behind it,
-  // after which its own outcome would be reported as unknown.
+  // A rejected single record cannot cause a partial write. However, an oversized record makes the producer retry subsequent records,
+  // and the oversized record's outcome would be reported as unknown.
   // `sizeOf` overestimates headers, so the size of a single record is checked without them.
   const bytesOf = ({ record }: (typeof records)[number]) =>
     sizeOf(records.length === 1 ? { ...record, headers: [] } : record)
@@ -192,11 +192,11 @@ async function validate(
   }
 }
 
-/** With the cached metadata of a deleted topic, the producer would wait until its delivery timeout for partitions that no longer exist. */
+/** Refreshes the metadata if the topic was deleted. Otherwise the producer would wait for its old partitions until the delivery timeout. */
 async function refreshIfDeleted(client: Client, name: string): Promise<void> {
   const known = client.metadata.topic(name)
   if (known?.error !== 'NONE') return
-  // If no broker responds to the check, the partition's leader may still accept the records.
+  // Ignore a failed check, because the partition leader may still accept the records.
   const [topic] = await describeTopics(client, [name], { timeoutMs: TOPIC_CHECK_TIMEOUT_MS }).catch(() => [])
   if (topic === undefined) return
   const isDeleted =
@@ -233,7 +233,7 @@ function failureOf(error: unknown, { wasRetried }: { readonly wasRetried: boolea
   const isUnsent = [RangeError, OverloadError, RecordTooLargeError].some((kind) => error instanceof kind)
   const isRejected = error instanceof ProtocolError && REJECTIONS.includes(error.error) && !wasRetried
   if (isUnsent || isRejected) return { status, message, ...(code !== null && { code }), outcome: 'rejected' }
-  // A status below 500 would suggest that nothing was written.
+  // Use a 5xx status for an unknown outcome, because a lower status would imply that nothing was written.
   const ownStatus = error instanceof DeliveryTimeoutError ? status : 503
   return { status: ownStatus, message, ...(code !== null && { code }), outcome: 'unknown' }
 }

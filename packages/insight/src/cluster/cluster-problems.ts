@@ -6,7 +6,7 @@ interface Found {
   readonly topics: readonly TopicDescription[]
   readonly brokers: readonly BrokerSummary[]
   readonly directories: readonly LogDirectory[]
-  /** The cluster still considers these brokers alive, but they do not respond. */
+  /** The ids of unresponsive brokers that the cluster still considers alive. */
   readonly silent: readonly number[]
   readonly failures?: readonly TaskFailure[]
 }
@@ -134,7 +134,7 @@ function* underReplicatedTopics({ topics }: Found): Generator<Problem> {
   }
 }
 
-/** Yields one problem per failing task, regardless of the number of brokers and subjects for which it fails. */
+/** Yields one problem per failing task, even if the task fails on several brokers or for several resources. */
 function* failingTasks({ failures = [] }: Found): Generator<Problem> {
   for (const [task, all] of Map.groupBy(failures, (failure) => failure.task)) {
     const { nodeId, subject, message } = all[0]!

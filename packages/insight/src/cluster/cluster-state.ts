@@ -54,7 +54,7 @@ export async function allTopics({ client, memory }: Access): Promise<TopicDescri
   return await memory.shared('topics', () => soon((bound) => listTopics(client, bound)))
 }
 
-/** If the chosen broker is unresponsive, the client detects that on the first attempt, and retries with another. */
+/** Sends a request with a short timeout, and retries once, so that the client can fail over from an unresponsive broker. */
 async function soon<T>(send: (bound: { readonly timeoutMs: number }) => Promise<T>): Promise<T> {
   const bound = { timeoutMs: RESPONSE_MS_MAX }
   try {

@@ -1,4 +1,4 @@
-/** The expensive statistics of topics: size, record count and the time of the newest record. */
+/** Computes the topic statistics that are expensive to obtain: size, record count and the time of the newest record. */
 
 import { type Client, listOffsets } from '@ottla/client'
 import { describeConfigs, describeTopics, type TopicDescription } from '@ottla/client/admin'

@@ -39,7 +39,7 @@ test('shows an Avro UUID in canonical form, whether stored as a string or as byt
   assert.equal(await avroJson({ ...schema, logicalType: 'other' }, Buffer.alloc(16, 1)), `"0x${'01'.repeat(16)}"`)
 })
 
-test('shows Avro numbers at full precision, timestamps as dates, and textual bytes as text', async () => {
+test('shows Avro numbers at full precision, timestamps as dates, and printable bytes as text', async () => {
   const schema = {
     type: 'record',
     name: 'shop.Order',
@@ -84,7 +84,7 @@ test('shows the value of an Avro union, and its type name if the branches are am
   assert.equal(await avroJson(['pay.Card', 'pay.Cash'], Buffer.from([0, 2, 0x31]), [card, cash]), '{"Card":{"no":"1"}}')
 })
 
-test('decodes Protobuf with the message type from the message indexes, and resolves imports', async () => {
+test('selects the Protobuf message type by its message indexes, and resolves imports', async () => {
   const schema = `syntax = "proto3"; package shop; import "money.proto"; import "google/protobuf/timestamp.proto";
     import "confluent/meta.proto";
     message First {}

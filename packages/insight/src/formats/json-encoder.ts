@@ -25,7 +25,7 @@ export function jsonEncoder(
     try {
       return Buffer.from(await format.encode(value, part))
     } catch (error) {
-      // The value is first tried without base64 decoding, because a record or a map may have a field named base64.
+      // Base64 decoding is only a fallback, because a record or a map may have an ordinary field named "base64".
       if (type === 'JSON' || error instanceof SchemaRegistryError || !json.includes('"base64"')) throw error
       return Buffer.from(await format.encode(withBytes(value), part))
     }

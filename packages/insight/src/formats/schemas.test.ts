@@ -7,7 +7,7 @@ import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { RegistryConnection } from '@ottla/client/registry'
 import { Schemas } from './schemas.ts'
 
-/** `respond` returns either an HTTP status or the schema. */
+/** Sets up a mock registry. `respond` returns either an HTTP status or a schema. */
 function open(
   respond: (path: string, query: string) => Promise<number | object>,
   login: { login?: string; token?: string } = {},
@@ -30,7 +30,7 @@ function open(
   return { time, requests, schemas, reasonOf }
 }
 
-test('fetches a schema once, with credentials, and with all its references', async () => {
+test('fetches a schema and its references only once, using the configured credentials', async () => {
   const inner = { schema: '{"type":"record","name":"a.Inner","fields":[{"name":"n","type":"long"}]}' }
   const middle = { schema: '{"type":"record","name":"a.Middle","fields":[{"name":"in","type":"a.Inner"}]}' }
   const replies: Readonly<Record<string, object>> = {
@@ -110,7 +110,7 @@ test('reports an unknown or invalid schema, and still loads others', async () =>
   assert.deepEqual(reasons, ['schema-unknown', unreadable, unreadable, unreadable, undefined])
 })
 
-test('limits registry lookups for numbers that resemble schema ids', async () => {
+test('limits registry lookups for binary data that only looks like a schema id prefix', async () => {
   const { time, schemas, reasonOf, requests } = open(async (path) =>
     path.endsWith('/1') ? { schema: '"string"' } : 404,
   )

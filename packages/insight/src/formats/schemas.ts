@@ -98,7 +98,7 @@ interface Lookup {
 export interface SchemasTime {
   readonly clock: Clock
   readonly timers: Pick<Timers, 'after'>
-  /** Default: WAIT_MS_MAX. */
+  /** The registry timeout. Defaults to WAIT_MS_MAX. */
   readonly waitMsMax?: number
 }
 
@@ -215,7 +215,7 @@ export class Schemas {
   }
 }
 
-/** The subject is part of the key, because topics in different contexts use the same ids for different schemas. */
+/** Returns the cache key. It includes the subject, because the same id refers to different schemas in different contexts. */
 function keyOf(path: string, subject: string): string {
   return `${path} ${subject}`
 }

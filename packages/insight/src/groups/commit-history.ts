@@ -1,6 +1,6 @@
 /**
  * Tracks the offset commits of groups during the last hour. When a group is requested, it reads the commits from the coordinators' internal
- * topic, incrementally. So the history is available on the first request, and no work is done without requests.
+ * topic, incrementally. So the history is available on the first request, and there is no background work.
  *
  * A user who is not authorized to read that topic gets no history.
  */

@@ -1,4 +1,4 @@
-/** Describes groups for the console's pages: their state, members, lag and health verdict. */
+/** Describes groups for the console's pages: their state, members, lag and health status. */
 
 import type { Client } from '@ottla/client'
 import { describeGroups, describeShareRecords, type GroupDescription, listGroups } from '@ottla/client/admin'

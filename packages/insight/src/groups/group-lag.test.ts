@@ -34,7 +34,7 @@ async function open() {
 
 const at = (partition: number, offset: number) => ({ topic: 'orders', partition, offset })
 
-test('a group with an unresponsive coordinator is not counted as caught up', async () => {
+test('a group with an unresponsive coordinator is not reported as caught up', async () => {
   await using opened = await open()
   const { client } = opened
   for (const name of ['billing', 'silent']) await alterGroupOffsets(client, name, { offsets: [at(0, 5)] })
@@ -69,7 +69,7 @@ test('the lag history uses a coarser resolution for thousands of partitions', ()
   assert.deepEqual(times(1_000_000), [720])
 })
 
-test('finds the timestamp of the next record without reading further', async () => {
+test('the time lag lookup stops reading at the first unconsumed record', async () => {
   await using opened = await open()
   const { client, nowMs } = opened
   await using producer = new Producer(client, { transactionalId: 'payments' })

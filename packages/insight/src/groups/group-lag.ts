@@ -1,4 +1,4 @@
-/** Computes the lag of groups in records and in seconds, with a health verdict for each partition. */
+/** Computes the lag of groups in records and in seconds, with a health status for each partition. */
 import { systemClock } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
 import { type GroupOffset as CommittedOffset, listGroupOffsets } from '@ottla/client/admin'
@@ -33,12 +33,12 @@ export interface PartitionLag {
   readonly topic: string
   readonly partition: number
   readonly committed: number
-  /** Null if the partition no longer exists, or has no leader. */
+  /** The end offset, or null if the partition no longer exists or has no leader. */
   readonly end: number | null
   readonly lag: number | null
   /** The age of the oldest unconsumed record; 0 if there is none. */
   readonly waitingMs: number | null
-  /** Null if this user is not authorized to read the commit history. */
+  /** The health status, or null if this user is not authorized to read the commit history. */
   readonly verdict: ReturnType<typeof verdictOf> | null
   /** The rate at which the lag has decreased over the last minutes, in records per millisecond. Null if there is too little history. */
   readonly shrinking: number | null
@@ -99,7 +99,7 @@ interface CommittedRow {
   readonly commits: boolean
   readonly offset: number
   readonly endOffset: number
-  /** Negative if the committed offset is beyond the end; null if the end offset is unknown. */
+  /** The lag in records. Negative if the committed offset is beyond the end offset, and null if the end offset is unknown. */
   readonly lag: number | null
 }
 
@@ -143,8 +143,8 @@ async function judged({ client, memory }: GroupAccess, rows: readonly CommittedR
         groupCommitMs: lastCommits.get(row.group) ?? null,
         hasMembers: row.hasMembers,
       }
-      // The verdict of a share group can be based only on whether it has members, and on whether its oldest pending record has just
-      // arrived.
+      // A share group has no commit history, so its status is known only if it has no members, or if its oldest pending record is
+      // very recent.
       const isShareKnown = !row.hasMembers || verdictOf(progress) === 'fine'
       return [row, judgementOf(progress, row.commits ? history !== null : isShareKnown)]
     }),
@@ -167,7 +167,7 @@ type Judgement = Pick<PartitionLag, 'waitingMs' | 'verdict'>
 
 const HAS_READ_ALL: Judgement = { waitingMs: 0, verdict: 'fine' }
 
-/** Returns the verdict of a partition. If the commit history is unknown, the verdict is based on the offsets alone. */
+/** Returns the group's health status for a partition. If the commit history is unknown, the status is based on the offsets alone. */
 function judgementOf(progress: PartitionProgress, isHistoryKnown: boolean): Judgement {
   const isAhead = progress.lag < 0
   return {
@@ -201,7 +201,7 @@ async function trends(
     const atMs = partitions === undefined ? Number.NaN : Math.max(sinceMs, firsts.get(row.group)!)
     const commits = partitions?.get(`${row.partition} ${row.topic}`) ?? []
     const { offset } = commits.findLast((commit) => commit.atMs <= atMs) ?? commits[0] ?? row
-    // An offset that moved backwards was reset manually.
+    // Skip a partition whose committed offset has decreased, which indicates a manual offset reset.
     return Number.isFinite(atMs) && nowMs - atMs >= TREND_MS_MIN && offset <= row.offset ? [{ row, atMs, offset }] : []
   })
   const ends = await memory.pastEnds.endsOf(

@@ -6,7 +6,7 @@ import { inParallel } from '../in-parallel.ts'
 import type { TopicGroup } from '../views.ts'
 import { GROUP_MS_MAX } from './group-lag.ts'
 
-/** Omits groups whose coordinator does not respond, so that they do not block the others. */
+/** Returns the groups that consume the topic. Omits groups whose coordinator does not respond, rather than waiting for them. */
 export async function groupsOfTopic(client: Client, name: string): Promise<TopicGroup[]> {
   const groups = (await listGroups(client)).filter(({ type }) => type !== 'streams')
   const found = await inParallel(groups, async ({ groupId }): Promise<TopicGroup[]> => {

@@ -18,7 +18,7 @@ const CACHED_MAX = 200_000
 export class PastEnds {
   readonly #ends = new Map<string, number>()
 
-  /** The results are in the order of `places`. */
+  /** Returns the historical end offsets, in the same order as `places`. */
   async endsOf(client: Client, places: readonly PastPlace[]): Promise<number[]> {
     const unknown = new Map(
       places.filter((place) => !this.#ends.has(keyOf(place))).map((place) => [keyOf(place), place]),

@@ -58,7 +58,7 @@ export class RecordTimes {
     return this.#times.get(key) ?? ((this.#empty.get(key) ?? -1) >= place.end ? 'none' : null)
   }
 
-  /** Aborted transactions are known up to the last stable offset. Every record after it is treated as pending. */
+  /** Loads the timestamps. Aborted records are known only below the last stable offset, so all later records are treated as pending. */
   async #load(client: Client, places: readonly Place[]): Promise<void> {
     const queries = places.map(({ topic, partition }) => ({ topic, partition, at: 'end' as const }))
     const stable = await listOffsets(client, queries, { isolation: 'read_committed' })

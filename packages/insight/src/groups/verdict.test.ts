@@ -14,12 +14,12 @@ function progress(pairs: readonly (readonly [number, number])[], more: Partial<P
   return { nowMs: NOW, lag: pairs.at(-1)?.[1] ?? 1, waitingMs: 300 * SECOND, commits, ...more }
 }
 
-test('a group without lag is healthy, however old its last commit is', () => {
+test('a group without lag is healthy, regardless of the age of its last commit', () => {
   assert.equal(verdictOf(progress([[10, 0]], { lag: 0 }, 3_000 * SECOND)), 'fine')
   assert.equal(verdictOf(progress([], { lag: 0 })), 'fine')
 })
 
-test('the first record after a long idle period raises no alarm for one minute', () => {
+test('a group stays healthy for one minute after a record arrives in a long-idle partition', () => {
   const night = 8 * 3_600 * SECOND
   assert.equal(verdictOf(progress([[10, 0]], { lag: 1, waitingMs: 5 * SECOND }, night)), 'fine')
   assert.equal(verdictOf(progress([[10, 0]], { lag: 1, waitingMs: 61 * SECOND }, night)), 'stopped')
@@ -53,7 +53,7 @@ test('a group is not reported as stopped in one partition while it commits in ot
   assert.equal(groupVerdict(['behind', 'not-reached'], 3), 'behind')
 })
 
-test('a group that keeps committing the same offset is stuck', () => {
+test('a group that keeps committing the same offset is reported as stuck', () => {
   const commits = [10, 10, 12].map((lag) => [5, lag] as const)
   assert.equal(verdictOf(progress(commits)), 'stuck')
 })
@@ -72,7 +72,7 @@ test('a group is falling behind if its lag grows while it commits, unless the la
   assert.equal(verdictOf(progress(wasZero)), 'fine')
 })
 
-test('ignores the history before an offset reset', () => {
+test('ignores commits that precede an offset reset', () => {
   const moved = [
     [100, 0],
     [110, 0],
@@ -95,12 +95,12 @@ test('a committed offset beyond the log end indicates lost records, unless the c
   assert.equal(verdictOf(progress([[50, 0]], { lag: -1 }, SECOND)), 'fine')
 })
 
-test('the worst partition determines the group’s status', () => {
+test('the status of a group is the most severe status of its partitions', () => {
   assert.equal(worstOf(['fine', 'behind', 'stuck']), 'stuck')
   assert.equal(worstOf([]), null)
 })
 
-test('an hour of once-per-second commits uses little memory and retains the last ten commits', () => {
+test('downsamples an hour of frequent commits, but retains the last ten', () => {
   let commits: { atMs: number; offset: number }[] = []
   for (let i = 0; i < 2 * 3_600; i++) commits = thinned([...commits, { atMs: i * SECOND, offset: i }])
   assert.ok(commits.length < 80, `${commits.length}`)

@@ -2,7 +2,7 @@
  * Classifies a group's progress in one partition from its recent commits. This module has no side effects.
  *
  * The rules are those of Burrow, with three changes. The current lag is used rather than the lag at the last commit. The first records
- * after an idle period raise no alarm. A lagging group is never `fine`, even while its lag decreases.
+ * after an idle period do not trigger an alert. A lagging group is never `fine`, even while its lag decreases.
  */
 import type { Verdict } from '../views.ts'
 import { RECENT_COMMITS } from './commit-history.ts'
@@ -15,9 +15,9 @@ export interface PartitionProgress {
   readonly waitingMs: number | null
   /** The recent commits, oldest first, each with the lag at that time. */
   readonly commits: readonly PastCommit[]
-  /** The group's last commit in any partition. */
+  /** The time of the group's last commit in any partition. */
   readonly groupCommitMs?: number | null
-  /** Whether the group has members. If not, only its commits show that a consumer with manual partition assignment is active. */
+  /** Whether the group has members. A consumer with manual partition assignment is not a member, and is visible only by its commits. */
   readonly hasMembers?: boolean
 }
 
@@ -40,7 +40,7 @@ export function verdictOf(progress: PartitionProgress): Verdict | 'not-reached' 
   const { nowMs, lag, waitingMs, groupCommitMs = null, hasMembers = true } = progress
   const commits = sinceLastMove(progress.commits)
   const [first, last] = [commits[0], commits.at(-1)]
-  // A new leader may briefly report a stale end offset.
+  // Tolerate a negative lag right after a commit, because a new leader may briefly report a stale end offset.
   if (lag < 0) return last !== undefined && nowMs - last.atMs < QUIET_MS ? 'fine' : 'ahead'
   if (lag === 0) return 'fine'
   // An unconsumed record that has only just arrived does not mean that the group is lagging.
@@ -50,7 +50,7 @@ export function verdictOf(progress: PartitionProgress): Verdict | 'not-reached' 
   if (first === undefined || last === undefined || isOverdue(commits, nowMs))
     return isGroupReading ? 'not-reached' : 'stopped'
   if (commits.some((commit) => commit.lag === 0)) return 'fine'
-  // Two commits in quick succession show no trend.
+  // A few commits in quick succession are not enough to determine a trend.
   if (last.atMs - first.atMs < QUIET_MS && commits.length < RECENT_COMMITS) return 'catching-up'
   if (last.offset === first.offset) return 'stuck'
   return lag > first.lag ? 'behind' : 'catching-up'

@@ -7,7 +7,7 @@ import { type Client, listOffsets } from '@ottla/client'
 
 export interface Unread {
   readonly partition: number
-  /** Records below this offset were not read. */
+  /** The exclusive end offset of the unread range. */
   readonly end: number
   /** The timestamp of the record at this offset. If the partition's timestamps only increase, no earlier record is newer. */
   readonly lowMs: number
@@ -39,7 +39,7 @@ export async function newestUnread(
     for (const [i, { offset, timestampMs }] of found.entries()) {
       const one = open[i]!
       const isNewer = offset >= 0 && offset < one.end
-      // A lookup by timestamp cannot see past a record with a future timestamp, so the search of this partition ends.
+      // A lookup by timestamp always stops at a record with a future timestamp, so end the binary search for this partition.
       if (isNewer && timestampMs > nowMs) bounds.set(one.partition, { ...one, highMs: one.lowMs })
       else if (isNewer) bounds.set(one.partition, { ...one, lowMs: Math.max(timestampMs, queries[i]!.at.timestampMs) })
       else bounds.set(one.partition, { ...one, highMs: step === 0 ? one.lowMs : queries[i]!.at.timestampMs })

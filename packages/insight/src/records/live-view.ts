@@ -41,7 +41,7 @@ export async function* liveLines(client: Client, options: LiveOptions): AsyncGen
   yield { type: 'progress', share: 0, ...counts }
   try {
     yield* arriving(consumer, { ...options, counts, share: new EventLoopShare(client.ports) })
-    // The reader is unbounded, so it ends only if its client was closed.
+    // The read has no end offset, so the loop exits only if the client was closed.
     throw new DisposedError('client')
   } catch (error) {
     if (signal.aborted) throw error

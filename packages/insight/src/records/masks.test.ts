@@ -5,7 +5,7 @@ import { Masks } from './masks.ts'
 const hide = new Masks({ hidden: ['password', 'card.number', '*secret*'], shown: [] })
 const show = new Masks({ hidden: [], shown: ['id', 'address'] })
 
-test('masks a value at every depth, and leaves the rest unchanged', () => {
+test('masks a configured field at any nesting depth, and leaves other fields unchanged', () => {
   const rows: [string, string | null][] = [
     ['{ "a" : 1.10,\n "password" : "x" }', '{ "a" : 1.10,\n "password" : "•••" }'],
     ['{"card":{"number":12,"name":"n"}}', '{"card":{"number":"•••","name":"n"}}'],
@@ -25,7 +25,7 @@ test('masks a value at every depth, and leaves the rest unchanged', () => {
   for (const [text, expected] of rows) assert.equal(hide.json(text), expected, text.slice(0, 50))
 })
 
-test('masks the same values in JSON that is embedded in a string', () => {
+test('masks fields in JSON that is embedded in a string', () => {
   const json = '{"password":"x","b":1}'
   const hidden = '{"password":"•••","b":1}'
   const once = JSON.stringify(json)
@@ -35,7 +35,7 @@ test('masks the same values in JSON that is embedded in a string', () => {
   assert.deepEqual(hide.applied('"hello"', 'value'), { text: '"hello"', masked: false })
 })
 
-test('masks the same values in JSON that follows other text, as in a log line', () => {
+test('masks fields in JSON that follows other text, as in a log line', () => {
   const line = (password: string) => `12:00 INFO login {"password":"${password}","b":1}`
   assert.deepEqual(hide.applied(line('x'), 'value'), { text: line('•••'), masked: true })
   assert.equal(
@@ -75,7 +75,7 @@ test('fully masks unparseable structured content, but shows plain text', () => {
   assert.equal(hide.applied('17', 'password').text, '•••')
 })
 
-test('fully masks text in an unknown syntax that assigns a value to a masked field', () => {
+test('masks the entire text if a masked field appears in a non-JSON key-value syntax', () => {
   const forms = [
     'User[user=ann, password=x]',
     'User(user=ann, password=x)',
@@ -119,7 +119,7 @@ test('fully masks text in an unknown syntax that assigns a value to a masked fie
   for (const text of others) assert.equal(hide.applied(text, 'value').masked, false, text.slice(0, 50))
 })
 
-test('masks a value if a sibling value or its column header is the name of a masked field', () => {
+test('masks values in name/value pairs and table columns that are labelled with a masked field name', () => {
   const rows: [string, string][] = [
     ['{"name":"password","value":"x"}', '{"name":"password","value":"•••"}'],
     ['[{"v" : {"a":1}, "k": "Password:"},{"k":"a","v":1}]', '[{"v" : "•••", "k": "Password:"},{"k":"a","v":1}]'],
@@ -138,13 +138,13 @@ test('masks a value if a sibling value or its column header is the name of a mas
   for (const name of ['', 'user', 'passwords', '{"password":1}']) assert.equal(hide.names(name), false, name)
 })
 
-test('scans a name with thousands of dots only once', () => {
+test('masking scans a field name with thousands of dots only once', () => {
   const name = 'a.'.repeat(20_000)
   assert.equal(hide.json(`{"${name}b":1}`), `{"${name}b":1}`)
   assert.equal(hide.json(`{"${name}card.number.b":1}`), `{"${name}card.number.b":"•••"}`)
 })
 
-test('fully masks a text that has too many values, including values in embedded JSON strings', () => {
+test('masks the entire text if it exceeds the token limit, including tokens in embedded JSON', () => {
   const list = (count: number): string => JSON.stringify([Array<number>(count).fill(1)])
   const isHidden = (text: string): boolean => hide.applied(text, 'value').text === '•••'
   assert.deepEqual([list(99_000), list(101_000)].map(isHidden), [false, true])
@@ -152,7 +152,7 @@ test('fully masks a text that has too many values, including values in embedded 
   assert.deepEqual([few!, many!].map(isHidden), [false, true])
 })
 
-test('recognizes a masked field in the path syntaxes of other applications', () => {
+test('recognizes a masked field in alternative path syntaxes such as JSONPath', () => {
   const record = '{"id":1,"users":[{"ssn":"x"}]}'
   for (const path of [
     'users.ssn',

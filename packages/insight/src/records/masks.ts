@@ -13,7 +13,7 @@ import { getOrInsert, matchesWildcards } from '@ottla/base'
 export interface MaskRules {
   /** Names or paths, such as `password`, `*secret*` or `card.number`. They apply at every depth. */
   readonly hidden: readonly string[]
-  /** If not empty, all other values are masked. */
+  /** An allowlist of fields. If it is not empty, all other fields are masked. */
   readonly shown: readonly string[]
 }
 
@@ -45,7 +45,7 @@ const PAIR = /[\w"']\s*[:=]/
 
 /** A name in a text, without the surrounding punctuation, as in `$name`, `--name` and `<name>`. */
 const WORD = /[\p{L}\p{M}\p{N}_](?:[\p{L}\p{M}\p{N}_-]*[\p{L}\p{M}\p{N}_])?/gu
-/** The maximum number of punctuation characters around a standalone name. */
+/** The maximum number of punctuation characters around a field name that has no value. */
 const SIGNS_MAX = 10
 /** Percent-encoded characters in a URL or form, and escaped line breaks in text that was serialized as code. */
 const ESCAPED = /%[2-7][0-9a-f]|\\[nrt]/gi
@@ -180,7 +180,7 @@ export class Masks {
       const masked = this.#value(tokens, rootOf(name))
       return masked === null || !tokens.isAtEnd ? null : `${masked}${text.slice(text.trimEnd().length)}`
     } catch (error) {
-      // The nesting is deeper than the stack allows.
+      // A RangeError is a stack overflow caused by deeply nested JSON.
       if (error instanceof RangeError) return null
       throw error
     }
@@ -192,7 +192,7 @@ export class Masks {
     return place.isHidden
   }
 
-  /** A fast check that is false for most names. */
+  /** A fast pre-check of whether a field name may be masked. It rules out most names. */
   #mayBeHidden(lower: string): boolean {
     return this.#hiddenWords.length < this.#hidden.length || this.#hiddenWords.some(({ part }) => lower.includes(part))
   }
@@ -298,7 +298,7 @@ class TooManyTokens extends Error {}
 
 class Tokens {
   readonly #text: string
-  /** The regular expression is stateful, so each text needs its own copy. */
+  /** A private copy of the token pattern, because the regular expression is stateful. */
   readonly #token = new RegExp(TOKEN)
   #at = 0
   readonly #budget: { tokens: number }
@@ -306,7 +306,7 @@ class Tokens {
   #peeked: string | null = null
   /** The number of unmasked values so far. */
   shown = 0
-  /** Whether the last value is an array that contains names of masked fields. */
+  /** Whether the most recently parsed value is an array that contains names of masked fields. */
   namesSome = false
 
   constructor(text: string, budget: { tokens: number }) {

@@ -18,7 +18,7 @@ import type { Range } from './search-ranges.ts'
 export interface FoundRecord {
   readonly offset: number
   readonly timestampMs: number
-  /** The record as it is displayed. */
+  /** Renders the record as a row for display. */
   readonly row: () => Promise<RecordRow>
 }
 
@@ -99,7 +99,7 @@ export class PartitionScan {
     return this.#found[this.#at++]!.record
   }
 
-  /** The range that the next request must read, including matches that were not emitted. */
+  /** The offset range that a resumed search must still read, including matches that have not been emitted. */
   get left(): Range {
     const { partition } = this
     const next = this.#found[this.#at]?.record.offset
@@ -186,7 +186,7 @@ export class PartitionScan {
       return { record, rank: Math.min(this.frontier, Math.max(reachedMs, newestUnreadMs)) }
     })
     this.#show(ranked)
-    // Without a batch in the window, nothing is known about earlier timestamps.
+    // Leave the frontier unchanged if the window had no batches, because nothing is known about earlier timestamps.
     if (this.#firstMs !== null) this.frontier = Math.min(this.frontier, newestUnreadMs)
     this.#end = Math.max(this.#windowStart, this.#droppedBelow)
   }

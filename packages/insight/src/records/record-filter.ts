@@ -8,7 +8,7 @@ import type { ConsumerRecord } from '@ottla/client/consumer'
 import type { RecordCursor } from '@ottla/protocol/records'
 import { SoughtText } from './sought-text.ts'
 
-/** JSON without a backslash has no escapes, so it can be searched without unescaping. */
+/** The JSON escape character. JSON that does not contain it can be searched without unescaping. */
 const ESCAPED = '\\'
 
 /** The parts of a record that a filter examines. A cursor materializes the headers only when they are needed. */

@@ -20,7 +20,7 @@ test('distinguishes a null value, an empty value and the text "null"', () => {
   )
 })
 
-test('JSON is shown as it was written, digit for digit', () => {
+test('displays JSON verbatim, without rounding numbers', () => {
   const text = '{ "id": 9223372036854775807, "price": 1.10, "big": 1e400 }'
   assert.deepEqual(shown(text), ['json', text])
   assert.deepEqual(shown('[1,'), ['text', '[1,'])
@@ -42,13 +42,13 @@ test('the record list truncates a long value at a character boundary', () => {
   )
 })
 
-test('shows the numeric value of bytes that may be an integer', () => {
+test('also displays 4-byte and 8-byte binary values as integers', () => {
   assert.equal(contentOf(Buffer.from('0000000001000001', 'hex')).number, '16777217')
   assert.equal(contentOf(Buffer.from('fffffffe', 'hex')).number, '-2')
   assert.equal(contentOf(Buffer.from('0001', 'hex')).number, undefined)
 })
 
-test('a search finds a text in every encoding in which a record may contain it', () => {
+test('a search term matches records in all supported encodings', () => {
   const rows: [string, Buffer, boolean][] = [
     ['李伟', Buffer.from('{"name":"\\u674e\\u4f1f"}'), true],
     ['Köln', Buffer.from('{"city":"K\\u00F6ln"}'), true],
@@ -75,13 +75,13 @@ test('a search finds a text in every encoding in which a record may contain it',
   assert.equal(new SoughtText('4').equals(Buffer.from('42')), false)
 })
 
-test('a search for many backslashes terminates', { timeout: 10_000 }, () => {
+test('a search term with many backslashes does not cause catastrophic backtracking', { timeout: 10_000 }, () => {
   const written = Buffer.from(JSON.stringify(`${'\\'.repeat(1_000)}x`))
   assert.equal(new SoughtText(`${'\\'.repeat(1_000)}y`).isIn(written), false)
   assert.equal(new SoughtText(`${'\\'.repeat(1_000)}x`).isIn(written), true)
 })
 
-test('compares a field as text, so that large numbers are compared exactly', () => {
+test('a field filter compares large numbers without losing precision', () => {
   const json = Buffer.from(
     '{"a":{"b":[10,"x"]},"id":9223372036854775807,"no":null,"yes":true,"p":1.10,"u":"\\u0041","dotted.name":17,"in":{"dotted.name":{"x":18}},"padded":" Anna"}',
   )

@@ -14,11 +14,11 @@ import type { Masks } from './masks.ts'
 import { type FilteredRecord, filtered } from './record-filter.ts'
 import type { ReadRecord } from './transactions.ts'
 
-/** The limit for each key, value and header in a list. The detail view is not truncated. */
+/** The size limit for each key, value and header in a list. The detail view is not truncated. */
 const LIST_BYTES_MAX = 2_048
 /**
  * The maximum number of headers shown in a list, and in the detail view. A compressed record of a few kilobytes may have millions of
- * headers, which would take gigabytes.
+ * headers, which would need gigabytes of memory.
  */
 const HEADERS_MAX = [100, 100_000] as const
 /** The limit for the total length of header names in a list. */
@@ -44,7 +44,7 @@ interface Origin {
   readonly headers: Headers
 }
 
-/** A key or a value that is shown or searched. */
+/** The context of a key or value that is being displayed or searched. */
 interface Shown extends Origin {
   readonly part: Part
   /** Whether the record key or header name identifies this content as a masked field. */
@@ -55,7 +55,7 @@ interface Shown extends Origin {
 interface SchemaMark {
   /** The schema's path in the registry, as returned by `readSchema`. */
   readonly path: string
-  /** Absent if the record specifies a GUID. */
+  /** The numeric schema id. Absent if the record identifies its schema by GUID. */
   readonly schemaId?: number
   readonly payload: Buffer
   /** If the schema id is in a header, the bytes of that header after the id. */
@@ -241,7 +241,7 @@ export class RecordReader {
     try {
       return { as: schema.as, ...displayedJson(schema.read(payload, head)), ...idField }
     } catch (error) {
-      // The error message may contain a part of the value.
+      // Omit the error message if masking is enabled, because it may contain part of the value.
       const why = this.#masks === null ? `: ${(error as Error).message}` : ''
       const reason = `The bytes do not match schema ${schemaName(path)}${why}`
       return asJson() ?? (mayBeLong ? null : { ...unreadable('other-schema', reason), ...idField })
@@ -249,7 +249,7 @@ export class RecordReader {
   }
 }
 
-/** A string is displayed without its quotes. */
+/** Returns the display text of a JSON value. A string is displayed without its quotes. */
 function displayedJson(json: string): Pick<Content, 'text' | 'scalar'> {
   if (json.startsWith('"')) return { text: JSON.parse(json) as string, scalar: 'string' }
   return /^\s*[{[]/.test(json) ? { text: json } : { text: json, scalar: 'literal' }

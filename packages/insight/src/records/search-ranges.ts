@@ -76,7 +76,7 @@ export function fromOf(text: string): From {
   return kind === 'time' ? { timeMs: Number(number) } : { offset: Number(number) }
 }
 
-/** Looks up the end offsets once: records that arrive later are not part of the search. */
+/** Computes the offset ranges to search. Records that arrive after the end offsets are looked up are not included. */
 export async function planOf(
   client: Client,
   topic: string,
@@ -96,7 +96,7 @@ export async function planOf(
   ])
   const ranges = partitions.map((partition, i) => {
     const [first, end] = [starts[i]!.offset, ends[i]!.offset]
-    // Without a record at or after the timestamp there is nothing to read.
+    // If there is no record at or after the timestamp, start at the end offset.
     const byTime = found === null ? first : found[i]!.offset < 0 ? end : found[i]!.offset
     const wanted = typeof from === 'object' && 'offset' in from ? from.offset : byTime
     return { partition, start: Math.min(Math.max(first, wanted), end), end }

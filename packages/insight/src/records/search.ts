@@ -38,10 +38,10 @@ interface Window {
 }
 
 const TIME_MS_MAX = 5 * 60_000
-/** A search is throttled, to leave disk and network bandwidth to other clients. */
+/** The rate limit of a search, which leaves disk and network bandwidth to other clients. */
 const BYTES_PER_SECOND_MAX = 256 * 1024 * 1024
 const PROGRESS_INTERVAL_MS = 250
-/** After this time the search yields to other requests of the console. */
+/** The maximum time that a search runs before it yields to the event loop. */
 const TURN_MS_MAX = 20
 /** The total window size for all partitions in the first round, and its upper limit in later rounds. */
 const WINDOW_BYTES_FIRST = 64 * 1024
@@ -111,7 +111,7 @@ export class Search {
     }
   }
 
-  /** Returns, in order, the matches that no unread record can precede. */
+  /** Yields the matches that are safe to emit, because no unread record can sort before them. */
   *#settled(): Generator<FoundRecord> {
     const open = this.#scans.filter((scan) => !scan.isFinished)
     const reached = open.reduce((highest, { frontier }) => Math.max(highest, frontier), Number.NEGATIVE_INFINITY)
@@ -218,7 +218,7 @@ export class Search {
     }
   }
 
-  /** Only the displayed part of a large record is buffered: otherwise a few searches could exhaust memory. */
+  /** Prepares a match for buffering. A large record is truncated first, because otherwise a few searches could exhaust memory. */
   async #foundRecord(record: ReadRecord): Promise<FoundRecord> {
     const { reader, columns = [] } = this.#options
     const { offset, timestampMs, transaction } = record
@@ -246,7 +246,7 @@ export class Search {
     return { type: 'progress', read: this.#read, found: this.#found, bytes: this.#bytes, share, cursor: this.#cursor() }
   }
 
-  /** Returns the last line. Its cursor resumes from here, even after an error. */
+  /** Returns the final line of the response. Its cursor resumes the search at the current position, even after an error. */
   end(reason: SearchEnd['reason']): SearchEnd {
     return { type: 'end', reason, read: this.#read, found: this.#found, cursor: this.#cursor() }
   }

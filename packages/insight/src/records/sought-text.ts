@@ -9,7 +9,7 @@ const PLAIN = /^[\w .:+-]+$/
 const BACKSLASH = 0x5c
 const ESCAPED = /\\(?:u([0-9a-fA-F]{4})|(.))/gs
 const CONTROL: Readonly<Record<string, string>> = { b: '\b', f: '\f', n: '\n', r: '\r', t: '\t' }
-/** JSON may be embedded in a JSON string, at several levels. */
+/** The maximum nesting depth of JSON that is embedded in JSON strings. */
 const LEVELS_MAX = 5
 /** The pattern covers at most this many characters, because V8 rejects a pattern that is built from thousands of characters. */
 const PATTERN_LENGTH_MAX = 100

@@ -24,7 +24,7 @@ export class DeletedTopics {
     }
   }
 
-  /** Returns true for the first call with this name after the topic was deleted. */
+  /** Returns whether the topic was recently deleted, and stops tracking it, so that only the first call returns true. */
   take(name: string): boolean {
     return this.#names.delete(name)
   }

@@ -132,7 +132,7 @@ export const topicKey = (id: Uuid): string => `topics/${id}`
 export const partitionsKey = (id: Uuid, first: number): string => `partitions/${id}/${String(first).padStart(6, '0')}`
 export const configDocumentKey = (type: ConfigResourceType, name: string): string => `configs/${type}/${name}`
 
-/** The key encodes the whole ACL, so the store cannot contain duplicate ACLs. */
+/** Returns the store key of an ACL. The key encodes the whole ACL, so the store cannot contain duplicate ACLs. */
 export function aclKey(acl: Acl): string {
   const { resourceType, patternType, resourceName, principal, host, operation, permission } = acl
   const entry = [resourceType, patternType, resourceName, principal, host, operation, permission]
@@ -141,7 +141,7 @@ export function aclKey(acl: Acl): string {
 
 export const scramKey = (user: Pick<ScramUser, 'mechanism' | 'user'>): string => `${SCRAM_PREFIX}${scramUserKey(user)}`
 
-/** These keys are not part of the image. */
+/** The key that marks an initial SCRAM user as already existing. These keys are not part of the metadata image. */
 export const firstUserKey = (user: Pick<ScramUser, 'mechanism' | 'user'>): string => `first-users/${scramUserKey(user)}`
 
 export const tokenKey = (id: string): string => `${TOKEN_PREFIX}${id}`
@@ -289,7 +289,7 @@ export function decodeSession(key: string, text: string): SessionDocument {
   return { incarnation: stringOf(fields['incarnation']), stopping: fields['stopping'] === true }
 }
 
-/** Stores the revision of the unresponsive broker's session key, so that the report never applies to a later session. */
+/** Encodes a report of an unresponsive broker. It includes the session key's revision, so it cannot apply to a later session. */
 export function encodeSilentReport(sessionRevision: number): string {
   return encode({ sign: sessionRevision })
 }

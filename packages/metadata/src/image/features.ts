@@ -17,7 +17,7 @@ export interface SupportedFeature {
   readonly metadataChanges?: readonly number[]
 }
 
-/** The lowest and the highest level. */
+/** The minimum and maximum supported level of a feature. */
 export type FeatureRange = readonly [min: number, max: number]
 
 /**
@@ -45,7 +45,7 @@ const SHARE_FEATURE = 'share.version'
 const STREAMS_FEATURE = 'streams.version'
 
 export const SUPPORTED_FEATURES: readonly SupportedFeature[] = [
-  // KIP-966: a replica that left the ISR with all acknowledged records may be elected leader. Requires 4.0-IV1.
+  // KIP-966: a replica that left the ISR with all acknowledged records may be elected leader. Requires metadata.version 4.0-IV1.
   {
     name: 'eligible.leader.replicas.version',
     minVersion: 0,
@@ -53,7 +53,7 @@ export const SUPPORTED_FEATURES: readonly SupportedFeature[] = [
     initialLevel: 1,
     needs: { name: 'metadata.version', level: 23 },
   },
-  // 3.3-IV3 to 4.4-IV2, in Kafka's numbering.
+  // These levels correspond to Kafka's metadata versions 3.3-IV3 to 4.4-IV2.
   {
     name: 'metadata.version',
     minVersion: 7,
@@ -78,7 +78,7 @@ export const SUPPORTED_FEATURES: readonly SupportedFeature[] = [
   },
 ]
 
-/** Thrown if this version cannot join the cluster. The message gives the remedy. */
+/** Thrown if this version cannot join the cluster. The message explains how to resolve the problem. */
 export class UnsupportedFeatureError extends Error {
   override readonly name = 'UnsupportedFeatureError'
 }

@@ -99,7 +99,7 @@ class Draft {
         this.#applyPartitions(id, Number(rest), change)
         return
       case 'configs':
-        // The name starts after the second slash. The name of a group may contain slashes.
+        // The resource name is everything after the second slash, because a group name may itself contain slashes.
         set(this.#writable('configs'), change.key.slice('configs/'.length), configOf(change))
         return
       case 'acls':

@@ -35,7 +35,7 @@ export interface BrokerRegistration {
    * (KIP-858). Cleared when the broker is unfenced.
    */
   readonly lostData: boolean
-  /** With `lostData`: the unaffected logs, as partition indexes by topic id. All other logs are lost. Absent means none. */
+  /** If `lostData` is set, the partitions whose logs are intact, by topic id. All other logs are lost. Absent means none. */
   readonly intactLogs?: ReadonlyMap<Uuid, ReadonlySet<number>>
   /**
    * Whether the broker's previous process had an unclean shutdown, so that its logs may lack their last records. Cleared when the broker is
@@ -56,9 +56,9 @@ export interface SupportsImage {
   readonly controlsAccess?: boolean
   /** The broker's security settings, with their values. Absent for earlier versions and in tests. */
   readonly protection?: ReadonlyMap<string, string>
-  /** An id that is equal for all brokers on the same machine. Absent if unknown. */
+  /** A host identifier, shared by all brokers on the same machine. Absent if unknown. */
   readonly machine?: string
-  /** The log directories that the broker's static configuration cordons (cordoned-brokers.ts). Absent means none. */
+  /** The log directories that are cordoned in the broker's static configuration (cordoned-brokers.ts). Absent means none. */
   readonly cordoned?: readonly string[]
 }
 
@@ -91,9 +91,9 @@ export interface PartitionImage {
    * target replicas come first, followed by the replicas being removed.
    */
   readonly replicas: readonly number[]
-  /** A subset of `replicas`. */
+  /** The in-sync replicas, a subset of `replicas`. */
   readonly isr: readonly number[]
-  /** A member of `isr`, or NO_LEADER. */
+  /** The leader's broker id, which is a member of `isr`, or NO_LEADER. */
   readonly leader: number
   /** Incremented on each leader change. */
   readonly leaderEpoch: number
@@ -146,7 +146,7 @@ export interface PartitionsDocument {
   readonly partitions: readonly PartitionImage[]
 }
 
-/** The resource types whose dynamic configuration has a document of its own. */
+/** The resource types whose dynamic configuration is stored in a separate document. */
 export type ConfigResourceType = 'broker' | 'group' | 'client-metrics' | 'link'
 
 export interface ConfigImage {
@@ -212,9 +212,9 @@ export interface TokenImage {
 export interface MetadataImage {
   /** The last store revision that this image includes, or 0 if nothing has been read yet. */
   readonly revision: number
-  /** Empty until the first broker has registered. */
+  /** The cluster id. Empty until the first broker has registered. */
   readonly clusterId: string
-  /** NO_CONTROLLER while none is elected. */
+  /** The controller's broker id, or NO_CONTROLLER if none is elected. */
   readonly controllerId: number
   /**
    * The revision at which the controller was elected. Each commit of the controller is conditional on it, which fences earlier controllers.
@@ -230,15 +230,15 @@ export interface MetadataImage {
   readonly silentReports: ReadonlyMap<string, SilentReport>
   readonly topicsById: ReadonlyMap<Uuid, TopicImage>
   readonly topicsByName: ReadonlyMap<string, TopicImage>
-  /** Keyed by `configKey`. */
+  /** The dynamic configurations, keyed by `configKey`. */
   readonly configs: ReadonlyMap<string, ConfigImage>
   /** The ACLs, by document key. */
   readonly acls: ReadonlyMap<string, Acl>
   /** The client quotas, by document key. */
   readonly quotas: ReadonlyMap<string, QuotasImage>
-  /** Keyed by `scramUserKey`. */
+  /** The SCRAM credentials, keyed by `scramUserKey`. */
   readonly scramUsers: ReadonlyMap<string, ScramUser>
-  /** Keyed by id. Includes expired tokens until the controller removes them. */
+  /** The delegation tokens, keyed by id. Includes expired tokens until the controller removes them. */
   readonly tokens: ReadonlyMap<string, TokenImage>
   readonly features: FeaturesImage
   readonly producerIds: ProducerIdsImage

@@ -22,7 +22,7 @@ test('publishes images in order, and publishes the first image before open resol
   assert.deepEqual([seen, image.clusterId, watcher.image], [['one', 'two', 'three'], 'three', image])
 })
 
-test('a watcher whose revision was compacted reloads everything', async () => {
+test('reloads a full snapshot when the watched revision has been compacted', async () => {
   await using store = new MemoryStore({ historyRevisionsMax: 1 })
   await using watcher = await MetadataWatcher.open({ store, onImage: () => undefined, onFailure: fail })
   for (const id of ['one', 'two', 'three']) await store.commit(cluster(id))
@@ -56,7 +56,7 @@ test('a reload picks up changes missed by a broken watch, even without further w
   assert.equal(image.revision, 1)
 })
 
-test('an unreadable document fails the watcher and ends all pending waits for an image', async () => {
+test('an unreadable document fails the watcher and rejects all callers that are waiting for an image', async () => {
   await using store = new MemoryStore()
   const failures: unknown[] = []
   await using watcher = await MetadataWatcher.open({
@@ -70,7 +70,7 @@ test('an unreadable document fails the watcher and ends all pending waits for an
   assert.match(String(failures[0]), /schema version 99/)
 })
 
-test('disposing the watcher ends all pending waits for an image', async () => {
+test('disposing the watcher rejects all callers that are waiting for an image', async () => {
   await using store = new MemoryStore()
   const watcher = await MetadataWatcher.open({ store, onImage: () => undefined, onFailure: fail })
   const waiting = assert.rejects(watcher.reached(9), WatcherClosed)
@@ -79,7 +79,7 @@ test('disposing the watcher ends all pending waits for an image', async () => {
   await assert.rejects(watcher.reached(9), WatcherClosed)
 })
 
-test('a caller can abort its wait for an image', async () => {
+test('waiting for a metadata image can be cancelled with an abort signal', async () => {
   await using store = new MemoryStore()
   await using watcher = await MetadataWatcher.open({ store, onImage: () => undefined, onFailure: fail })
   const stop = new AbortController()

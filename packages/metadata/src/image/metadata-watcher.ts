@@ -116,7 +116,7 @@ export class MetadataWatcher implements AsyncDisposable {
     }
   }
 
-  /** Returns null if the store is unavailable. The next watch then ends with `compacted` again, which causes a retry. */
+  /** Reads a full snapshot, or returns null if the store is unavailable. The next watch then reports `compacted`, causing a retry. */
   async #reload(): Promise<Snapshot | null> {
     try {
       return await this.#options.store.read('', { signal: this.#stop.signal })

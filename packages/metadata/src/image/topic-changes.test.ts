@@ -28,7 +28,7 @@ test('reports created, deleted, changed and recreated topics, and no others', ()
   })
 })
 
-test('unchanged topics are not compared', () => {
+test('does not iterate over the topics if both images share the same topic map', () => {
   const before = imageOf(topic('t'))
   const image = { ...before, revision: 2 }
   Object.defineProperty(before.topicsByName, Symbol.iterator, { value: () => assert.fail('Topics were iterated') })

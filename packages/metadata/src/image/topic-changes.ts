@@ -7,9 +7,9 @@ import type { MetadataImage, TopicImage } from './metadata-image.ts'
 
 export interface TopicChange {
   readonly name: string
-  /** Undefined if the topic is new. */
+  /** The topic in the earlier image, or undefined if the topic is new. */
   readonly before: TopicImage | undefined
-  /** Undefined if the topic was deleted. Has a different id if the topic was deleted and recreated. */
+  /** The topic in the later image, or undefined if it was deleted. The id differs if the topic was recreated. */
   readonly after: TopicImage | undefined
 }
 

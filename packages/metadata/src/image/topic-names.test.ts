@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
 import { collidingName, collisionKey } from './topic-names.ts'
 
-test('finds the same colliding name as a full scan, with few topics and with many', () => {
+test('topic name collision detection agrees with a full scan, for small and large topic counts', () => {
   const random = seededRandom('colliding names')
   const aName = (): string => Array.from({ length: 1 + random.below(6) }, () => 'a._'[random.below(3)]).join('')
   for (const count of [0, 1, 3, 30, 300]) {

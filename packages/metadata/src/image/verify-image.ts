@@ -33,7 +33,7 @@ function verifyPartition({ name }: TopicImage, partition: PartitionImage): void 
   assert(!lastKnownElr.some(isTrusted), `The last known ELR of ${where} must be disjoint from the ISR and the ELR`)
 }
 
-/** Asserts that nothing has regressed since an earlier image. */
+/** Asserts that the revision, partition counts and epochs have not decreased since an earlier image. */
 export function verifySuccession(before: MetadataImage, image: MetadataImage): void {
   assert(image.revision >= before.revision, 'The revision of the image must not decrease')
   for (const [id, { name, partitions }] of before.topicsById) {

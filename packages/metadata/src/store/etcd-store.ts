@@ -303,7 +303,7 @@ export class EtcdStore implements MetadataStore {
       const { id } = await this.#requests.during(this.#channel.sendOnce(api.LEASE_GRANT, { ttlSeconds }, options))
       return id
     } catch (error) {
-      // If etcd granted the lease despite the error, the lease has no keys attached, and simply expires.
+      // No cleanup is needed if etcd granted the lease despite the error: it has no keys attached, and simply expires.
       const isPast =
         this.#disposed.signal.aborted || isPassing(error) || (await this.#permanentErrors.pauseAfter(error))
       if (!isPast) throw explained(error)
@@ -311,7 +311,7 @@ export class EtcdStore implements MetadataStore {
     }
   }
 
-  /** Errors are ignored, because a lease that cannot be revoked expires. */
+  /** Revokes a lease. Errors are ignored, because the lease eventually expires anyway. */
   async #revoke(id: bigint): Promise<void> {
     const revoking = this.#channel.ask(api.LEASE_REVOKE, { id }, { timeoutMs: REVOKE_MS_MAX })
     await this.#requests.during(revoking).catch(() => {})

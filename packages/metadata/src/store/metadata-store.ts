@@ -48,7 +48,7 @@ export class StoreUnavailable extends Error {
   override readonly name = 'StoreUnavailable'
 }
 
-/** Thrown if the store's content or one of its responses is unusable, so that the broker must stop. The message gives the remedy. */
+/** Thrown if the store's content or one of its responses is unusable, so that the broker must stop. The message suggests a fix. */
 export class StoreBroken extends Error {
   override readonly name = 'StoreBroken'
 }
@@ -105,22 +105,22 @@ export interface Lease extends AsyncDisposable {
    * process pause this is correct immediately, whereas timers may abort `lost` only later.
    */
   isLive(): boolean
-  /** Idempotent. */
+  /** Releases the lease. This method is idempotent. */
   release(): Promise<void>
 }
 
-/** The number of revisions that stores retain. A watch that lags by more must read everything again. */
+/** The number of revisions that stores retain. A watch that lags by more must reload a full snapshot. */
 export const HISTORY_REVISIONS_MAX = 1000
 
 /** etcd's default limits. Every store enforces them, so that a commit that works on a single broker also works in a cluster. */
 export const COMMIT_OPERATIONS_MAX = 128
-/** The maximum size of a commit. It is a third below etcd's limit of 1.5 MiB, because that limit includes etcd's framing. */
+/** The maximum size of a commit. It is well below etcd's limit of 1.5 MiB, which also includes etcd's framing overhead. */
 export const COMMIT_BYTES_MAX = 1024 * 1024
 
 /** This key and all keys after it, in byte order, are reserved for the store itself. */
 export const KEY_END = '~'
 
-/** Throws for a commit that no store accepts, which indicates a bug in the caller. */
+/** Asserts that a commit request is valid and within the limits. A failure indicates a bug in the caller. */
 export function assertCommittable(request: CommitRequest): void {
   assert(changeSetOperations(request) <= COMMIT_OPERATIONS_MAX, 'A commit has too many operations')
   assert(changeSetBytes(request) <= COMMIT_BYTES_MAX, 'A commit has too many bytes')

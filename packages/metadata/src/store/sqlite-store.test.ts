@@ -34,7 +34,7 @@ it('opens the database in write-ahead log mode', async () => {
   database.close()
 })
 
-it('commits deletions on a full disk, using only the space reserved at open', async () => {
+it('commits deletions without growing the database files, so that they work on a full disk', async () => {
   const path = join(directory, 'full.sqlite')
   await using store = openSqliteStore({ path, disk })
   const keys = Array.from({ length: 20 }, (_, i) => `topics/${i}`)
@@ -45,7 +45,7 @@ it('commits deletions on a full disk, using only the space reserved at open', as
   assert.deepEqual(occupied(), before)
 })
 
-it('commits any number of changes, using only the space reserved at open', async () => {
+it('repeated updates reuse the preallocated space and do not grow the database files', async () => {
   const path = join(directory, 'long-full.sqlite')
   await using store = openSqliteStore({ path, disk })
   const occupied = () => [path, `${path}-wal`].map((file) => statSync(file).size)
@@ -74,7 +74,7 @@ it('rejects a file that is not a metadata store database', () => {
   assert.throws(() => openSqliteStore({ path, disk }), { name: 'StoreBroken', message: /text\.sqlite.*not a database/ })
 })
 
-it('ends a lease while the database is unwritable, and deletes the lease’s keys in the next commit', async () => {
+it('defers deleting the keys of a released lease to the next commit if the database is locked', async () => {
   const path = join(directory, 'locked.sqlite')
   await using store = openSqliteStore({ path, disk })
   const lease = await store.lease(9000)

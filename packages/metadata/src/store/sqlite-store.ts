@@ -112,7 +112,7 @@ function reserveSpace({ disk, path }: SqliteStoreOptions): void {
     const size = log.size()
     if (size < RESERVED_BYTES) log.write(Buffer.alloc(RESERVED_BYTES - size), size)
   } catch (error) {
-    // The disk is already full. Whatever space was available is now reserved.
+    // Ignore a disk error: the disk is already full, and any remaining space has now been reserved.
     if (!(error instanceof DiskError)) throw error
   } finally {
     log.close()
@@ -133,7 +133,7 @@ function reservePages(database: DatabaseSync): void {
     database.exec(`INSERT INTO room VALUES (zeroblob(${FREE_PAGES * PAGE_BYTES})); COMMIT; DROP TABLE room`)
   } catch (error) {
     if (database.isTransaction) database.exec('ROLLBACK')
-    // The disk is already full, as above.
+    // Ignore the error if the disk is already full, because the reservation is best-effort.
     if (!isFull(error)) throw error
   } finally {
     database.exec('PRAGMA synchronous = FULL')
@@ -211,7 +211,7 @@ export class SqliteStore implements MetadataStore {
     return { epoch, lost: lost.signal, isLive, release, [Symbol.asyncDispose]: release }
   }
 
-  /** Does nothing: the history has a fixed length. */
+  /** A no-op, because this store retains a fixed number of revisions. */
   async compact(): Promise<void> {}
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -66,7 +66,7 @@ export function storeContract(name: string, fixture: StoreFixture): void {
       })
     })
 
-    it('gives each commit the next revision', async () => {
+    it('increments the revision on each commit', async () => {
       await using store = await fixture.open()
       const first = await committed(store, put('a', '1'))
       assert.equal(await committed(store, put('b', '1')), first + 1)
@@ -125,7 +125,7 @@ export function storeContract(name: string, fixture: StoreFixture): void {
       assert.equal(event?.type === 'revision' && event.changes[0]?.value, '2')
     })
 
-    it('ends a watch as compacted when its start revision is no longer retained', async () => {
+    it('ends a watch with a compacted event when its start revision is no longer retained', async () => {
       await using store = await fixture.open({ historyRevisionsMax: 2 })
       const start = (await store.read('')).revision
       for (const value of ['1', '2', '3']) await committed(store, put('a', value))
@@ -145,7 +145,7 @@ export function storeContract(name: string, fixture: StoreFixture): void {
       assert.deepEqual(await disposed, [])
     })
 
-    it('deletes the keys of a released lease in a revision of their own', async () => {
+    it('deletes the keys of a released lease in a separate revision', async () => {
       await using store = await fixture.open()
       const lease = await store.lease(1000)
       await committed(store, put('stays', '1'))
@@ -167,14 +167,14 @@ export function storeContract(name: string, fixture: StoreFixture): void {
       assert.equal((await store.read('a')).entries.length, 1)
     })
 
-    it('rejects commits with a lease that has ended', async () => {
+    it('rejects commits with a lease that is no longer live', async () => {
       await using store = await fixture.open()
       const lease = await store.lease(1000)
       await lease.release()
       assert.deepEqual(await store.commit({ ...put('a', '1'), lease }), { type: 'conflict' })
     })
 
-    it('rejects delete-only commits with a lease that has ended', async () => {
+    it('rejects delete-only commits with a lease that is no longer live', async () => {
       await using store = await fixture.open()
       const lease = await store.lease(1000)
       await committed(store, put('a', '1'))
@@ -183,7 +183,7 @@ export function storeContract(name: string, fixture: StoreFixture): void {
       assert.equal((await store.read('a')).entries.length, 1)
     })
 
-    it('reports whether a lease is live without waiting for its signal', async () => {
+    it('isLive returns false as soon as the lease is released', async () => {
       await using store = await fixture.open()
       const lease = await store.lease(1000)
       assert.equal(lease.isLive(), true)
@@ -191,7 +191,7 @@ export function storeContract(name: string, fixture: StoreFixture): void {
       assert.equal(lease.isLive(), false)
     })
 
-    it('gives every lease a higher epoch than all earlier ones', async () => {
+    it('assigns strictly increasing epochs to leases', async () => {
       await using store = await fixture.open()
       await using first = await store.lease(1000)
       await using second = await store.lease(1000)
@@ -200,7 +200,7 @@ export function storeContract(name: string, fixture: StoreFixture): void {
       assert.ok(first.epoch < second.epoch && second.epoch < third.epoch)
     })
 
-    it('reads more than a page of entries at one revision', async () => {
+    it('returns a consistent snapshot for a read that spans multiple pages', async () => {
       await using store = await fixture.open()
       const keys = Array.from({ length: 1100 }, (_, i) => `many/${String(i).padStart(4, '0')}`)
       for (let i = 0; i < keys.length; i += 100) {
@@ -259,7 +259,7 @@ export function storeContract(name: string, fixture: StoreFixture): void {
 
     const { loseNextResponse, endLease, settle } = fixture
     const lossy = loseNextResponse === undefined ? { skip: 'its responses cannot be lost' } : {}
-    it('reports a commit whose response is lost as unknown, and a read reveals the outcome', lossy, async () => {
+    it('reports an unknown outcome for an applied commit whose response is lost', lossy, async () => {
       await using store = await fixture.open()
       const before = await committed(store, put('a', '1'))
       await loseNextResponse?.(store)
@@ -296,7 +296,7 @@ export function storeContract(name: string, fixture: StoreFixture): void {
       assert.ok((await reopened.lease(1000)).epoch > lease.epoch, 'a lease epoch is never reused')
     })
 
-    it('ends its leases when it is disposed, and can be disposed twice', async () => {
+    it('releases its leases on disposal, and disposal is idempotent', async () => {
       const store = await fixture.open()
       const lease = await store.lease(1000)
       await store[Symbol.asyncDispose]()

@@ -9,7 +9,7 @@ export const DescribeTaskFailures = api(10_010, 'DescribeTaskFailures', { versio
     errorCode:      int16,
     failures:       array({
       task:       string,
-      /** The resource for which the task is failing. Empty if the task fails as a whole. */
+      /** The resource for which the task is failing. Empty if the failure is not specific to a resource. */
       subject:    string,
       message:    string,
       durationMs: int64,

@@ -16,7 +16,7 @@ export const VerifyLink = api(10_011, 'VerifyLink', { versions: [0, 0], flexible
     timeoutMs:  int32,
     /** Whether the response should list, in `unverified`, the start positions for a full batch-by-batch comparison. */
     records:    bool,
-    /** The `unverified` positions of the previous response. If there are any, the broker compares only batches, for a few seconds. */
+    /** The `unverified` positions of the previous response. If not empty, the broker only resumes comparing batches, for a few seconds. */
     resumeFrom: array(position),
   },
   response: {

@@ -13,7 +13,7 @@ test('a group id maps to the same coordinator partition as in Kafka', () => {
   for (const [groupId, partition] of rows) assert.equal(partitionOfKey(groupId, 50), partition, groupId)
 })
 
-test('the hash of an id uses UTF-16 units, as in Java', () => {
+test('ids are hashed by UTF-16 code unit, like Java’s String.hashCode', () => {
   // "😀".hashCode() is 1772899.
   assert.equal(partitionOfKey('😀', 50), 1772899 % 50)
 })

@@ -75,7 +75,7 @@ test('strings are written as UTF-8', () => {
   assert.deepEqual(builderOf([text]).build(), builderOf([raw]).build())
 })
 
-test('a builder accepts records up to bytesMax, and sizeBytes is exact', () => {
+test('a builder accepts records until bytesMax is reached, and reports the exact batch size', () => {
   const one = { timestampMs: 1, key: null, value: 'v'.repeat(50) }
   const two = builderOf([one, one]).sizeBytes
   const builder = new BatchBuilder({ bytesMax: two })
@@ -86,7 +86,7 @@ test('a builder accepts records up to bytesMax, and sizeBytes is exact', () => {
   assert.deepEqual(builder.build(), full)
 })
 
-test('a first record of any size is accepted, and reset frees its memory', () => {
+test('the first record may exceed bytesMax, and reset releases the enlarged buffer', () => {
   const builder = new BatchBuilder({ bytesMax: 100 })
   assert.equal(builder.append({ timestampMs: 1, key: null, value: Buffer.alloc(100_000) }), true)
   assert.equal(builder.build().buffer.byteLength >= 100_000, true)
@@ -95,7 +95,7 @@ test('a first record of any size is accepted, and reset frees its memory', () =>
   assert.equal(builder.build().buffer.byteLength <= 1024, true)
 })
 
-test('after reset a builder works like a new one', () => {
+test('reset clears all state from the previous batch', () => {
   const builder = builderOf([{ timestampMs: 99, key: 'old', value: 'old' }])
   builder.build({ producerId: 5 })
   builder.reset()
@@ -106,7 +106,7 @@ test('after reset a builder works like a new one', () => {
   assert.throws(() => new BatchBuilder().build(), /at least one record/)
 })
 
-test('logAppendTimeMs sets the time of all records', () => {
+test('logAppendTimeMs overrides the timestamps of all records', () => {
   const batch = builderOf(goldenRecords).build({ logAppendTimeMs: 55 })
   assert.deepEqual([...new Set(readRecords(batch).map((one) => one.timestamp))], [55])
 })

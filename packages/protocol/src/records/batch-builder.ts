@@ -178,14 +178,14 @@ export class BatchBuilder {
     this.#compressed = null
   }
 
-  /** The bytes of the batch without the header, which is written later. */
+  /** Returns the buffer of the batch, compressing the records if necessary. The header is not yet filled in. */
   #place(): Buffer {
     if (this.#codec === 'none') return this.#buffer.subarray(0, this.#at)
     this.#compressed ??= Buffer.concat([HEADER_SPACE, compress(this.#codec, this.records, this.#level)])
     return this.#compressed
   }
 
-  /** The buffer doubles, but not beyond bytesMax, so that a full batch wastes no memory. */
+  /** Doubles the buffer, capped at bytesMax, so that a full batch wastes no memory. */
   #grow(neededBytes: number): void {
     const doubled = Math.min(this.#buffer.length * 2, this.#bytesMax)
     const grown = Buffer.allocUnsafeSlow(Math.max(neededBytes, doubled))

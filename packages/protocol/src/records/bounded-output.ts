@@ -40,7 +40,7 @@ export class Scratch {
     if (result.length <= RETAINED_BYTES_MAX) this.#result = result
   }
 
-  /** Frees the previous result, at the start of the next use. */
+  /** Frees the previous result. Called before this Scratch is reused. */
   freeLast(): void {
     if (this.#result !== null) freeBuffer(this.#result)
     this.#result = null
@@ -63,7 +63,7 @@ export class BoundedOutput {
     this.#buffer = retained && retained.length > 0 ? retained : Buffer.allocUnsafe(Math.min(expectedBytes, maxBytes))
   }
 
-  /** Copies the block. */
+  /** Appends a copy of the block to the output. */
   append(block: Buffer): void {
     const after = this.#bytes + block.length
     checkSizeLimit(this.#codec, after, this.#maxBytes)

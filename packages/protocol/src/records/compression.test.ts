@@ -144,7 +144,7 @@ const BOMBS: Record<string, { codec: Codec; make: () => Buffer; maxBytes: number
   'lz4 blocks of zeros': { codec: 'lz4', make: lz4Bomb, maxBytes: 32 * MEBI },
 }
 const BLOCKED_MS_MAX = 500
-/** The bound allows for blocks and discarded buffers that await garbage collection. Each bomb expands to 30 times the bound. */
+/** The memory limit as a multiple of maxBytes, allowing for buffers that await garbage collection. Bombs expand to 30 times this limit. */
 const HELD_SHARE_MAX = 4
 
 /** This thread's CPU time, which excludes other processes. */
@@ -153,7 +153,7 @@ function busyMs(): number {
   return (user + system) / 1000
 }
 
-/** Memory of buffers and native code. No other thread adds to it, and it excludes the test's own objects. */
+/** Returns this thread's off-heap memory use (buffers and native allocations), which excludes the test's own objects. */
 function heldBytes(): number {
   return process.memoryUsage().external
 }
@@ -170,7 +170,7 @@ for (const [name, { codec, make, maxBytes }] of Object.entries(BOMBS)) {
   })
 }
 
-test('does not allocate for a declared size that is impossible for the compressed length', () => {
+test('does not allocate the declared uncompressed size if the input is too short to produce it', () => {
   const claims = Buffer.from('80808080' + '04' + '00', 'hex')
   const heldBefore = heldBytes()
   assertRejected('snappy', claims, 'corrupt', 2 ** 31)
@@ -178,7 +178,7 @@ test('does not allocate for a declared size that is impossible for the compresse
   assert.ok(heldBytes() - heldBefore < MEBI)
 })
 
-test('a megabyte of tiny blocks does not block the event loop', () => {
+test('decompressing a megabyte of tiny blocks does not stall the event loop', () => {
   const tiny = { snappy: xerial(...Array(120_000).fill(Buffer.from('010061', 'hex'))) }
   const lz4Tiny = Buffer.from('020000001061', 'hex')
   const frame = lz4Frame({ descriptor: 0x70, body: Buffer.concat([...Array(120_000).fill(lz4Tiny), Buffer.alloc(4)]) })
@@ -238,7 +238,7 @@ test('concatenated gzip members or zstd frames are decompressed as one stream', 
   assert.deepEqual(open('zstd', Buffer.concat([skippable, compress('zstd', text), skippable])), text)
 })
 
-test('trailing bytes after compressed data are either handled as in Kafka or rejected', () => {
+test('trailing bytes after compressed data are ignored or rejected, depending on the codec', () => {
   const junk = Buffer.from('5555555555555555', 'hex')
   for (const length of [1, 3, 8]) {
     const withTrailing = (codec: Codec): Buffer => Buffer.concat([compress(codec, text), junk.subarray(0, length)])
@@ -262,7 +262,7 @@ test('decompresses snappy data in one or several xerial streams, and as a raw bl
   assertRejected('snappy', incompatible, 'corrupt')
 })
 
-test('an lz4 frame is rejected in all cases in which Kafka rejects it', () => {
+test('rejects the same malformed lz4 frames as Kafka', () => {
   assert.deepEqual(open('lz4', lz4Frame({})), Buffer.alloc(0))
   const rejected = {
     'linked blocks': lz4Frame({ flags: 0x40 }),
@@ -282,7 +282,7 @@ test('an lz4 frame is rejected in all cases in which Kafka rejects it', () => {
   assertRejected('lz4', wrongHeader, 'corrupt')
 })
 
-test('an lz4 block larger than the maximum of its frame is rejected', () => {
+test('an lz4 block larger than the frame’s maximum block size is rejected', () => {
   const large = Buffer.from(`1f000100${'ff'.repeat(300)}00500000000000`, 'hex')
   const size = Buffer.alloc(4)
   size.writeUInt32LE(large.length)
@@ -323,7 +323,7 @@ test('a failed block decompression leaves the input unchanged', () => {
   assert.deepEqual(input, before)
 })
 
-test('a Scratch buffer frees the memory that a decompression bomb has used', () => {
+test('a Scratch buffer does not retain the memory allocated for a decompression bomb', () => {
   const scratch = new Scratch()
   for (const codec of ['gzip', 'snappy', 'lz4', 'zstd'] as const) {
     decompress(codec, compress(codec, Buffer.alloc(16 << 20)), { maxBytes: 64 << 20, scratch })

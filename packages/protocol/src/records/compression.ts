@@ -188,7 +188,7 @@ function inflateOptions(input: Buffer, maxBytes: number, scratch?: Scratch) {
   return { chunkSize, maxOutputLength: maxBytes }
 }
 
-/** Node's codecs report invalid input with an error code. Any other error is a bug in Ottla, and is rethrown unchanged. */
+/** Runs a Node decompressor, and converts its errors for invalid input. Any other error is a bug in Ottla, and is rethrown unchanged. */
 function inflateWith(codec: Codec, scratch: Scratch | undefined, inflate: () => Buffer): Buffer {
   try {
     const result = inflate()

@@ -17,7 +17,7 @@ test('decodes a transaction end marker', () => {
   assert.deepEqual(readControlRecord(goldenAbort), { ...common, commit: false })
 })
 
-test('decoding a control record of another type returns its type and raw value', () => {
+test('decoding a control record that is not a transaction marker returns its type and raw value', () => {
   const value = Buffer.from('00000001', 'hex')
   assert.deepEqual(readControlRecord(controlBatch({ key: Buffer.from('00000002', 'hex'), value })), {
     kind: 'other',

@@ -11,7 +11,7 @@ export function paleTexts(): string[] {
     })
     return 0.2126 * r! + 0.7152 * g! + 0.0722 * b!
   }
-  /** Composites the colours, the bottom one first. */
+  /** Alpha-blends a stack of colours, starting with the bottom layer. */
   const mixed = (colors: readonly string[]): readonly number[] => {
     for (const color of colors) {
       context.fillStyle = color

@@ -37,7 +37,7 @@ test('reports the lag of a group in records and in seconds', async () => {
   await alterGroupOffsets(client, 'billing', { offsets: [at(0, 2), at(1, 5)] })
   const [summary] = await console.get<GroupSummary[]>('/groups')
   const { lagSeconds, ...rest } = summary!
-  // The group's only commit was a moment ago, but it has no consumer.
+  // The group is reported as stopped despite its recent commit, because it has no members.
   const verdict = 'stopped'
   assert.deepEqual(rest, { name: 'billing', state: 'Empty', protocol: 'classic', members: 0, lag: 3, verdict })
   assert.ok(lagSeconds! >= 3_480 && lagSeconds! < 3_600, `${lagSeconds}`)
@@ -68,7 +68,7 @@ test('finds the group with the highest lag by querying groups in batches of 100'
   assert.deepEqual([known.total, known.behind], [150, 100])
 })
 
-test('reports a group as healthy if only transaction markers and aborted records follow its committed offset', async () => {
+test('reports a group as healthy if its lag consists only of transaction markers and aborted records', async () => {
   await using opened = await open()
   const { client, console } = opened
   await createTopics(client, [{ name: 'paid', partitions: 1 }])
@@ -92,7 +92,7 @@ test('reports a group as healthy if only transaction markers and aborted records
   assert.equal((await paid(99)).verdict, 'fine')
 })
 
-test('the lag history is available on the first request', async () => {
+test('returns the lag history of a group that has not been queried before', async () => {
   await using opened = await open()
   const { client, console } = opened
   await alterGroupOffsets(client, 'billing', { offsets: [at(0, 2)] })

@@ -50,7 +50,7 @@ function operation(route: Route): [string, Json] {
   ]
 }
 
-/** `type` is a name in api.ts, with `[]` for an array. */
+/** Builds an OpenAPI content object. `type` is a type name from api.ts, with the suffix `[]` for an array. */
 function content(type: string, mediaType = 'application/json'): Json {
   const reference = { $ref: `#/components/schemas/${type.replace('[]', '')}` }
   const schema = type.endsWith('[]') ? { type: 'array', items: reference } : reference

@@ -61,7 +61,7 @@ async function open(records: readonly ProducerRecord[], masks: MaskRules = { hid
     const lines = await console.lines<RecordLine>(`/topics/t/records?from=oldest&${query}`)
     return lines.filter((line): line is RecordRow => line.type === 'record')
   }
-  /** Returns the offsets of the records that a search finds. */
+  /** Returns the offsets of the records that match the query. */
   const found = async (query: string) => (await search(query)).map(({ offset }) => offset)
   return { console, search, found, [Symbol.asyncDispose]: () => stack.disposeAsync() }
 }
@@ -121,7 +121,7 @@ test('the decoding error for a masked value does not leak any part of the value'
   assert.doesNotMatch(JSON.stringify(row), /hunter/)
 })
 
-test('masked fields appear in no response, and match no search', async () => {
+test('masked field values are never returned by the API and cannot be searched', async () => {
   const records = [
     { key: 'a@b.c', value: JSON_USER, headers: [{ key: 'email', value: 'a@b.c' }] },
     { key: KEY_BYTES, value: USER_BYTES },
@@ -154,7 +154,7 @@ test('masked fields appear in no response, and match no search', async () => {
   assert.deepEqual(await found('field=id=9223372036854775807'), [0, 1])
 })
 
-test('decodes an unprefixed value with the schema that a header specifies', async () => {
+test('decodes a value whose schema id is in a record header instead of a payload prefix', async () => {
   const header = (hex: string) => [{ key: '__value_schema_id', value: Buffer.from(hex, 'hex') }]
   const email = Buffer.concat([Buffer.from([10, 5]), Buffer.from('a@b.c')])
   await using one = await open([

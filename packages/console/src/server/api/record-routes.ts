@@ -135,7 +135,7 @@ async function* searchLines(
   )
 }
 
-/** Returns the values of a repeated parameter. Their number is limited, because every record is scanned once per value. */
+/** Returns the values of a repeated parameter. The number of values is limited, because every record is scanned once per value. */
 function fewOf(query: URLSearchParams, name: string): string[] {
   const all = query.getAll(name)
   if (all.length > FIELDS_MAX) throw new HttpError(400, `"${name}" may be specified at most ${FIELDS_MAX} times`)
@@ -259,7 +259,7 @@ function bytesOf(value: unknown, what: string): Buffer | null {
   throw new HttpError(400, `The ${what} must be null, { "text": … } or { "base64": … }`)
 }
 
-/** Validates before decoding, because Node skips invalid base64 characters and the wrong bytes would be stored. */
+/** Validates and decodes base64. Without validation, Node would skip invalid characters and the wrong bytes would be stored. */
 function decoded(base64: string, what: string): Buffer {
   const text = base64.replaceAll(/\s/g, '')
   const isWhole = /^[\w+/-]*={0,2}$/.test(text) && text.replace(/=+$/, '').length % 4 !== 1

@@ -51,7 +51,7 @@ function spread(count: number, partitions: number): ProducerRecord[] {
   })
 }
 
-test('a search buffers only the displayed part of large records', async () => {
+test('a search truncates large records before buffering them', async () => {
   await using opened = await open()
   const { client } = opened
   const [count, bytes] = [40, 500_000]
@@ -73,7 +73,7 @@ test('a search buffers only the displayed part of large records', async () => {
   let shown = 0
   for await (const line of search.lines()) {
     if (line.type !== 'record' || ++shown > 1) continue
-    // The other records match, and are buffered in their displayed form.
+    // When the first result arrives, all matching records have already been converted to truncated rows.
     assert.equal(made, count)
     const buffers = new Set(await held.left())
     const heldBytes = buffers.values().reduce((sum, { byteLength }) => sum + byteLength, 0)
@@ -82,7 +82,7 @@ test('a search buffers only the displayed part of large records', async () => {
   assert.equal(shown, count)
 })
 
-test('a batch with many records does not block other requests of the console', async () => {
+test('searching a batch with many records does not block other console requests', async () => {
   await using opened = await open()
   const { client } = opened
   const reader = new RecordReader(new Schemas(null), null)
@@ -145,7 +145,7 @@ test('accepts a search cursor in the request body, for cursors too large for a U
   assert.deepEqual([status, JSON.parse(text).message], [400, 'The cursor has more partitions than "t"'])
 })
 
-test('a search finds a rare record, and reports that it is complete', async () => {
+test('a search with few matches scans the whole topic and reports completion', async () => {
   await using opened = await open(3)
   await send(opened.client, spread(3_000, 3))
   const { values, end } = await opened.search('search=777')
@@ -242,7 +242,7 @@ for (const newerBefore of [0, 3_000]) {
   })
 }
 
-test('a record with a future timestamp does not push other partitions out of the list', async () => {
+test('a record with a future timestamp does not affect the merge order of search results across partitions', async () => {
   await using opened = await open(2)
   const [own, other] = [0, 1].map((partition) =>
     Array.from({ length: 100 }, (_, i) => {
@@ -258,7 +258,7 @@ test('a record with a future timestamp does not push other partitions out of the
   assert.deepEqual(oldest.slice(-3), ['1 5', '0 6', '1 6'])
 })
 
-test('marks records of aborted and open transactions, in lists and individually', async () => {
+test('flags records of aborted and open transactions in search results and single-record responses', async () => {
   await using opened = await open(1)
   const { client, console } = opened
   await using producer = new Producer(client, { transactionalId: 'x' })
@@ -301,7 +301,7 @@ test('marks records of aborted and open transactions, in lists and individually'
   assert.deepEqual((await fates('search=open'))[0], ['open', undefined])
 })
 
-test('a search continues past deleted records, and stops at its initial end offsets', async () => {
+test('a search skips deleted records, and ignores records produced after it started', async () => {
   await using opened = await open(1)
   await send(opened.client, spread(300, 1))
   const first = await opened.search('from=oldest&limit=10')
@@ -342,7 +342,7 @@ test('a stopped search by key can be resumed across the other partitions', async
   assert.deepEqual(values.toSorted(), ['elsewhere', 'here'])
 })
 
-test('a failed search resumes where it failed', async () => {
+test('a failed search can be resumed from the point of failure', async () => {
   await using opened = await open(1)
   const all = spread(1_200, 1)
   for (const start of [0, 400, 800]) await send(opened.client, all.slice(start, start + 400))
@@ -422,7 +422,7 @@ test('the live view streams new records, and ends when the browser disconnects',
   await assert.rejects(waiting)
 })
 
-test('a failed live view reports the error', async () => {
+test('the live view ends with an error line if its client is closed', async () => {
   await using opened = await open()
   const { client } = opened
   const reader = new RecordReader(new Schemas(null), null)

@@ -35,7 +35,7 @@ export interface Route {
   readonly takes?: string
   readonly gives?: string
   readonly query?: Readonly<Record<string, string>>
-  /** Set to false for a POST route that changes nothing. */
+  /** Set to false for a POST route that is read-only. */
   readonly changes?: false
   /** Resolves with the value to send as JSON, undefined for no body, or a stream of lines for JSON Lines. */
   readonly handle: (call: ApiCall, context: ApiContext) => Promise<unknown> | AsyncIterable<string>

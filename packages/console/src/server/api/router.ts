@@ -101,7 +101,7 @@ async function respond(route: Route, call: ApiCall, context: ApiContext): Promis
 }
 
 /**
- * Rejects malformed percent-encoding. The router would take such a parameter literally, and it could then name a different topic or group.
+ * Rejects malformed percent-encoding. The router would leave such a parameter undecoded, so it could refer to the wrong topic or group.
  */
 function checkEncoding(path: string): void {
   for (const segment of path.split('/')) {

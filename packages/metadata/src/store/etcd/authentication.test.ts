@@ -31,7 +31,7 @@ test('with authentication disabled, requests a token only once and sends no toke
   assert.equal(member.signIns, 1)
 })
 
-test('a rejected password is retried with increasing backoff', async () => {
+test('authentication is retried with exponential backoff after the password is rejected', async () => {
   const time = new FakeTime()
   const member = failingMember(REJECTED)
   const signIn = new SignIn(ACCOUNT, time)

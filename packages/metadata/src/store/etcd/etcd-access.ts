@@ -53,7 +53,7 @@ async function versionOf(channel: Pick<EtcdChannel, 'ask'>): Promise<string | nu
   }
 }
 
-/** Sends a transaction whose comparison always fails. etcd still checks the permissions for every operation in the transaction. */
+/** Checks the permissions without writing, using a transaction whose comparison always fails. etcd still authorizes each operation. */
 async function checkPermissions(channel: Pick<EtcdChannel, 'ask'>, root: string): Promise<void> {
   const key = `${root}~`
   const compare = [{ result: api.COMPARE_EQUAL, target: api.COMPARE_MOD_REVISION, key, modRevision: NEVER }]

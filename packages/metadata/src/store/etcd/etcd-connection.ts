@@ -15,7 +15,7 @@ import { PemFiles, type TlsFiles } from './pem-files.ts'
 type Grpc = typeof import('@grpc/grpc-js')
 
 export interface ConnectionOptions {
-  /** HOST:PORT. */
+  /** The member's address, as HOST:PORT. */
   readonly address: string
   readonly tls: TlsFiles | null
   readonly clock: Clock
@@ -104,7 +104,7 @@ export class EtcdConnection {
     return 'no connection'
   }
 
-  /** Rejects with EtcdError, or with the signal's reason. */
+  /** Makes a unary call. Rejects with EtcdError, or with the signal's reason. */
   async call<Request, Response>(
     method: Method<Request, Response>,
     request: Request,
@@ -172,7 +172,7 @@ export class EtcdConnection {
     return metadata
   }
 
-  /** gRPC takes deadlines in wall-clock time, but sets a timer immediately, so later clock changes do not matter. */
+  /** Returns a wall-clock deadline, as gRPC requires. gRPC converts it to a timer immediately, so later clock changes have no effect. */
   #deadline(timeoutMs: number): number {
     return this.#clock.wallMs() + timeoutMs
   }

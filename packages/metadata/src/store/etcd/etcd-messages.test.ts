@@ -8,11 +8,11 @@ const hex = (text: string) => Buffer.from(text, 'hex')
 /** The bytes of a request with one integer in field 1, without the tag. */
 const varint = (request: Buffer) => request.toString('hex', 1)
 
-test('each gRPC method has the path that etcd serves', () => {
+test('gRPC method paths match the etcd API', () => {
   assert.equal(RANGE.path, '/etcdserverpb.KV/Range')
 })
 
-test('lease IDs keep all 64 bits', () => {
+test('64-bit lease IDs are encoded and decoded without losing precision', () => {
   assert.equal(varint(LEASE_REVOKE.encode({ id: 2n ** 63n - 1n })), 'ffffffffffffffff7f')
   fc.assert(
     fc.property(fc.bigInt({ min: 0n, max: 2n ** 64n - 1n }), (id) => {
@@ -44,7 +44,7 @@ test('decodes absent fields as zero, and skips unknown fields', () => {
   })
 })
 
-test('a key with invalid UTF-8 does not make a response unreadable', () => {
+test('decodes a response that contains a key with invalid UTF-8', () => {
   assert.equal(RANGE.decode(hex('12040a0261ff')).kvs[0]?.key, 'a\ufffd')
 })
 
@@ -56,5 +56,5 @@ for (const [what, bytes] of [
   ['a tag without a value', '18'],
   ['an unknown wire type', '0f'],
 ] as const) {
-  test(`${what} is rejected`, () => assert.throws(() => RANGE.decode(hex(bytes))))
+  test(`decoding fails on ${what}`, () => assert.throws(() => RANGE.decode(hex(bytes))))
 }

@@ -126,9 +126,9 @@ interface Alarm {
 /** Values of `Compare`'s `result` and `target`. */
 export const COMPARE_EQUAL = 0
 export const COMPARE_MOD_REVISION = 2
-/** A value of `Event`'s `type`. */
+/** The `Event.type` value of a delete event. */
 export const EVENT_DELETE = 1
-/** Values of `Alarm`'s `alarm`. */
+/** etcd's alarm types, as reported in `Alarm.alarm`. */
 export const ALARM_NOSPACE = 1
 export const ALARM_CORRUPT = 2
 

@@ -12,7 +12,7 @@ import { type KnownWrite, type Level, Revisions } from './revisions.ts'
 
 export interface RequestsOptions {
   readonly channel: EtcdChannel
-  /** A key that this user may read. It need not exist. */
+  /** Any key that the etcd user is authorized to read. The key does not have to exist. */
   readonly anyKey: string
   readonly clock: Clock
   readonly timers: Timers

@@ -21,7 +21,7 @@ const PREAMBLE = 'edition = "2023"; option features.utf8_validation = NONE;'
 export class GrpcSchema {
   readonly #root: protobuf.Root
 
-  /** `text` has no `syntax` or `edition` statement. */
+  /** Parses the .proto source. `text` must not contain a `syntax` or `edition` statement. */
   constructor(text: string) {
     this.#root = protobuf.parse(`${PREAMBLE}${text}`).root
     this.#root.resolveAll()

@@ -52,7 +52,7 @@ test('joins the fragments of a watch response before it delivers any event', asy
   )
 })
 
-test('delivers a revision of only internal keys as empty, and drops progress notifications', async () => {
+test('filters internal keys and progress notifications out of watch events', async () => {
   const events = await read([created, { header: { clusterId: 1n, revision: 50 } }, { events: [event('~mark', 7)] }])
   assert.deepEqual(events, [{ type: 'revision', revision: 7, changes: [] }])
 })
@@ -68,11 +68,11 @@ const COMPACTED: readonly (readonly [what: string, messages: readonly Given[], r
 ]
 
 for (const [what, messages, reaches] of COMPACTED) {
-  test(`ends a watch as compacted when ${what}`, async () => {
+  test(`a watch ends with a compacted event when ${what}`, async () => {
     assert.deepEqual(await read(messages, reaches), [{ type: 'compacted' }])
   })
 }
 
-test('a watch that etcd cancels for another reason fails with that reason', async () => {
+test('a watch fails with etcd’s cancel reason if the reason is not compaction', async () => {
   await assert.rejects(read([created, { canceled: true, cancelReason: 'no leader' }]), /http:\/\/h:1: .*no leader/)
 })

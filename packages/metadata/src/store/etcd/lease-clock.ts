@@ -28,7 +28,7 @@ export class LeaseClock {
     return Number(Atomics.load(this.#words, 0)) / US_PER_MS
   }
 
-  /** Returns 0 if the lease has ended. */
+  /** Returns the lease's expiry time, or 0 if it has ended. */
   endMs(slot: number): number {
     const word = Atomics.load(this.#words, 1 + slot)
     return word === ENDED ? 0 : Number(word) / US_PER_MS

@@ -36,7 +36,7 @@ function fixture(respond: () => Promise<number> = async () => TTL_MS) {
   return { time, leases, events, requestTimes, rounds, pass }
 }
 
-test('renews a lease while the event loop is responsive, and counts the TTL from the tick before the request', async () => {
+test('renews a lease while the event loop is responsive, and measures the TTL from the last tick before the renewal', async () => {
   const { time, leases, requestTimes, pass, rounds } = fixture()
   await pass(10 * TTL_MS, true)
   const lastRequestMs = requestTimes.at(-1)!
@@ -55,14 +55,14 @@ test('a lease is not renewed once the event loop has been blocked for a third of
   rounds.drop(0)
 })
 
-test('a lease that no longer exists in etcd ends immediately', async () => {
+test('a lease expires immediately when etcd reports that it no longer exists', async () => {
   const { leases, events, pass } = fixture(async () => 0)
   await pass(TTL_MS / 2, true)
   assert.equal(leases.endMs(0), 0)
   assert.deepEqual(events, [{ type: 'ended', slot: 0 }])
 })
 
-test('reports an unresponsive etcd, and does not extend the lease', async () => {
+test('reports a renewal failure and does not extend the lease when etcd does not respond', async () => {
   const { leases, events, pass, rounds } = fixture(async () => {
     throw new Error('nobody there')
   })

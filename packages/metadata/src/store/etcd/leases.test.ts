@@ -9,7 +9,7 @@ import { Leases } from './leases.ts'
 
 const TTL_MS = 9000
 
-/** The test simulates the lease renewal thread. */
+/** Creates a fixture in which the test plays the role of the lease renewal thread. */
 function fixture() {
   const time = new FakeTime()
   const logger = new MemoryLogger()
@@ -59,7 +59,7 @@ test('a lease expires during a machine suspend, even though the monotonic clock 
   assert.equal(lease.lost.aborted, true)
 })
 
-test('a wall clock that is set back or slewed neither shortens nor extends a lease', () => {
+test('lease expiry is unaffected when the wall clock is set back or slewed', () => {
   const { time, hold } = fixture()
   const lease = hold(1)
   time.jumpWall(-TTL_MS)
@@ -72,7 +72,7 @@ test('a wall clock that is set back or slewed neither shortens nor extends a lea
   assert.equal(lease.isLive(), false)
 })
 
-test('after a pause, the event loop drops expired leases before it signals liveness to the renewal thread', () => {
+test('leases that expired during a process pause are dropped before the renewal thread can renew them', () => {
   const { time, hold, shared } = fixture()
   const lease = hold(1)
   const tickMs = shared().tickedAtMs()

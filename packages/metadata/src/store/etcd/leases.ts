@@ -91,7 +91,7 @@ export class Leases implements AsyncDisposable {
     return held !== undefined && this.#isLive(held) ? held.id : null
   }
 
-  /** Call when etcd has reported that the lease has ended. */
+  /** Marks the lease as lost after etcd has reported that it no longer exists. */
   ended(epoch: number): void {
     const held = this.#held.get(epoch)
     if (held !== undefined) this.#lose(held)

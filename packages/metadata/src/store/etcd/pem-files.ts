@@ -55,7 +55,7 @@ export class PemFiles implements experimental.CertificateProvider {
     return Buffer.from(this.#newest().key!)
   }
 
-  /** gRPC's type requires a certificate, but it passes the field to Node, for which undefined means the default CAs. */
+  /** The cast is safe without a CA certificate: gRPC passes the undefined field to Node, which then uses its default CAs. */
   addCaCertificateListener(listener: experimental.CaCertificateUpdateListener): void {
     listener(this as experimental.CaCertificateUpdate)
   }

@@ -20,7 +20,7 @@ test('notifies a waiter when the awaited revision is reached, or when the wait t
   assert.equal(await far, false)
 })
 
-test('a completed wait leaks no memory, however long the revision stays unchanged', async () => {
+test('repeated waits do not leak memory while the revision stays unchanged', async () => {
   const time = new FakeTime()
   const level = new Level(5, time)
   const stop = new AbortController()

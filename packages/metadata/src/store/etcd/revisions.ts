@@ -63,7 +63,7 @@ export class Level {
     try {
       return await waiter.done.promise
     } finally {
-      // This runs repeatedly for the lifetime of the process, so it must not leak memory.
+      // Remove the waiter and its listener. This method is called repeatedly for the lifetime of the process, so they would leak.
       this.#waiters.delete(waiter)
       signal.removeEventListener('abort', abort)
       timer.cancel()
@@ -119,7 +119,7 @@ export class Revisions {
     return this.#knownWrite
   }
 
-  /** Whether a stale response has arrived, and etcd's state has not been verified since. */
+  /** Whether a rollback is suspected: a stale response has arrived, and etcd's state has not been verified since. */
   get isDoubted(): boolean {
     return this.#stalePeriod !== null
   }

@@ -26,7 +26,7 @@ storeContract('the memory store', {
 
 const change = { ifRevision: [], puts: [{ key: 'a', value: '1' }], deletes: [] }
 
-it('injects an unknown commit outcome once, with the commit either applied or not applied', async () => {
+it('an injected fault makes one commit report an unknown outcome, whether or not it was applied', async () => {
   const faults: { nextCommit?: 'unknown, applied' | 'unknown, lost' } = { nextCommit: 'unknown, lost' }
   await using store = new MemoryStore({ faults })
   assert.deepEqual(await store.commit(change), { type: 'unknown' })

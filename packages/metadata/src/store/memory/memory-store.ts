@@ -61,7 +61,7 @@ export class MemoryStore implements MetadataStore {
     this.#content = options.content ?? memoryContent()
     this.#faults = options.faults ?? {}
     this.#historyRevisionsMax = options.historyRevisionsMax ?? HISTORY_REVISIONS_MAX
-    // Any leases in this content belong to a process that has died.
+    // Remove all leased keys, because any existing lease belongs to a previous process.
     this.#removeLeased(() => true)
   }
 
@@ -122,7 +122,7 @@ export class MemoryStore implements MetadataStore {
     this.#removeLeased((entry) => entry.leaseEpoch === epoch)
   }
 
-  /** Does nothing: the history has a fixed length. */
+  /** A no-op, because this store retains a fixed number of revisions. */
   async compact(): Promise<void> {}
 
   async [Symbol.asyncDispose](): Promise<void> {

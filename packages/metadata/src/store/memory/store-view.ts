@@ -13,7 +13,7 @@ export class StoreView implements MetadataStore {
   readonly #leases = new Set<Lease>()
   readonly #disposed = new AbortController()
 
-  /** The store outlives all of its views; its owner disposes it. */
+  /** The view does not take ownership of `store`, which must outlive it. */
   constructor(store: MetadataStore) {
     this.#store = store
   }

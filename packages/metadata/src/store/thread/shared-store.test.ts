@@ -62,7 +62,7 @@ it('keeps the lease of a client process alive while that process runs', async ()
   assert.equal((await store.commit({ ...leased, lease })).type, 'committed')
 })
 
-it('an unresponsive process sees its lease expire before the store expires it', async () => {
+it('a lease that is not renewed expires on the client before it expires in the store', async () => {
   const owned = new MemoryStore()
   const store = share(owned)
   const side = sides.get(store)!
@@ -86,7 +86,7 @@ it('does not expire a lease when the process that owns the store was paused', as
   assert.equal(lease.isLive(), true)
 })
 
-it('ends the watches and leases of a process that has died, but not those of other processes', async () => {
+it('cancels the watches and leases of a dead process without affecting other processes', async () => {
   const owned = new MemoryStore()
   await using other = new StoreView(owned)
   const store = share(owned)
@@ -101,7 +101,7 @@ it('ends the watches and leases of a process that has died, but not those of oth
   )
 })
 
-it('preserves the type of the store’s errors', async () => {
+it('preserves the error type when a store error is passed to the client process', async () => {
   const owned = new MemoryStore()
   await using store = share(owned)
   owned.read = async () => {

@@ -53,7 +53,7 @@ export class SharedStore implements MetadataStore {
   readonly #pending = new Map<number, PendingCall>()
   readonly #leases = new Map<number, HeldLease>()
   readonly #disposed = new AbortController()
-  /** Set when the owner has exited, which makes this store unusable. */
+  /** Set when the process or thread that owns the store has exited, which makes this proxy unusable. */
   #failure: StoreBroken | null = null
   #lastId = 0
   #renewing: Timer | null = null
@@ -63,7 +63,7 @@ export class SharedStore implements MetadataStore {
     this.#options = options
   }
 
-  /** Handles a message from the owner. */
+  /** Handles a message from the store server. */
   handle(reply: StoreReply): void {
     if ('endedLease' in reply) return this.#lose(reply.endedLease)
     const pending = this.#pending.get(reply.id)
@@ -72,7 +72,7 @@ export class SharedStore implements MetadataStore {
     else pending?.result.resolve(reply.answer)
   }
 
-  /** Call when the owner has exited. All calls reject from then on. */
+  /** Marks the store as failed after the store server has exited. All subsequent calls reject. */
   fail(error: StoreBroken): void {
     this.#failure ??= error
     this.#renewing?.cancel()
@@ -123,7 +123,7 @@ export class SharedStore implements MetadataStore {
     return { epoch, lost: held.lost.signal, isLive: () => this.#isLive(epoch), release, [Symbol.asyncDispose]: release }
   }
 
-  /** Does nothing: the history has a fixed length. */
+  /** A no-op, because the underlying store retains a fixed number of revisions. */
   async compact(): Promise<void> {}
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -157,7 +157,7 @@ export class SharedStore implements MetadataStore {
     this.#pending.clear()
   }
 
-  /** Sends a request and ignores the response. If the owner has exited, the request is unnecessary. */
+  /** Sends a request and ignores the response. Failures are ignored too, because the request is moot once the server has exited. */
   #notify<Call extends StoreCall>(call: Call, ask: StoreCalls[Call]['ask']): void {
     this.#request(call, ask).catch(() => {})
   }

@@ -34,7 +34,7 @@ export type StoreRequest = {
 
 export type StoreReply =
   | { readonly id: number; readonly answer: StoreCalls[StoreCall]['answer'] }
-  /** The store has thrown this error. */
+  /** The response to a call that failed with an error. */
   | { readonly id: number; readonly error: { readonly name: string; readonly message: string } }
-  /** The lease with this epoch has ended. */
+  /** A notification that the lease with this epoch has ended. */
   | { readonly endedLease: number }

@@ -40,7 +40,7 @@ export class StoreThread {
     })
   }
 
-  /** Called once. Throws StoreBroken if the file is not a metadata store, or is in a newer format. */
+  /** Opens the store. Must be called at most once. Throws StoreBroken if the file is not a metadata store, or is in a newer format. */
   async open({ directory, clock, timers, historyRevisionsMax }: ThreadedStoreOptions): Promise<MetadataStore> {
     // The process must not exit while its broker waits for the store during startup or shutdown.
     this.#thread.keepProcess()
