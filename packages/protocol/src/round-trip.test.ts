@@ -60,7 +60,7 @@ function attempt(write: () => Buffer): Buffer | 'refused' {
   }
 }
 
-test('compiled and interpreted codecs accept and reject the same values generated for other versions', () => {
+test('compiled and interpreted codecs behave identically when encoding values generated for a different message version', () => {
   let rejected = 0
   forEachVersion((message, version) => {
     const [first, last] = message.versions
@@ -79,7 +79,7 @@ test('compiled and interpreted codecs accept and reject the same values generate
   assert.ok(rejected > 100 * samplesPerVersion, `${rejected} values were rejected`)
 })
 
-test('a message that is truncated anywhere is rejected', () => {
+test('decoding fails for a message truncated at any position', () => {
   forEachVersion((message, version) => {
     const codec = codecOf(message, version)
     const [value] = fc.sample(arbitraryOf(message.table, version), { numRuns: 1, seed })

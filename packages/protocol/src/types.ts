@@ -116,16 +116,16 @@ export const int8 = new Field<number>({ kind: 'int8' })
 export const int16 = new Field<number>({ kind: 'int16' })
 export const uint16 = new Field<number>({ kind: 'uint16' })
 export const int32 = new Field<number>({ kind: 'int32' })
-/** For offsets, times, sizes, epochs and producer ids. A value beyond 2^53 is a DecodeError. */
+/** An int64 for offsets, times, sizes, epochs and producer ids. Decoding a value beyond 2^53 throws a DecodeError. */
 export const int64 = new Field<number>({ kind: 'int64' })
 /**
  * For fields that clients may set to Long.MAX or Long.MIN, meaning "unlimited" or "the end". Such a value is read as the nearest safe
  * integer, because Kafka accepts it and an error would close the client's connection. Values are written unchanged.
  */
 export const int64Saturating = new Field<number>({ kind: 'int64Saturating' })
-/** For the timestamps of records, which may be beyond 2^53 (records/int64.ts). */
+/** An int64 for record timestamps, which may exceed 2^53. See records/int64.ts. */
 export const timestamp64 = new Field<number>({ kind: 'timestamp64' })
-/** For fields that need all 64 bits: hashes, and defaults beyond 2^53. */
+/** An int64 decoded as a bigint, for fields that need all 64 bits, such as hashes and fields with defaults beyond 2^53. */
 export const bigint64 = new Field<bigint>({ kind: 'bigint64' })
 export const float64 = new Field<number>({ kind: 'float64' })
 export const string = new Field<string>({ kind: 'string' })
@@ -168,7 +168,10 @@ export function isNullable(rules: Rules, version: number): boolean {
   return rules.nullableFrom <= version && version <= rules.nullableTo
 }
 
-/** The default of a field; undefined for a struct, whose default is a struct of defaults. Arrays are shared, so copy them. */
+/**
+ * Returns the default value of a field, or undefined for a struct, whose fields have their own defaults. Default arrays are shared, so
+ * callers must copy them.
+ */
 export function defaultOf(field: Field<unknown, unknown, boolean>): unknown {
   if (field.rules.default !== undefined) return field.rules.default
   switch (field.type.kind) {

@@ -144,7 +144,7 @@ test('UUIDs are represented as base64url strings', () => {
   )
 })
 
-test('the element budget allows exactly its maximum number of elements', () => {
+test('decoding accepts array elements up to the limit and rejects any more', () => {
   const count = (elements: number): Reader => {
     const writer = new Writer()
     writer.classicCount(elements)
@@ -158,7 +158,7 @@ test('the element budget allows exactly its maximum number of elements', () => {
   assert.equal(reader.classicCount(1), 1)
 })
 
-test('the writer references large byte fields and copies small ones, and its parts concatenate to the message', () => {
+test('the writer adds large byte fields by reference and copies small ones, without changing the encoded message', () => {
   const large = Buffer.alloc(byReferenceBytesMin, 1)
   const small = Buffer.alloc(byReferenceBytesMin - 1, 2)
   const writer = new Writer(16)

@@ -23,7 +23,7 @@ export const elementsMax = 1_000_000
 export const responseElementsMax = 20_000_000
 /** Kafka's Java code rejects longer strings in both encodings, so Ottla neither reads nor writes them. */
 export const stringBytesMax = 0x7fff
-/** Byte fields of at least this size are not copied but referenced. Copying is cheaper for shorter ones. */
+/** Byte fields of at least this size are written by reference (zero-copy). Smaller fields are cheaper to copy. */
 export const byReferenceBytesMin = 1025
 
 /** Thrown when received bytes are malformed, which is the sender's error. */

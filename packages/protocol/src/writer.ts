@@ -16,7 +16,7 @@ export class Writer {
   #start = 0
   #parts: Buffer[] = []
   #partsBytes = 0
-  /** Inside a sized section all bytes are copied, because `endSized` moves the section. */
+  /** The nesting depth of size-prefixed sections. Inside such a section all bytes are copied, because `endSized` moves the section. */
   #sizedDepth = 0
 
   constructor(bytes: number = slabBytes) {
@@ -81,7 +81,7 @@ export class Writer {
     this.#fourBytes(value)
   }
 
-  /** Writes the value unchanged. Only reading saturates. */
+  /** Writes a plain int64. Values are clamped only when they are read. */
   int64Saturating(value: number): void {
     this.int64(value)
   }
@@ -121,7 +121,7 @@ export class Writer {
     else if (this.#buffer.base64urlWrite(value, at, 16) !== 16) failValue('uuid', value)
   }
 
-  /** Writes text without a length. `size` is its size in UTF-8. */
+  /** Writes a string without a length prefix. `size` is its UTF-8 length in bytes. */
   utf8(value: string, size: number): void {
     const at = this.#reserve(size)
     if (size === value.length && size <= shortTextLength) {
@@ -129,7 +129,7 @@ export class Writer {
     } else this.#buffer.utf8Write(value, at, size)
   }
 
-  /** Writes bytes without a length. Large values are not copied, so they must not change until they are sent. */
+  /** Writes bytes without a length prefix. Large values are not copied, so they must not change until they are sent. */
   raw(value: Uint8Array): void {
     if (value.length >= byReferenceBytesMin && this.#sizedDepth === 0) this.#keep(value)
     else {
@@ -191,7 +191,7 @@ export class Writer {
     this.uvarint(count + 1)
   }
 
-  /** Starts a section. `endSized` inserts its size before it, as an unsigned varint. */
+  /** Starts a size-prefixed section. `endSized` inserts the size as an unsigned varint. */
   beginSized(): number {
     this.#sizedDepth++
     return this.bytes

@@ -6,7 +6,7 @@ import type { ServingAddresses } from './host/broker-access.ts'
 import { byPreference, hasSasl, hasTls, lacksPasswords, listenerForUsers } from './host/client-listeners.ts'
 
 const LOOPBACK = '127.0.0.1'
-/** The console of a broker on port 9092 is also served on port 8092, for compatibility with earlier versions. */
+/** The offset of the legacy console port from the client port (8092 for 9092), kept for backward compatibility. */
 const BELOW_CLIENT_PORT = 1_000
 const LOWEST_PORT = 1_024
 
@@ -34,7 +34,7 @@ export async function announceConsole(
   return local ?? { [Symbol.dispose]() {} }
 }
 
-/** Returns null if the port is in use. The console is still served on the client port. */
+/** Opens the loopback port for the console. Returns null if the port is in use, in which case only the client port serves the console. */
 async function listenLocally(host: HttpServices, port: number): Promise<Disposable | null> {
   const browsers = new BrowserConnections((request) => host.answer(request))
   const accept = (socket: Connection): void => browsers.take({ socket, begin: null, principal: null })

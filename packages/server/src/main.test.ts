@@ -16,7 +16,7 @@ test('a broker whose standard output is on a full disk still serves requests, an
   const data = mkdtempSync(join(tmpdir(), 'ottla-'))
   const main = fileURLToPath(new URL('main.ts', import.meta.url))
   const full = openSync('/dev/full', 'w')
-  // The message about this setting is the last one before the broker is ready.
+  // Setting num.io.threads triggers a log message just before the broker is ready, which the test waits for.
   const args = [main, '--data', data, '--listen', '127.0.0.1:0', '--set', 'num.io.threads=8']
   const broker = spawn(process.execPath, args, { stdio: ['ignore', full, 'pipe'] })
   closeSync(full)
@@ -64,7 +64,7 @@ test('reads the same data directory from a properties file encoded in Latin-1, U
   rmSync(parent, { recursive: true })
 })
 
-test('starts from a file whose listeners have custom names, none of them PLAINTEXT', async () => {
+test('starts with a configuration file that has only custom listener names', async () => {
   const parent = mkdtempSync(join(tmpdir(), 'ottla-'))
   const file = join(parent, 'server.properties')
   const settings = [
@@ -98,7 +98,7 @@ test('rejects a SCRAM password on the command line, without echoing it', async (
 
 test('warns about a secret in --set, because other users can see the command line', async () => {
   const main = fileURLToPath(new URL('main.ts', import.meta.url))
-  // The broker does not start, because a setting name is unknown.
+  // An unknown setting name makes the broker exit instead of starting.
   const args = [main, '--set', 'console.token=hush', '--set', 'num.partitions=3', '--set', 'nothing=1']
   const broker = spawn(process.execPath, args, { stdio: ['ignore', 'ignore', 'pipe'] })
   let output = ''
@@ -110,7 +110,7 @@ test('warns about a secret in --set, because other users can see the command lin
   assert.doesNotMatch(output, /hush|num\.partitions/)
 })
 
-test('Ctrl-C during the startup of several brokers shuts all down cleanly, without an error', {
+test('Ctrl-C during a multi-broker startup shuts all brokers down cleanly', {
   skip: process.platform === 'win32' && 'Windows has no process groups',
 }, async () => {
   const data = mkdtempSync(join(tmpdir(), 'ottla-'))
@@ -119,7 +119,7 @@ test('Ctrl-C during the startup of several brokers shuts all down cleanly, witho
   const first = spawn(process.execPath, args, { stdio: ['ignore', 'ignore', 'pipe'], detached: true })
   let output = ''
   first.stderr.on('data', (bytes: Buffer) => {
-    // As in a terminal, all processes receive the signal.
+    // Signal all processes, as Ctrl-C in a terminal does.
     if (!output.includes('Started broker process') && `${bytes}`.includes('Started broker process'))
       process.kill(-first.pid!, 'SIGINT')
     output += bytes
@@ -167,7 +167,7 @@ test('--version prints the version, and an unknown option is rejected with a sug
   for (const [args, err] of rows) assert.deepEqual(await ended(...args), { code: 2, out: '', err })
 })
 
-test('a broker that cannot start suggests a remedy, and reports the absolute path of its data directory', {
+test('a startup error includes a suggested fix and the absolute path of the data directory', {
   timeout: 60_000,
 }, async () => {
   const data = mkdtempSync(join(tmpdir(), 'ottla-'))
@@ -202,7 +202,7 @@ test('warns if --listen replaces a TLS listener', { timeout: 60_000 }, async () 
   rmSync(data, { recursive: true })
 })
 
-test('warns if the data directory belongs to more brokers than are started, and reports the expected count', async () => {
+test('warns if fewer brokers are started than the data directory contains, and reports the expected count', async () => {
   const data = mkdtempSync(join(tmpdir(), 'ottla-'))
   for (const name of ['broker-1', 'broker-2', 'broker-3']) mkdirSync(join(data, name))
   const main = fileURLToPath(new URL('main.ts', import.meta.url))

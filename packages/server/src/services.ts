@@ -8,7 +8,7 @@ export interface ServiceEntry {
   readonly name: string
   /** The path at which `ottla start` serves the service, such as `/registry`. The service at `/` receives all unmatched requests. */
   readonly path: string
-  /** Limits the service to the paths below `path` that match, so that it can share `path` with another service. */
+  /** Restricts the service to subpaths that match this pattern, so that it can share `path` with another service. */
   readonly only?: RegExp
   /** Who may use the service, and which request bodies it accepts. The default is the console's rules, with JSON bodies. */
   readonly access?: AccessPolicy
@@ -53,7 +53,7 @@ export const SERVICES: readonly ServiceEntry[] = [
     name: 'registry',
     path: '/registry',
     access: { anonymous: 'clients', bodies: REGISTRY_BODIES },
-    // Other schema registry implementations use this group. This service only checks whether the group has members.
+    // Other schema registry implementations use the group `schema-registry`. This service only checks whether it has members.
     owns: { topic: '_schemas', transactionalId: 'ottla-registry', group: 'schema-registry' },
     isOnDataPath: true,
     load: () => import('@ottla/registry'),
@@ -66,7 +66,7 @@ export function settingNames({ name, settings = [], sharedSettings = [] }: Servi
   return [...['token', ...settings].map((setting) => `${name}.${setting}`), ...sharedSettings]
 }
 
-/** The settings that have a value, by name without the prefix. */
+/** Returns the service's configured settings, keyed by name without the prefix. */
 export function settingsOf(entry: ServiceEntry, lookUp: (name: string) => string | null): Record<string, string> {
   const prefix = `${entry.name}.`
   const found = settingNames(entry).map((name) => [

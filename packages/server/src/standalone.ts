@@ -44,7 +44,7 @@ export async function serveAlone(
     throw new ServiceError(`Cannot start the ${name}: ${cause.message}`, { cause })
   })
   const server = stack.use(await HttpServer.listen({ host, port, answer: (request) => handleRequest(thread, request) }))
-  // The thread stops first, so that the connections are still open for its last responses.
+  // Stop the thread before the HTTP server, so that its last responses can still be sent.
   stack.use(thread)
   const running = stack.move()
   return { port: server.port, [Symbol.asyncDispose]: () => running.disposeAsync() }

@@ -47,7 +47,7 @@ async function warm(): Promise<void> {
 }
 
 interface RunOptions {
-  /** Starts the brokers. May reject with the reason of `stopping`, which aborts when this process is asked to stop. */
+  /** Starts the brokers. The `stopping` signal aborts on a shutdown request, in which case this may reject with the abort reason. */
   readonly start: (options: StartOptions, stopping: AbortSignal) => Promise<Started>
   readonly endsWithInput: boolean
   /** An additional line to print once the broker is serving. */
@@ -116,7 +116,7 @@ function servingBrokers(started: Started): ServingBrokers {
   }
 }
 
-/** The operating system closes a pipe when the last process that can write to it has exited, for whatever reason. */
+/** Calls `end` when standard input closes, which happens when the last process that can write to the pipe exits for any reason. */
 function onInputEnd(end: () => void): void {
   process.stdin.on('end', end).on('error', end).resume()
 }
@@ -126,7 +126,7 @@ interface StartContext extends Pick<StartArguments, 'values'> {
   readonly storeThread: StoreThread | null
 }
 
-/** Loads only the code that is needed: the supervisor process runs no broker. */
+/** Starts the brokers. Their code is imported lazily, because the supervisor process does not run a broker itself. */
 async function startBrokers(options: StartOptions, { values, stopping, storeThread }: StartContext): Promise<Started> {
   if (values.brokers === undefined) {
     const { Broker } = await import('@ottla/broker')
@@ -140,7 +140,7 @@ async function startBrokers(options: StartOptions, { values, stopping, storeThre
   }
   if (values['in-process'] === true || brokers === 1) {
     const { LocalCluster } = await import('@ottla/broker/local-cluster')
-    // Apply the listeners from the files even to one broker, so that a single-core machine gets the same listeners as a multi-core machine.
+    // Use the listeners from the configuration files even for a single broker, so that the listeners do not depend on the number of cores.
     const given = values['in-process'] === true ? options : withListenersOfFiles(options)
     return await LocalCluster.start({ ...given, brokers })
   }

@@ -11,7 +11,7 @@ import { CallerClients, PENDING_AUTHS_MAX, USERS_MAX, type User } from './caller
 const MINUTE_MS = 60_000
 const ANONYMOUS = { login: null, caller: null }
 
-test('a caller’s client stays open while a live view is streaming, and closes after an idle period', async () => {
+test('a caller’s client stays open during a streaming response, and closes after the idle timeout', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0 })
   const time = new FakeTime()
   await using clients = new CallerClients(
@@ -86,7 +86,7 @@ test('a removed user is rejected within a minute, and other users are unaffected
   assert.equal(await send(bob), before)
 })
 
-test('a live view is terminated when its user is removed', async () => {
+test('a streaming response is terminated when its user is deleted', async () => {
   await using opened = await withAlice()
   const { time, clients, remove } = opened
   const client = await clients.of(ALICE, new AbortController().signal)
@@ -104,7 +104,7 @@ test('after a broker has rejected the credentials, the next request authenticate
   await assert.rejects(clients.of(ALICE, new AbortController().signal), AuthenticationError)
 })
 
-test('limits the number of active users, and frees the slot of a client that is idle and not retained', async () => {
+test('limits the number of active users, and evicts an idle client to admit a new user', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0 })
   const time = new FakeTime()
   const cluster = { bootstrap: broker.bootstrap, mechanisms: [], tls: null, shortcuts: [] }
@@ -126,7 +126,7 @@ test('limits the number of active users, and frees the slot of a client that is 
   await another()
 })
 
-test('concurrent password guesses from one address do not exhaust the slots of users at other addresses', async () => {
+test('concurrent failed authentications from one address do not lock out users at other addresses', async () => {
   await using opened = await withAlice()
   const { clients } = opened
   const send = async (password: string, host: number) => {

@@ -26,7 +26,7 @@ const CONNECT_TIMEOUT_MS = 5_000
 export interface User {
   /** Null on a cluster without SASL. */
   readonly login: Credentials | null
-  /** Null for a local caller, whose address the brokers do not need. */
+  /** The caller identity to forward to the brokers. Null for a local caller. */
   readonly caller: ForwardedCaller | null
 }
 
@@ -35,7 +35,7 @@ interface Entry {
   /** The mechanism with which the brokers accepted the credentials. */
   mechanism: SaslMechanism | null
   client: Promise<Client> | null
-  /** The requests in flight. */
+  /** The number of requests in flight. */
   requests: number
   /** Until this monotonic time, the client is not evicted for a new caller. */
   retainedUntilMs: number
@@ -75,11 +75,11 @@ export class CallerClients implements AsyncDisposable {
   }
 
   /**
-   * Returns the user's client, which stays in use until `gone` aborts at the end of the response. A live view may need it for hours.
+   * Returns the user's client, which stays in use until `gone` aborts at the end of the response. A streaming response may last for hours.
    * Rejects with AuthenticationError if the brokers reject the credentials, or with BrokersUnreachableError.
    */
   async of(user: User, gone: AbortSignal): Promise<Client> {
-    // If the signal has already aborted, no abort event would ever release this request.
+    // Fail early if the signal has already aborted, because the abort listener that releases this request would never fire.
     gone.throwIfAborted()
     const key = keyOf(user)
     const entry = this.#entries.get(key) ?? this.#begin(key, user)
@@ -141,7 +141,7 @@ export class CallerClients implements AsyncDisposable {
     this.#end(...left)
   }
 
-  /** Verifies the credentials again without waiting for the next request, because a page may keep a single request open for hours. */
+  /** Re-authenticates in the background instead of on the next request, because a streaming request may stay open for hours. */
   #age(key: string, entry: Entry): void {
     entry.age = this.#timers.after(AUTH_AGE_MS_MAX, () => {
       this.#age(key, entry)
@@ -208,7 +208,7 @@ export class CallerClients implements AsyncDisposable {
 
   async #connect({ caller, sasl }: { caller: ForwardedCaller | null; sasl?: SaslOptions }): Promise<Client> {
     const isNamedByCertificate = caller !== null && caller.principal !== null
-    // With SASL, a certificate grants no permissions.
+    // It is safe to present the client certificate with SASL, because the permissions then come from the SASL user.
     const isCertified = isNamedByCertificate || sasl !== undefined
     return await openClient({
       bootstrap: this.#address.bootstrap,
@@ -242,13 +242,13 @@ async function closed({ client, idle, age }: Entry): Promise<void> {
   await client?.then((opened) => opened[Symbol.asyncDispose]()).catch(() => {})
 }
 
-/** Connects to the brokers of this process at their listen addresses, not at their advertised addresses. */
+/** Wraps the network so that connections to brokers in this process use their listen addresses instead of their advertised addresses. */
 export function withShortcuts(network: Network, shortcuts: ClusterAddress['shortcuts']): Network {
   const places = new Map(shortcuts.map(({ advertised, host, port }) => [advertised, { host, port }]))
   const connect = (options: ConnectOptions): ReturnType<Network['connect']> => {
     const place = places.get(`${options.host}:${options.port}`)
     if (place === undefined) return network.connect(options)
-    // The certificate is issued for the advertised name.
+    // Verify the certificate against the advertised host name, for which it was issued.
     const tls = options.tls === undefined ? {} : { tls: { ...options.tls, checksHostName: false } }
     return network.connect({ ...options, ...place, ...tls })
   }

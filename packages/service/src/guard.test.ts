@@ -34,7 +34,7 @@ function statusOf(settings: AccessRules, headers: Record<string, string>, reques
   }
 }
 
-test('admits only local callers if neither SASL nor a token is configured', () => {
+test('accepts only local callers if neither SASL nor a token is configured', () => {
   assert.equal(statusOf(OPEN, {}), 200)
   assert.equal(statusOf(OPEN, {}, { isLocal: false }), 403)
   assert.equal(statusOf(OPEN, basic('a:b'), { isLocal: false }), 403)
@@ -79,7 +79,7 @@ test('requires the token for browser requests through a proxy that adds no forwa
   assert.equal(statusOf(WITH_TOKEN, { ...basic('me:secret'), referer: page }, api), 200)
 })
 
-test('admits remote callers only if they present the token', () => {
+test('accepts remote callers only if they present the token', () => {
   for (const isLocal of [true, false]) {
     assert.equal(statusOf(WITH_TOKEN, {}, { isLocal }), 401)
     assert.equal(statusOf(WITH_TOKEN, basic('me:wrong'), { isLocal }), 401)
@@ -88,12 +88,12 @@ test('admits remote callers only if they present the token', () => {
   }
 })
 
-test('an empty token admits no caller', () => {
+test('an empty token does not authenticate any caller', () => {
   const empty = { ...OPEN, token: '' }
   for (const isLocal of [true, false]) assert.equal(statusOf(empty, basic('me:'), { isLocal }), 401)
 })
 
-test('admits a caller whose client certificate the listener has accepted', () => {
+test('accepts a caller authenticated by a client certificate', () => {
   const caller = { address: '192.0.2.7', principal: 'User:ann', told: new Uint8Array() }
   for (const settings of [OPEN, WITH_TOKEN]) {
     assert.equal(statusOf(settings, { host: 'kafka1:9093' }, { isLocal: false, caller }), 200)
@@ -114,7 +114,7 @@ test('does not prompt for a password if no SASL mechanism uses passwords', () =>
   assert.equal(statusOf(settings, basic('a:secret')), 403)
 })
 
-test('rejects cross-site requests, except links to a page', () => {
+test('rejects cross-site requests, except for top-level navigation', () => {
   const cross = { 'sec-fetch-site': 'cross-site' }
   const link = { ...cross, 'sec-fetch-mode': 'navigate', 'sec-fetch-dest': 'document' }
   assert.equal(statusOf(OPEN, cross), 403)
@@ -134,7 +134,7 @@ test('rejects cross-site requests, except links to a page', () => {
 
 const FOR_CLIENTS: AccessRules = { ...OPEN, anonymous: 'clients' }
 
-test('a public service accepts remote callers, proxies and any host name', () => {
+test('a service that allows anonymous clients accepts remote callers, proxies and any Host header', () => {
   const headers = { host: 'kafka1.example.com:9092', 'x-forwarded-for': '192.0.2.7', 'sec-fetch-mode': 'cors' }
   const request = { method: 'POST', isLocal: false }
   assert.equal(statusOf(FOR_CLIENTS, headers, request), 200)
@@ -142,7 +142,7 @@ test('a public service accepts remote callers, proxies and any host name', () =>
   assert.equal(statusOf({ ...FOR_CLIENTS, cluster: WITH_SASL.cluster }, headers, request), 401)
 })
 
-test('a public service rejects cross-site writes, even after DNS rebinding', () => {
+test('a service that allows anonymous clients rejects cross-site writes, even after DNS rebinding', () => {
   const rebound = { host: 'rebound.example:9092', origin: 'http://rebound.example:9092' }
   for (const method of ['POST', 'PUT', 'DELETE']) {
     assert.equal(statusOf(FOR_CLIENTS, { origin: 'http://other.example' }, { method }), 403)
@@ -152,7 +152,7 @@ test('a public service rejects cross-site writes, even after DNS rebinding', () 
   }
 })
 
-test('a public service stays restricted on addresses other than client listeners', () => {
+test('a hosted service allows anonymous remote access only on Kafka client listeners', () => {
   const { cluster } = OPEN
   const alone = { name: 'sample', settings: {}, access: { anonymous: 'clients' }, cluster } as const
   const hosted = { ...alone, listeners: { PLAINTEXT: cluster } }

@@ -32,9 +32,9 @@ export interface Credentials {
 export interface AccessRules extends AccessPolicy {
   /** The name of the service. */
   readonly name: string
-  /** The token that callers must present, unless the cluster has SASL. If it is null, `anonymous` decides who is admitted. */
+  /** The token that callers must present, unless the cluster has SASL. If it is null, the `anonymous` policy applies. */
   readonly token: string | null
-  /** The other origins whose pages may use the service. */
+  /** The origins that are allowed to make cross-origin requests to the service. */
   readonly origins?: readonly string[]
   readonly cluster: ClusterAddress
 }
@@ -45,7 +45,7 @@ export function rulesAt(
   listener: string | undefined,
 ): AccessRules {
   const own = listener === undefined ? undefined : listeners?.[listener]
-  // The `--http` address may be reachable from networks that cannot reach any client listener.
+  // Treat the `--http` address separately, because it may be reachable from networks that cannot reach any client listener.
   const isForClients = own !== undefined || listeners === undefined
   const isOpened = settings['allow.anonymous']?.toLowerCase() === 'true'
   const anonymous = (access?.anonymous === 'clients' || isOpened) && isForClients ? 'clients' : 'local'
@@ -53,7 +53,10 @@ export function rulesAt(
   return { ...access, anonymous, origins, name, token: settings['token'] ?? null, cluster: own ?? cluster }
 }
 
-/** Returns the credentials to use with the brokers; null on a cluster without SASL. Throws HttpError. */
+/**
+ * Checks the request against the access rules, and throws HttpError if it is denied. Returns the caller's SASL credentials, or null on a
+ * cluster without SASL.
+ */
 export function guard(request: ServiceRequest, rules: AccessRules): Credentials | null {
   const { name, token, cluster } = rules
   const isAllowedOrigin = rules.origins?.includes(request.headers['origin'] ?? '') === true
@@ -80,7 +83,7 @@ export function guard(request: ServiceRequest, rules: AccessRules): Credentials 
   return null
 }
 
-/** Whether the request presents a token that determines whether it is admitted. */
+/** Whether the request uses token authentication. */
 export function isTokenGiven(request: ServiceRequest, rules: AccessRules): boolean {
   if (rules.token === null || rules.cluster.mechanisms.length > 0) return false
   return (request.headers['authorization'] ?? tokenInUrl(request, rules)) !== undefined
@@ -106,7 +109,7 @@ function rejectCrossSite({ headers, method }: ServiceRequest, { name, isForWebAp
   }
 }
 
-/** A second defense against cross-site requests: browsers send only forms and plain text without a preflight request. */
+/** Rejects undeclared media types. This also defends against CSRF, because browsers send only forms and plain text without a preflight. */
 function rejectMediaType({ headers, body }: ServiceRequest, { bodies = ['application/json'] }: AccessRules): void {
   if (body.length === 0 || bodies === 'any') return
   const type = (headers['content-type'] ?? '').split(/[;,]/, 1)[0]!.trim().toLowerCase()
@@ -124,22 +127,22 @@ function rejectRemote(request: ServiceRequest, service: string): void {
 }
 
 /**
- * After DNS rebinding, a page from another site has the same origin as the service. Browsers send Origin with every method except GET and
- * HEAD, even to the page's own origin, and a page cannot remove that header. Other HTTP clients do not send it.
+ * Guards against DNS rebinding, after which a page from another site has the same origin as the service. Browsers send Origin with every
+ * method except GET and HEAD, even to the page's own origin, and a page cannot remove that header. Other HTTP clients do not send it.
  */
 function rejectReboundPage({ headers }: ServiceRequest, service: string): void {
   const isFromPage = headers['origin'] !== undefined || headers['sec-fetch-site'] === 'same-origin'
   if (isFromPage) rejectForeignHost(headers['host'] ?? '', service)
 }
 
-/** A password alone must not give access to a listener that also requires a certificate. */
+/** Rejects callers without a client certificate if the listener requires one, so that a password alone does not grant access. */
 function rejectWithoutCertificate({ cluster: { lacksCertificate, bootstrap } }: AccessRules): void {
   if (lacksCertificate !== true) return
   const place = `https://${bootstrap.split(',')[0]}`
   throw new HttpError(403, `The brokers require a client certificate: open ${place} in a browser that has one`)
 }
 
-/** A local proxy makes every caller appear local. Many proxies add a header that identifies the original client or the proxy. */
+/** Rejects requests with a forwarding header, because a local proxy makes remote callers appear local. */
 function rejectForwarded(headers: ServiceRequest['headers'], service: string): void {
   if (PROXY_HEADERS.every((name) => headers[name] === undefined)) return
   const forwarded = (headers['forwarded'] ?? '').matchAll(/\bfor="?([^",;]+)/gi).map(([, caller]) => caller)

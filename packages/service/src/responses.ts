@@ -17,7 +17,7 @@ const HEADERS: Readonly<Record<string, string>> = {
   'cross-origin-opener-policy': 'same-origin',
   // Responses depend on the user and change over time, so they are not cached unless the service overrides this header.
   'cache-control': 'no-store',
-  // nginx would otherwise buffer some kilobytes of a stream, and a live view served through nginx would stay empty.
+  // Disable nginx's response buffering, which would hold back several kilobytes of a streaming response.
   'x-accel-buffering': 'no',
 }
 

@@ -67,7 +67,7 @@ test('an error thrown by a route becomes a JSON error response, and only unexpec
   )
 })
 
-test('a boolean setting that is neither true nor false fails startup', async () => {
+test('startup fails if a boolean setting has an invalid value', async () => {
   await assert.rejects(
     open(({ settings }) => void settings.boolean('switch')),
     /Invalid sample\.switch=perhaps: expected true or false/,

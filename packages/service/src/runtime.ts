@@ -24,20 +24,20 @@ export interface RuntimePorts extends Pick<ServiceContext, 'logger' | 'traffic'>
   readonly call?: (call: ServiceCall) => Promise<HttpReply>
 }
 
-/** A placeholder, because a URL needs an origin. Routes see the real name in the Host header. */
+/** A placeholder origin, which is needed to parse relative URLs. Routes get the real host name from the Host header. */
 const ORIGIN = 'http://service'
 
 export class ServiceRuntime implements AsyncDisposable {
   readonly #config: ServiceConfig
   readonly #logger: RuntimePorts['logger']
   readonly #call: RuntimePorts['call']
-  /** Routes match the path as it was sent, and only their parameters are decoded. So the guard and the router see the same path. */
+  /** The router. It matches undecoded paths and decodes only the parameters, so that it sees the same path as the access check. */
   readonly #routes = new Hono<{ Bindings: Caller }>({
     getPath: ({ url }) => url.slice(ORIGIN.length).split('?', 1)[0]!,
   })
   readonly #metrics: ServiceMetrics
   readonly #ownClient: OwnClient
-  /** The callers' clients, keyed by the listener to which the callers connect. The empty name stands for all other addresses. */
+  /** The per-caller clients, keyed by listener name. The empty name is used for addresses that are not Kafka listeners. */
   readonly #clients = new Map<string, CallerClients>()
 
   /** Starts the service. Rejects with any error that the service throws during setup. */
@@ -150,12 +150,12 @@ function callingAs(
  * use the signal of their Caller.
  */
 function fetchRequestOf({ method, url, headers, body }: ServiceRequest, { access }: ServiceConfig): Request {
-  // The Fetch API cannot represent such a request.
+  // The Fetch API cannot represent a TRACE request.
   if (method === 'TRACE') throw new HttpError(405, 'TRACE is not supported')
-  // Some proxies send an absolute URL. A path that begins with two slashes does not name a host.
+  // Accept absolute URLs, which some proxies send. Prefix paths with the origin, so that a leading `//` is not parsed as a host.
   const parsed = URL.parse(url.startsWith('/') ? ORIGIN + url : url, ORIGIN)
   if (parsed === null) throw new HttpError(400, 'The request URL is malformed')
-  // The HTTP server drops the response body of a HEAD request, but needs that body to compute the content-length header.
+  // Handle HEAD as GET: the HTTP server drops the response body, but needs it to compute the content-length header.
   const hasBody = body.length > 0 && access?.bodies !== 'any'
   const init = { method: method === 'HEAD' ? 'GET' : method, headers, body: hasBody ? body : null }
   return new Request(`${ORIGIN}${parsed.pathname}${parsed.search}`, init)
@@ -186,7 +186,7 @@ function partsOf(body: ReadableStream<Uint8Array>, gone: AbortSignal): AsyncIter
   else gone.addEventListener('abort', cancel, { once: true })
   const next = async (): Promise<IteratorResult<Uint8Array>> => {
     const { done, value } = await reader.read()
-    // A cancelled body must not look complete.
+    // Throw on cancellation, so that a truncated body is not mistaken for a complete one.
     gone.throwIfAborted()
     return done ? { done, value: undefined } : { done, value }
   }

@@ -1,4 +1,4 @@
-/** What a host passes to the runtime of a service. All of it is plain data, because it is copied to the service's thread. */
+/** The configuration that a host passes to a service runtime. It must be plain data, because it is copied to the service's thread. */
 import type { ClientTls, TlsIdentity } from '@ottla/base/tls'
 import type { ClientOptions, SaslOptions } from '@ottla/client'
 
@@ -27,7 +27,7 @@ export interface OwnIdentity {
   readonly signed?: Uint8Array | undefined
 }
 
-/** A service's access policy. Each default is the strictest choice. guard.ts enforces the policy. */
+/** A service's access policy, enforced by guard.ts. All fields default to the most restrictive value. */
 export interface AccessPolicy {
   /**
    * Who is admitted if the listener has no authentication and the service has no token. `local`, the default, admits callers on this
@@ -55,7 +55,7 @@ export interface ClusterAddress {
   /** The mechanisms that the listener accepts, the preferred one first. Empty if it has no SASL, or no password-based mechanism. */
   readonly mechanisms: readonly SaslMechanism[]
   /**
-   * The users who have a PLAIN password. Another mechanism would reject that password, and the broker would log a failed authentication.
+   * The users with a PLAIN password. No other mechanism is tried for them, because the broker would log a failed authentication.
    */
   readonly plainUsers?: readonly string[]
   /** Whether the listener requires SASL, but has no password-based mechanism. */
@@ -88,11 +88,11 @@ export interface ServiceRequest {
   readonly body: Uint8Array<ArrayBuffer>
   /** Whether the request only verifies the credentials with the brokers. The body has not been read yet. */
   readonly isLoginOnly?: boolean
-  /** Whether the host itself sent the request, so that the guard does not apply. */
+  /** Whether the host itself sent the request, in which case access checks are skipped. */
   readonly isFromHost?: boolean
   /** The Kafka client listener on which the request arrived, if any. */
   readonly listener?: string
-  /** The caller to forward to the brokers. If absent, the brokers see the address of this machine. */
+  /** The caller identity to forward to the brokers. If absent, the brokers see the address of this machine. */
   readonly caller?: ForwardedCaller
 }
 
@@ -116,7 +116,7 @@ export interface ForwardedCaller {
 
 /** The bytes that brokers have received and sent since they started. Kafka's protocol does not report them. */
 export interface Traffic {
-  /** How many brokers were counted. */
+  /** The number of brokers included in the totals. */
   readonly brokers: number
   readonly inBytes: number
   readonly outBytes: number

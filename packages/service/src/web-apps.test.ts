@@ -13,7 +13,7 @@ function responseTo(method: string, headers: Record<string, string>, status: num
   return respondToWebApp({ method, headers }, { origins: [SHOP], respond })
 }
 
-test('an EventSource gets a transient error as a final event, and a permanent error as an HTTP status', async () => {
+test('an EventSource receives a transient error as a final event, and a permanent error as an HTTP status', async () => {
   const headers = { accept: 'text/event-stream', origin: SHOP }
   for (const status of [429, 500, 502, 503, 504]) {
     const response = await responseTo('GET', headers, status)
@@ -32,7 +32,7 @@ test('a CORS preflight request succeeds only for an allowed origin', async () =>
   assert.deepEqual(originsIn(` ${SHOP}/, *, null, file:///a`), [SHOP])
 })
 
-test('settings can allow other origins and hosts, and the token is accepted in the URL', () => {
+test('cross-origin remote requests need an allowed origin and either allow.anonymous or an access_token parameter', () => {
   const cluster = { bootstrap: '', mechanisms: [], tls: null, shortcuts: [] }
   const rulesOf = (settings: Record<string, string>, isForWebApps = true) =>
     rulesAt({ name: 'sample', settings, access: { isForWebApps }, cluster }, undefined)

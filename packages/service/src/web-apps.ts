@@ -58,8 +58,8 @@ function corsHeaders(origin: string): Record<string, string> {
 }
 
 /**
- * Converts a temporary error into a stream that ends. An EventSource stops permanently after any status except 200, but reconnects when a
- * stream ends.
+ * Converts a transient error into an event stream that ends immediately. An EventSource stops permanently after any status except 200, but
+ * reconnects when a stream ends.
  */
 function reconnecting(response: HttpAnswer): HttpAnswer {
   const { status, body } = response

@@ -45,7 +45,7 @@ for (const [name, offlineDays] of [
     await cluster.stopBroker(2)
     await put('forgotten', null)
     await compact()
-    // Until this point the replica may still be catching up.
+    // Let an hour pass, during which the replica may still be catching up.
     await cluster.time.run(HOUR_MS)
     cluster.time.jumpWall(offlineDays * DAY_MS)
     await compact()
@@ -92,7 +92,7 @@ test('replication continues after a leader change and after a restart of the new
   await cluster.time.until(producer[Symbol.asyncDispose]())
 })
 
-test('a new replica interrupted mid-transaction refetches the log if compaction has removed the transaction marker', async () => {
+test('a new replica refetches the log if it was interrupted mid-transaction and compaction removed the transaction marker', async () => {
   const settings = { 'log.cleaner.backoff.ms': '5000' }
   const brokerSettings = [{}, {}, { 'replica.fetch.max.bytes': '100', 'replica.fetch.response.max.bytes': '100' }]
   await using cluster = await SimulatedCluster.start({ seed: 'marker', settings, brokerSettings })

@@ -6,7 +6,7 @@ import type { JournalLimits } from '@ottla/storage/journal'
 import { LOADS, type LoadName } from './loads.ts'
 import type { Trial } from './search/trial.ts'
 
-/** The options from which the runs of a scenario choose. */
+/** The configuration options from which each run of a scenario is generated. */
 export interface Repertoire {
   /** The workloads that every run includes. */
   readonly always?: readonly LoadName[]
@@ -24,9 +24,9 @@ export interface Cast {
   readonly loads: ReadonlySet<LoadName>
   /** The value of `min.insync.replicas`. With Kafka's default of 1, the loss of a disk can lose acknowledged records. */
   readonly minInSyncReplicas: 1 | 2
-  /** Whether the run survives the loss of one broker's data. */
+  /** Whether the run must tolerate the loss of one broker's data. */
   readonly losesDisks: boolean
-  /** The broker in another region; null if there is none. */
+  /** The id of the broker in a remote region, or null if there is none. */
   readonly farBroker: number | null
   /**
    * Whether the partitions that transactions write to have one replica each, so that one partition can be offline while others are online.
@@ -71,9 +71,9 @@ export function castOf(trial: Trial, repertoire: Repertoire): Cast {
   const minInSyncReplicas = brokers === 1 ? 1 : trial.pick('min-isr-1', [2, 2, 1])
   const hasLonePartitions =
     (loads.has('transactions') || loads.has('transaction-stream')) && trial.has('lone-partitions', LONE_ONE_IN)
-  // For a broker in another region, the interval between fetches is longer than the interval between writes to a busy topic.
+  // Always pair the busy workload with a remote broker, whose fetch interval is longer than the interval between writes.
   const hasFarBroker = brokers > 1 && trial.has('far-broker', loads.has('busy') ? 1 : FAR_ONE_IN)
-  // With write.caching a power failure loses records too, so the disk of the last intact replica must survive.
+  // With write.caching, a power failure can lose records too, so disk loss is disabled to protect the last intact replica.
   const needsAllDisks = [...loads].some((name) => LOADS[name].needsAllDisks)
   const losesDisks = minInSyncReplicas > 1 && !hasLonePartitions && !needsAllDisks
   // If no replica can lose acknowledged records, an election after the unclean recovery timeout must not lose records either.
@@ -102,7 +102,7 @@ function loadsOf(trial: Trial, { always = [], loads, loadCounts }: Repertoire): 
   const count = loadCounts[trial.random('load count').below(loadCounts.length)]!
   const byFeature = new Map(loads.map((name) => [`load:${name}`, name]))
   const chosen = [...always, ...trial.some([...byFeature.keys()], count).map((feature) => byFeature.get(feature)!)]
-  // A workload with a final phase needs exclusive use of the cluster during that phase.
+  // Allow only one workload with a final phase, because it needs exclusive use of the cluster.
   const finale = chosen.find((name) => LOADS[name].isFinale)
   const selected = chosen.filter((name) => !LOADS[name].isFinale || name === finale)
   const all = new Set(selected.flatMap((name) => [...(LOADS[name].needs ?? []), name]))
@@ -111,7 +111,7 @@ function loadsOf(trial: Trial, { always = [], loads, loadCounts }: Repertoire): 
 
 function settingsOf(trial: Trial, hasFarBroker: boolean): Cast['settings'] {
   const drawn = Object.entries(SETTINGS).map(([name, values]) => [name, String(trial.pick(name, values))])
-  // With one batch in each fetch, a follower that is far from its leader would never catch up.
+  // Do not use small fetches with a remote broker, because it would never catch up at one batch per fetch.
   const hasSmallFetches = !hasFarBroker && trial.has('small-fetches', SMALL_FETCHES_ONE_IN)
   return { ...Object.fromEntries(drawn), ...(hasSmallFetches && { 'replica.fetch.max.bytes': '300' }) }
 }
@@ -121,7 +121,7 @@ function journalsOf(trial: Trial, { hasJournal }: Repertoire): Cast['hasJournal'
   return trial.has('journal-switched', 3) ? (id, incarnation) => (id + incarnation) % 3 > 0 : () => true
 }
 
-/** Small indexes fill up, so that segments roll and many files change. */
+/** Picks random topic settings, such as small index sizes that force frequent segment rolls. */
 function topicConfigsOf(trial: Trial): Cast['topicConfigs'] {
   const random = trial.random('topic configs')
   const indexes = { 'index.interval.bytes': random.below(300), 'segment.index.bytes': 60 + random.below(300) }

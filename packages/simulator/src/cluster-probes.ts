@@ -11,15 +11,15 @@ import type { Trial } from './search/trial.ts'
 
 export const PROBE_TABLES: readonly ProbeTable[] = [CORE_PROBES, REMOTE_PROBES, SHARE_PROBES]
 
-/** Two states form a pair if one broker reaches both within this time. */
+/** The time window within which two states reached by the same broker are counted as a pair. */
 const PAIR_MS = 250
 /** Each rare branch is enabled in one out of this many runs. */
 const BRANCH_ONE_IN = 3
-/** An enabled branch is taken once in N times. A run picks N from these values. */
+/** The possible values of N, where an enabled branch is taken with probability 1/N. */
 const TAKEN_ONE_IN = [2, 4, 16] as const
 
 export class ClusterProbes {
-  /** Rare branches are taken only during fault injection, so that the cluster can quiesce. */
+  /** Whether rare branches may be taken. This is true only during fault injection, so that the cluster can quiesce afterwards. */
   isBuggifying = false
   /** Called when a broker reaches a probed state. The call happens inside the broker's code, so the callback must only schedule work. */
   onReached: ((state: StateName, brokerId: number) => void) | null = null
@@ -33,7 +33,10 @@ export class ClusterProbes {
     this.#clock = clock
   }
 
-  /** Returns the probes for one broker process. The promise callbacks of a killed process still run, so its probe calls are ignored. */
+  /**
+   * Returns the probes for one broker process. Probe calls are ignored after the process is killed, because its promise callbacks still
+   * run.
+   */
   of(brokerId: number, isAlive: () => boolean): Probes {
     const reachedMs = new Map<StateName, number>()
     return {

@@ -17,7 +17,7 @@ test('the checkers detect followers that acknowledge records they have not synce
   assert.match(await firstAnomalies({ ...REPLICATION, topicConfigs }), /lost|moved|not in sync/)
 })
 
-/** Returns the anomalies of the first seed that has any. */
+/** Runs seeds until one fails, and returns its anomalies. */
 async function firstAnomalies(options: ClusterRunOptions): Promise<string> {
   for (let seed = 1; seed <= SEEDS_MAX; seed++) {
     const anomalies = await clusterRun(new Trial({ seed, faultsMs: 2_000 }), options)

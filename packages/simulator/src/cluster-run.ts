@@ -40,23 +40,23 @@ import type { Place, Workload } from './workloads/workload.ts'
 export interface ClusterRunOptions extends Repertoire, Pick<FaultScheduleOptions, 'favored' | 'area'> {
   /** The names of the fault kinds that a run may choose. Default: all. */
   readonly faults?: readonly string[]
-  /** For tests of the checkers: a disk that lies about fsync. */
+  /** Makes the disks skip fsyncs, to test that the checkers detect it. */
   readonly lie?: Lie
   /** For tests of the checkers: topic settings that deliberately break a guarantee. They apply to all topics. */
   readonly topicConfigs?: { readonly [name: string]: string }
 }
 
-/** Ample time for coordinators to resend the last markers and to persist the completion of their transactions. */
+/** The time allowed for coordinators to resend the last markers and to persist the completion of their transactions. */
 const STORED_MS = 2_500
 /** The deadline for quiescence. It leaves ample time for sessions to expire, producers to time out and followers to catch up. */
 const REST_MS_MAX = 60_000
 const STEP_MS = 20
-/** The maximum time for brokers that are down when fault injection ends to start serving again. */
+/** The time allowed for stopped brokers to start serving again after fault injection ends. */
 const RESTART_MS_MAX = 8_000
 /** The longest pause between two bursts of a producer. */
 const PAUSES_MS_MAX = [400, 200, 100] as const
 const FETCH_WAITS_MS = [2_000, 500, 5_000] as const
-/** A single broker restarts within milliseconds, so it can fail more often. */
+/** The maximum pause between faults in a single-broker cluster. It is short because such a broker restarts within milliseconds. */
 const ALONE_FAULT_PAUSE_MS_MAX = 300
 
 /** Runs one simulation and returns the anomalies that the checkers found. */
@@ -192,7 +192,7 @@ class ClusterRun {
     const isWaiting = (): boolean => this.#unrest() !== null && time.monotonicMs() < endMs
     do {
       while (isWaiting()) await this.#step()
-      // Meanwhile, coordinators persist the completion of the last transactions. Otherwise the next coordinator would write the markers
+      // Let the coordinators persist the completion of the last transactions. Otherwise the next coordinator would write the markers
       // again.
       await time.run(STORED_MS)
     } while (isWaiting())

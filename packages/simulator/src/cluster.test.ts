@@ -46,7 +46,7 @@ async function fixture(options: { seed: string; configs?: { [key: string]: strin
   }
 }
 
-test('records acknowledged with acks=all are stored on every replica, whichever broker leads', async () => {
+test('records acknowledged with acks=all are stored on every replica, regardless of which broker is the leader', async () => {
   await using w = await fixture({ seed: 'any leader', configs: { 'min.insync.replicas': '1' } })
   await w.produce('a', 'b')
   assert.deepEqual(await w.state(), { leader: 1, isr: [1, 2, 3], leaderEpoch: 0 })

@@ -37,7 +37,7 @@ import { type Absence, StoreFaultState } from './session-store.ts'
 
 export interface ClusterOptions {
   readonly seed: string | number
-  /** Default: 3. A single broker has exclusive use of the metadata store. */
+  /** The number of brokers. Default: 3. A single broker has exclusive use of the metadata store. */
   readonly brokers?: number
   readonly settings?: { readonly [name: string]: string }
   /** Per-broker settings, ordered by broker id. */
@@ -51,9 +51,9 @@ export interface ClusterOptions {
   readonly lie?: Lie
   /** The initial version of all brokers. Default: the current version. */
   readonly version?: Version
-  /** Default: no latency. */
+  /** The baseline latencies. Default: no latency. */
   readonly pace?: Pace
-  /** If set, the brokers' probes are enabled, and this trial controls them and counts their hits. */
+  /** The trial that controls the brokers' probes and counts their hits. Probes are disabled if it is absent. */
   readonly trial?: Trial
 }
 
@@ -65,7 +65,7 @@ export interface Death {
 }
 
 const PORT = 9092
-/** The host to which the process of a replaced machine is moved. It cannot reach any other host. */
+/** An isolated host, to which the old broker process is moved when its machine is replaced. */
 const REPLACED_HOST = 'replaced'
 const BROKERS = 3
 /** The memory of each broker. It is fixed so that a seed is reproducible on any machine. */
@@ -92,7 +92,7 @@ export class SimulatedCluster implements AsyncDisposable {
   #image: { readonly revision: number; readonly image: MetadataImage } | null = null
   #storeDelayMsMax = 0
 
-  /** The new cluster shares the time, object store and probes of `original`. */
+  /** If `original` is given, the new cluster shares its clock, object store and probes. */
   private constructor(options: ClusterOptions, original?: SimulatedCluster) {
     this.#options = options
     this.time = original?.time ?? new FakeTime({ isAlone: true })
@@ -273,7 +273,7 @@ export class SimulatedCluster implements AsyncDisposable {
     await this.time.until(this.endBroker(id))
   }
 
-  /** Like `stopBroker`, but the caller advances the time. */
+  /** Like `stopBroker`, but the caller must advance the simulated time. */
   async endBroker(id: number): Promise<void> {
     const machine = this.#machineOf(id)
     const incarnation = machine.incarnation
@@ -282,7 +282,7 @@ export class SimulatedCluster implements AsyncDisposable {
     try {
       await incarnation.broker[Symbol.asyncDispose]()
     } catch (error) {
-      // If the process was killed while it stopped, the outcome does not matter.
+      // Ignore the error if the process was killed during shutdown.
       if (machine.incarnation === incarnation) throw error
     }
     if (machine.incarnation === incarnation) machine.incarnation = null
@@ -314,7 +314,7 @@ export class SimulatedCluster implements AsyncDisposable {
     })
   }
 
-  /** Cancels `losePowerAt`. */
+  /** Cancels the power failure scheduled by `losePowerAt`. */
   keepPower(id: number): void {
     this.#machineOf(id).keepPower()
   }
@@ -363,7 +363,7 @@ export class SimulatedCluster implements AsyncDisposable {
     return this.time.wallMs() + this.#machineOf(id).wallOffsetMs
   }
 
-  /** Ends the session of a live broker. Returns whether the broker had a session. */
+  /** Expires a running broker's session in the metadata store. Returns whether the broker had a session. */
   loseLease(id: number): boolean {
     return (this.#machineOf(id).incarnation?.store.loseLeases() ?? 0) > 0
   }
@@ -392,13 +392,13 @@ export class SimulatedCluster implements AsyncDisposable {
     this.#machineOf(id).takeMemory()
   }
 
-  /** A string that changes with each new process on the machine, and when its clock jumps. */
+  /** Returns a string that changes whenever the broker restarts or its clock jumps. */
   incarnationOf(id: number): string {
     const { incarnations, wallOffsetMs } = this.#machineOf(id)
     return `life ${incarnations} of ${id}, ${wallOffsetMs} ms off`
   }
 
-  /** Installs another version of the broker, which the machine's next process runs. */
+  /** Sets the version that the broker runs after its next restart. */
   install(id: number, version: Version): void {
     this.#machineOf(id).version = version
   }
@@ -470,7 +470,7 @@ export class SimulatedCluster implements AsyncDisposable {
     this.#deaths.push({ id, power: true })
   }
 
-  /** Flips one bit in a file of a stopped broker. Returns a function that restores the bit if the file still contains it. */
+  /** Flips one bit in a file of a stopped broker. Returns a function that reverts the flip unless the data has been overwritten. */
   flipBit(id: number, path: string, bit: number): () => void {
     const machine = this.#still(id)
     const { disk } = machine
@@ -486,7 +486,7 @@ export class SimulatedCluster implements AsyncDisposable {
     }
   }
 
-  /** Reads of the files whose paths match fail with EIO, even after a restart, until the returned function is called. */
+  /** Makes reads of the matching files fail with EIO, even after a restart, until the returned function is called. */
   failReads(id: number, paths: RegExp): () => void {
     const { unreadable } = this.#machineOf(id)
     const own = new RegExp(paths)
@@ -519,7 +519,7 @@ export class SimulatedCluster implements AsyncDisposable {
     return this.#machineOf(id).secondDirectory
   }
 
-  /** Unmounts the second log directory. With `isNamed`, `log.dirs` still lists it. */
+  /** Unmounts the second log directory. If `isNamed` is true, the directory remains listed in `log.dirs`. */
   takeDirectory(id: number, options: { isNamed: boolean }): void {
     this.#still(id).takeDirectory(options)
     this.#deaths.push({ id, power: true })

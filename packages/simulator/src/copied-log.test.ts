@@ -83,7 +83,7 @@ test('replicas converge after importing logs from brokers with different leader 
   assert.deepEqual([values.slice(0, 2), values.at(-1)], [['old-3', 'old-8'], 'a'])
 })
 
-test('a log imported to the only replica is replicated to added replicas', async () => {
+test('a log imported into a single-replica partition is replicated when replicas are added', async () => {
   await using w = await fixture('added', [2])
   await w.restart((id) => {
     if (id === 2) bringIn(w.cluster.disk(id), [3, 8, 14])

@@ -161,7 +161,7 @@ class CopyRun {
     else this.#values.set(key, value)
   }
 
-  /** Triggers compactions. Each record rolls a segment, which makes the log dirty. */
+  /** Triggers compactions by producing records, each of which rolls a segment and makes the log eligible for cleaning. */
   async #compact(times: number): Promise<void> {
     const { time } = this.#cluster
     for (let count = 0; count < times; count++) {

@@ -30,7 +30,7 @@ async function fixture(seed: string, settings: { readonly [name: string]: string
   }
 }
 
-test('an acknowledged DeleteRecords stays in effect whichever replica becomes leader next', async () => {
+test('records deleted by an acknowledged DeleteRecords request stay deleted after any leader change', async () => {
   await using w = await fixture('deleted everywhere')
   assert.equal(await w.remove(7, 5000), 7)
   assert.deepEqual([1, 2, 3].map(w.startAt), [7, 7, 7])
@@ -63,7 +63,7 @@ test('DeleteRecords waits for an out-of-sync replica only while that replica is 
   assert.ok(cluster.time.monotonicMs() - startMs < 10_000)
 })
 
-test('DeleteRecords waits for an offline ELR member, and stays in effect when that replica is elected', async () => {
+test('DeleteRecords waits for an offline ELR member, and the records stay deleted when that replica is elected', async () => {
   await using w = await fixture('away', {}, [1, 2])
   const { cluster } = w
   await cluster.stopBroker(2)

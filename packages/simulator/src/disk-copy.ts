@@ -4,7 +4,7 @@ import type { Disk } from '@ottla/base/disk'
 /** The content of each file, by its path; null for a directory. */
 export type DiskCopy = ReadonlyMap<string, Uint8Array | null>
 
-/** Copies everything under the directory as processes see it now, including unsynced data. */
+/** Copies the current contents of the directory recursively, including unsynced data. */
 export function copyOf(disk: Disk, directory: string): DiskCopy {
   const copy = new Map<string, Uint8Array | null>([[directory, null]])
   for (const { name, isDirectory } of disk.list(directory)) {
@@ -15,7 +15,7 @@ export function copyOf(disk: Disk, directory: string): DiskCopy {
   return copy
 }
 
-/** Restores the backup to a disk on which none of its files exist. */
+/** Restores the backup. None of its files may already exist on the disk. */
 export function restore(disk: Disk, copy: DiskCopy): void {
   for (const [path, content] of copy) {
     if (content === null) {

@@ -70,7 +70,7 @@ test('a follower’s fsync failure delays acks=all writes only until the leader 
   assert.deepEqual(await w.contents(), ['a', 'b'])
 })
 
-test('a leader without a successor is re-elected in a new epoch once its log reopens', async () => {
+test('a leader with a failed log and no other candidate is re-elected in a new epoch once the log reopens', async () => {
   await using w = await fixture('alone', { 'min.insync.replicas': '1' })
   await w.send('a')
   for (const id of [2, 3]) w.cluster.crashBroker(id, { power: false })
@@ -100,7 +100,7 @@ test('a replica whose failed log lost records above its checkpoint is not electe
   assert.deepEqual(await w.contents(), ['a', 'b', 'c'])
 })
 
-test('a broker whose disk has failed permanently loses its leaderships and leaves the ISR', async () => {
+test('a broker with a permanently failed disk loses leadership and is removed from the ISR', async () => {
   await using w = await fixture('permanent failure')
   await w.send('a')
   w.failSync(1)
@@ -124,7 +124,7 @@ for (const [name, damage] of Object.entries({
     file.close()
   },
 })) {
-  test(`followers that return from a crash replace a leader whose log ${name}`, async () => {
+  test(`restarted followers take over from a leader whose log ${name}`, async () => {
     await using w = await fixture('late followers')
     for (const value of ['a', 'b']) await w.send(value)
     for (const id of [2, 3]) w.cluster.crashBroker(id, { power: false })

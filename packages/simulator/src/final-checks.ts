@@ -26,7 +26,7 @@ const ON_ITS_WAY_MS_MAX = 1_000
 
 export interface Observed {
   readonly workload: ProduceAndRead
-  /** Records acknowledged up to this time may be lost from the topic with `write.caching`. */
+  /** The latest acknowledgement time for which records of the `write.caching` topic are allowed to be lost. */
   readonly excusedMs: number
 }
 
@@ -36,7 +36,7 @@ export function finalChecks(cluster: SimulatedCluster, observed: Observed): stri
     ...[...TRANSACTED_PLACES, ...STREAMED_PLACES, ...COPIED_PLACES, REMAINS_PLACE].flatMap((place) =>
       differences(cluster, place),
     ),
-    // Replicas may end at different offsets here: this client abandons requests that the last broker still appends during its shutdown.
+    // Allow different log end offsets, because the last broker to shut down may still append requests that this client abandoned.
     ...differences(cluster, PIPELINED_PLACE, { mayEndEarlier: true }),
     ...cachedLog(cluster, observed),
     ...(cluster.ids.length === 1 ? [...writtenLog(cluster, observed), ...directories(cluster)] : []),

@@ -79,7 +79,7 @@ class Fixture implements AsyncDisposable {
   }
 }
 
-test('a committed offset is never reported as missing, and a commit during the outage takes effect afterwards', async () => {
+test('committed offsets stay readable while the offsets partition is below min ISR, and a failed commit is applied after recovery', async () => {
   await using fixture = await Fixture.start()
   const { cluster } = fixture
   assert.deepEqual([await fixture.commit('old', 1), await fixture.commit('g', 1)], ['NONE', 'NONE'])

@@ -41,7 +41,7 @@ class Fixture implements AsyncDisposable {
     return this.cluster.image.topicsByName.get(TOPIC)!.partitions[0]!
   }
 
-  /** The injected latency of a process's network links is reset when the process exits. */
+  /** Adds latency between all brokers. It must be called again after a restart, because a process exit resets its network links. */
   slow(): void {
     const { ids, network } = this.cluster
     for (const id of ids) {

@@ -8,7 +8,7 @@ const TOPIC = 't'
 /** The allowed write latency: a third of the broker session timeout. */
 const WRITE_MS_MAX = 3000
 
-test('producers do not wait for the session of a killed broker to expire, even if that broker led no partition', async () => {
+test('producers do not wait for a killed broker’s session to expire, even if it was only a follower', async () => {
   await using cluster = await SimulatedCluster.start({ seed: 'killed follower', brokers: 3 })
   const client = await cluster.client()
   await cluster.time.until(createTopics(client, [{ name: TOPIC, assignments: [[1, 2, 3]] }]))
@@ -28,7 +28,7 @@ test('producers do not wait for the session of a killed broker to expire, even i
   await cluster.time.until(producer[Symbol.asyncDispose]())
 })
 
-test('an immediate restart of a killed broker does not make it or producers wait for the old session to expire', async () => {
+test('neither producers nor a killed broker that restarts immediately wait for its old session to expire', async () => {
   for (const killed of [1, 3]) {
     await using cluster = await SimulatedCluster.start({ seed: 'started again', brokers: 3 })
     const client = await cluster.client()

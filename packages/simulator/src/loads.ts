@@ -106,20 +106,20 @@ export interface Load {
   readonly topics?: readonly string[]
   /** The workloads that this one depends on, directly or transitively. They must precede it in the table. */
   readonly needs?: readonly LoadName[]
-  /** The fault kinds that this workload's checker targets. Half of the runs with this workload prefer them to the scenario's faults. */
+  /** The fault kinds that are most relevant to this workload. Half of the runs that include it prefer them to the scenario's faults. */
   readonly favored?: readonly string[]
   readonly needsThreeBrokers?: true
   /** Whether the workload's data cannot survive the loss of a disk. */
   readonly needsAllDisks?: true
   /** Whether the workload starts only after all faults have ended. */
   readonly isFinale?: true
-  /** Starts the workload. Returns nothing if the workload only adds producers and readers to the stage's traffic. */
+  /** Starts the workload. Returns nothing if it only adds producers and consumers to the shared traffic generator. */
   readonly start: (stage: Stage) => Workload | Promise<Workload> | void | Promise<void>
 }
 
 /** The pause between two records of the busy topic. */
 const BUSY_MS = 12
-/** Enough time for retention to delete a few segments one by one, even with slow fsyncs. */
+/** The time allowed for retention to delete a few segments one by one, even with slow fsyncs. */
 const DELETION_MS_MAX = 2_500
 const COPIED_RECORDS = 5
 /** The highest leader epoch of an imported log. It exceeds any epoch that a partition reaches by itself during a run. */
@@ -271,7 +271,7 @@ function bounded(stage: Stage): Workload {
 function busy({ trial, traffic, steady }: Stage): void {
   const acks = trial.pick<'all' | 1>('busy-acks-1', ['all', 1])
   traffic.produce(steady, { name: 'busy', acks, places: [BUSY_PLACE], everyMs: BUSY_MS })
-  // With acks=1 a record that only the leader had can be lost after a reader has seen it.
+  // Add a reader only with acks=all, because with acks=1 a record can be lost after it has been consumed.
   if (acks === 'all') traffic.read(steady, { name: 'busy reader', places: [BUSY_PLACE] })
 }
 
@@ -317,7 +317,7 @@ function readCommitted({ trial, traffic, second }: Stage, places: readonly Place
     traffic.read(second, { name: 'near committed reader', places, isolation, rack: RACKS[2] })
 }
 
-/** Starts the readers of the output partitions, and returns the options that all copying groups share. */
+/** Starts the readers of the output partitions, and returns the options shared by all consume-transform-produce groups. */
 function copying(stage: Stage, copies: readonly Place[]) {
   readCommitted(stage, copies)
   const protocol = stage.trial.pick('copiers-by-heartbeat', ['classic', 'consumer'] as const)

@@ -11,7 +11,7 @@ const SOON_MS = 300
 /** A delay that is long enough for a broker to detect missing files and recreate the log. */
 const NOTICED_MS = 2500
 
-test('a replica with a missing log file is not elected ahead of intact replicas, even if it restarts first', async () => {
+test('a replica with a missing log file is not elected instead of an intact replica, even if it restarts first', async () => {
   const settings = { 'log.flush.offset.checkpoint.interval.ms': '1000' }
   await using cluster = await SimulatedCluster.start({ seed: 'lost segment', settings })
   const { time } = cluster

@@ -36,7 +36,7 @@ const TAIL_BYTES_MAX = 4 * 1024 * 1024
 /** The allowed excess over the cache limit, which covers the newest chunk and data that is not written to disk yet. */
 const TAIL_EXCESS_BYTES_MAX = 1.5 * 1024 * 1024
 
-/** The Ottla version. The highest metadata level of `previous` is one lower than that of the current version. */
+/** The Ottla version that a broker runs. `previous` supports one metadata level less than `current`. */
 export type Version = 'previous' | 'current'
 
 export function featuresOf(version: Version): readonly SupportedFeature[] {
@@ -47,7 +47,7 @@ export function featuresOf(version: Version): readonly SupportedFeature[] {
   })
 }
 
-/** `replaced`: the disk is unmounted, and the broker writes to the empty mount point. */
+/** The state of the second log directory. `replaced` means that the disk is unmounted and the broker writes to the empty mount point. */
 export type SecondDirectory = 'none' | 'there' | 'away' | 'replaced'
 
 /** One incarnation of the broker process. Its code has no effect after it ends. */
@@ -82,7 +82,7 @@ export interface MachineOptions {
   readonly logDirectories: readonly string[]
 }
 
-/** An earlier state of the log directories, and the incarnation that used them. */
+/** A backup of the log directories, and the broker incarnation at which it was taken. */
 interface EarlierData {
   readonly incarnation: number
   readonly copies: readonly DiskCopy[]
@@ -193,7 +193,7 @@ export class Machine {
     disk.crashAtOperation(disk.operations + operation, lost)
   }
 
-  /** Cancels `losePowerAt`. */
+  /** Cancels the power failure scheduled by `losePowerAt`. */
   keepPower(): void {
     this.disk.crashAtOperation(Infinity)
   }
@@ -232,7 +232,7 @@ export class Machine {
     this.#lostAfter = this.incarnations
   }
 
-  /** Whether the cluster's view of the machine is accurate: no data was lost since a broker last served on it. */
+  /** Whether the cluster is aware of any data loss on this machine, that is, the broker has served since the last loss. */
   get isWhole(): boolean {
     return this.lastServing > this.#lostAfter && ['none', 'there'].includes(this.secondDirectory)
   }
@@ -245,7 +245,7 @@ export class Machine {
   }
 
   /**
-   * Whether a backup exists and is stale because a later incarnation has served requests. A startup alone is not visible to the cluster.
+   * Whether a backup exists and is stale. It becomes stale only when a later incarnation has served requests, not when it merely starts.
    */
   get hasOldCopy(): boolean {
     return this.#earlier !== null && this.#earlier.incarnation < this.lastServing

@@ -16,7 +16,7 @@ function run(...args: string[]) {
   return spawnSync(process.execPath, [MAIN, ...args], { encoding: 'utf8' })
 }
 
-test('shrinks a failure, adds it to the regression list, and prints a command that replays it', async (t) => {
+test('shrinks a failing case, adds it to the regression list, and prints a replay command', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'ottla-fuzz-'))
   t.after(() => rmSync(directory, { recursive: true }))
   const regressionsPath = join(directory, 'seeds.jsonl')
@@ -37,7 +37,7 @@ test('shrinks a failure, adds it to the regression list, and prints a command th
   assert.equal(status, 1)
 })
 
-test('--plant reports the CPU time until a bug is found', () => {
+test('--plant reports the CPU time needed to find the injected bug', () => {
   const { status, stdout } = run('--plant', 'fetch-skips-in-mid-batch', '--from', '1', '--seeds', '30', '--jobs', '1')
   assert.match(stdout, /\| fetch-skips-in-mid-batch \| \d+ \| [\d.]+ \| .*skip.*\n1 of 1 found/)
   assert.equal(status, 0)

@@ -12,7 +12,7 @@ import { modelFiles } from './search/model-files.ts'
 import { SCENARIOS } from './search/scenarios.ts'
 import { Worker } from './search/worker.ts'
 
-/** fast-check accepts 32-bit seeds, and a search counts up from the first seed, so this limit leaves headroom. */
+/** The maximum first seed. It leaves headroom below fast-check's 32-bit limit, because a search increments the seed for each run. */
 const FIRST_SEED_MAX = 2 ** 30
 /** The scenario that `--seed` runs by default. */
 const MIXED = 'mixed'

@@ -44,7 +44,7 @@ test('a consumer keeps fetching from the replica in its rack while it cannot rea
   assert.equal(await w.next(), 'b')
 })
 
-test('a consumer on a follower receives acknowledged records within a few round trips, not after a fetch timeout', async () => {
+test('a consumer that fetches from a follower receives new records without waiting for the fetch timeout', async () => {
   await using w = await fixture('prompt')
   await w.send('first')
   await w.next()
@@ -54,7 +54,7 @@ test('a consumer on a follower receives acknowledged records within a few round 
     assert.equal(await w.next(), `v${i}`)
     const tookMs = w.cluster.time.monotonicMs() - acknowledgedMs
     assert.ok(tookMs <= 50, `${tookMs} ms`)
-    // Between records, both fetches are parked: the follower's at the leader, and the consumer's at the follower.
+    // Let both fetches start long-polling: the follower's at the leader, and the consumer's at the follower.
     await w.cluster.time.run(100)
   }
 })

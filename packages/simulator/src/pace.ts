@@ -15,9 +15,9 @@ export interface Pace {
 /** No latency, for tests that measure time themselves. */
 export const NO_PACE: Pace = { distanceMs: () => 0, syncMs: () => 0, turnMs: () => 0 }
 
-/** The latency from a host to the center of the network. */
+/** The possible one-way latencies between a host in the local region and the network hub. */
 const NEAR_MS = [0.1, 0.3, 0.6, 1] as const
-/** The latency from a host in another region to the center of the network. */
+/** The possible one-way latencies between a host in a remote region and the network hub. */
 const FAR_MS = [12, 16, 20] as const
 const SYNCS_MS = [0.2, 1, 2] as const
 const TURNS_MS = [0, 0, 0.2, 0.5] as const

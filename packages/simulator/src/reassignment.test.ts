@@ -66,7 +66,7 @@ class Fixture implements AsyncDisposable {
     return client
   }
 
-  /** Uses a new client that connects to the live brokers. */
+  /** Runs the operation with a new client that connects to the live brokers. */
   async withClient<T>(operation: (client: Awaited<ReturnType<SimulatedCluster['client']>>) => Promise<T>): Promise<T> {
     const client = await this.cluster.client()
     const result = await this.cluster.time.until(operation(client))
@@ -204,7 +204,7 @@ test('a reassignment continues when the old replica, the new replica or the cont
   }
 })
 
-test('a reassignment to a broker that is down waits for it, and can be cancelled', async () => {
+test('a reassignment to an offline broker stays pending and can be cancelled', async () => {
   await using w = await Fixture.start('taken back')
   w.cluster.crashBroker(4, { power: false })
   await w.cluster.time.untilTrue(() => w.cluster.image.brokers.get(4)!.fenced)

@@ -35,7 +35,7 @@ async function fixture(seed: string) {
     admin,
     owned,
     client: async () => owned(await cluster.client()),
-    /** Uses a new client that connects to a live broker. */
+    /** Deletes and recreates the topic, using a new client that connects to a live broker. */
     recreate: async () => {
       const by = owned(await cluster.client())
       await cluster.time.until(deleteTopics(by, [TOPIC]))
@@ -59,7 +59,7 @@ async function assigned(w: Awaited<ReturnType<typeof fixture>>, onOutOfRange: 'e
   return async () => String((await w.cluster.time.until(records.next())).value!.value)
 }
 
-test('clients that address a recreated topic by name switch to the new topic without skipping any of its records', async () => {
+test('clients that identify a topic by name skip no records after the topic is recreated', async () => {
   await using w = await fixture('goes over')
   const next = await assigned(w, 'beginning')
   for (const value of ['a', 'b', 'c']) await w.send(value)
@@ -70,7 +70,7 @@ test('clients that address a recreated topic by name switch to the new topic wit
   assert.deepEqual([await next(), await next(), await next(), await next(), await next()], ['u', 'v', 'w', 'x', 'y'])
 })
 
-test('a consumer can opt in to an error when the topic is recreated', async () => {
+test('a consumer can be configured to fail when its topic is recreated', async () => {
   await using w = await fixture('is told')
   const next = await assigned(w, 'error')
   await w.send('a')
@@ -158,7 +158,7 @@ for (const protocol of ['classic', 'consumer'] as const) {
 }
 
 for (const protocol of ['classic', 'consumer'] as const) {
-  test(`a member of a ${protocol} group that has not fetched yet skips no record of the recreated topic`, async () => {
+  test(`a member of a ${protocol} group skips no records if the topic is recreated before its first fetch`, async () => {
     await using w = await fixture(`unread ${protocol}`)
     const { time } = w.cluster
     for (const value of ['a', 'b', 'c']) await w.send(value)
@@ -174,7 +174,7 @@ for (const protocol of ['classic', 'consumer'] as const) {
   })
 }
 
-test('a member that seeks right after joining skips no record of the recreated topic', async () => {
+test('a member that seeks immediately after joining skips no records of the recreated topic', async () => {
   await using w = await fixture('sought')
   const { time } = w.cluster
   for (const value of ['a', 'b', 'c']) await w.send(value)
@@ -188,7 +188,7 @@ test('a member that seeks right after joining skips no record of the recreated t
   assert.equal(String((await time.until(consumer.records().next())).value!.value), 'u')
 })
 
-test('a seek right after joining replaces the committed offset that from: error requires', async () => {
+test('a consumer without committed offsets or a reset policy does not fail if it seeks immediately after joining', async () => {
   await using w = await fixture('sought without offsets')
   const { time } = w.cluster
   for (const value of ['a', 'b']) await w.send(value)
@@ -199,7 +199,7 @@ test('a seek right after joining replaces the committed offset that from: error 
   assert.equal(String((await time.until(consumer.records().next())).value!.value), 'b')
 })
 
-test('an offset without a topic id does not let a transaction commit other offsets of a deleted topic', async () => {
+test('a transactional offset commit for a deleted topic is rejected, even if another offset in it has no topic id', async () => {
   await using w = await fixture('transaction')
   const { time } = w.cluster
   await time.until(createTopics(w.admin, [{ name: 'other', assignments: [IDS] }]))

@@ -5,7 +5,7 @@ import { createTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { tieredFixture } from './testing/tiered-fixture.ts'
 
-test('an outage of the object store does not delay the retention of a topic that is not tiered', async () => {
+test('an object store outage does not delay retention for a non-tiered topic', async () => {
   await using fixture = await tieredFixture({ replicas: [1, 2] })
   const { cluster, client } = fixture
   const { time } = cluster

@@ -29,7 +29,7 @@ test('during a metadata store outage a lease expires locally, but its key remain
   assert.deepEqual(await after(1), { isLive: false, hasKey: false })
 })
 
-test('a lease survives a short outage', async () => {
+test('a lease does not expire during a short metadata store outage', async () => {
   const { faults, after } = await leased()
   faults.isDown = true
   await after(TTL_MS / 2)

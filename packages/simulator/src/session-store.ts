@@ -43,7 +43,7 @@ export class StoreFaultState {
 
 /** How long a partitioned process waits for a response. */
 const REQUEST_TIMEOUT_MS = 500
-/** A process measures the TTL from before its last renewal, so the lease expires locally after this fraction of the TTL. */
+/** The fraction of the TTL after which a lease expires locally, because a process measures the TTL from before its last renewal. */
 const LOCAL_TTL_SHARE = 0.8
 
 interface HeldLease {
@@ -55,7 +55,10 @@ interface HeldLease {
   storeExpiry: Timer | null
 }
 
-/** `still`: the process is suspended, and resumes its requests later. `cut`: the process is partitioned from the store. */
+/**
+ * The reason why a process cannot reach the store: it is suspended (`still`) or partitioned (`cut`). A suspended process resumes its
+ * requests later.
+ */
 export type Absence = 'still' | 'cut'
 
 export class SessionStore implements MetadataStore {
@@ -79,7 +82,7 @@ export class SessionStore implements MetadataStore {
     this.#timers = options.timers
   }
 
-  /** Handles the death of the process: its leases expire after their TTL. A store that is not shared dies with the process. */
+  /** Called when the process dies. Its leases expire after their TTL, and a store that is not shared stops with the process. */
   end(): void {
     this.#isOver = true
     this.#disposed.abort()

@@ -20,7 +20,7 @@ test('a record is acknowledged as soon as all replicas have fsynced it, even if 
   await time.until(createTopics(client, [{ name: 't', assignments }]))
   const producer = new Producer(client)
   const send = (partition: number) => time.until(producer.send('t', { partition, value: Buffer.from('record') }))
-  // The first sync of a segment also syncs its directory.
+  // Warm up each partition, because the first fsync of a segment also syncs its directory.
   for (const partition of assignments.keys()) await send(partition)
   await time.run(1000)
   const tookMs: number[] = []

@@ -19,7 +19,7 @@ export interface StageParts {
   readonly first: Client
   readonly second: Client
   readonly steady: Client
-  /** The start of the current period with no active fault and all brokers serving. Null outside such a period. */
+  /** Returns the time since which no fault has been active and all brokers have been serving, or null otherwise. */
   readonly calmSinceMs: () => number | null
   /** Reports that a record was acknowledged with acks=all, or was read. */
   readonly onExposed: (place: Place, offset: number) => void
@@ -27,7 +27,7 @@ export interface StageParts {
 
 export type Stage = ReturnType<typeof stageOf>
 
-/** The result is a superset of the options that most workloads take. */
+/** Builds the shared workload context, which is a superset of the options that most workloads take. */
 export function stageOf(parts: StageParts) {
   const { trial, cluster, rest, first } = parts
   const { time, network, clients } = cluster

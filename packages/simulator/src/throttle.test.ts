@@ -85,7 +85,7 @@ function assertHeld(tookMs: number, owedBytes = 0): void {
   assert.ok(rate > RATE * 0.9 && paid < RATE * 1.1, `${rate} bytes a second in ${tookMs} ms`)
 }
 
-test('a catching-up follower replicates at the leader throttle rate, within 10%', async () => {
+test('a lagging follower replicates within 10% of the leader throttle rate', async () => {
   await using w = await fixture('leader', {
     broker: 1,
     entries: { 'leader.replication.throttled.rate': String(RATE) },
@@ -100,7 +100,7 @@ test('a follower replicates at the follower throttle rate, within 10%, and is no
     entries: { 'follower.replication.throttled.rate': String(RATE) },
     topic: { 'follower.replication.throttled.replicas': '0:2,1:2,2:2' },
   })
-  // A caught-up follower joins the ISR before its last response has been fully charged to the quota.
+  // Allow a margin of one response, because the follower joins the ISR before its last response is fully charged to the quota.
   assertHeld(await untilInSync(w), LAST_RESPONSE_BYTES)
   // Send a burst of many times the throttle rate, which both replicas must acknowledge.
   const startMs = w.cluster.time.monotonicMs()

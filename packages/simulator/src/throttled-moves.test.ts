@@ -19,11 +19,11 @@ interface Load {
   readonly pauseMs: number
 }
 
-test('producers do not wait for replicas that catch up under a throttle', () =>
+test('throttled replicas that are catching up do not delay producers', () =>
   moveUnder({ partitions: 8, partitionBytes: 80_000, recordBytes: 500, pauseMs: 100 }))
 
-// One response exceeds the quota: the follower is briefly caught up, and then throttled for seconds.
-test('continuously writing producers do not wait for throttled replicas that lag far behind', () =>
+// A single response exceeds the quota, so the follower catches up briefly and is then throttled for several seconds.
+test('throttled replicas that lag far behind do not delay continuous writes', () =>
   moveUnder({ partitions: 2, partitionBytes: 100_000, recordBytes: 1, pauseMs: 0 }))
 
 async function moveUnder({ partitions, partitionBytes, recordBytes, pauseMs }: Load): Promise<void> {

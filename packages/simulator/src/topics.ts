@@ -30,7 +30,7 @@ export const STREAMED = 'streamed'
 export const STREAMED_CACHED = 'streamed-cached'
 /** A topic that receives transactional copies of the committed records of `transacted`. */
 export const COPIED = 'copied'
-/** A topic that receives copies of the records of `bounded`, unless they are deleted first. */
+/** A topic that receives copies of those records of the `bounded` topic that are consumed before they are deleted. */
 export const REMAINS = 'remains'
 /** A topic that receives records continuously. */
 export const BUSY = 'busy'

@@ -1,4 +1,4 @@
-/** Tests which truncations in a cluster save the truncated records to a file. */
+/** Tests when a replica backs up the records that it truncates. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createTopics, electLeaders } from '@ottla/client/admin'
@@ -27,7 +27,7 @@ async function fixture(seed: string) {
   return { cluster, time, client, state, send, rejoin, saved }
 }
 
-test('a killed leader truncates its unreplicated records without saving a copy, even after a rolling restart', async () => {
+test('a killed leader truncates its unreplicated records without backing them up, even after a rolling restart', async () => {
   const { cluster, time, state, send, rejoin, saved } = await fixture('failover')
   await using _ = cluster
   await send('committed', 'all')
@@ -46,7 +46,7 @@ test('a killed leader truncates its unreplicated records without saving a copy, 
   assert.deepEqual(cluster.ids.flatMap(saved), [])
 })
 
-test('a replica with a stale high watermark saves the committed records that it truncates, even after two leader changes', async () => {
+test('a replica with a stale high watermark backs up committed records before truncating them, even after two leader changes', async () => {
   const { cluster, time, client, state, send, rejoin, saved } = await fixture('loss')
   await using _ = cluster
   await send('of all', 'all')
@@ -63,7 +63,7 @@ test('a replica with a stale high watermark saves the committed records that it 
   assert.deepEqual(saved(1), ['of the last'])
 })
 
-test('a failover to a new replica that has not fetched yet saves no truncated records', async () => {
+test('a failover to a new replica that has not fetched yet creates no truncation backup', async () => {
   const { cluster, time, client, rejoin } = await fixture('new replica')
   await using _ = cluster
   for (const id of [2, 3]) cluster.network.cut('broker-1', `broker-${id}`)
@@ -78,7 +78,7 @@ test('a failover to a new replica that has not fetched yet saves no truncated re
   assert.deepEqual(savedRecords(cluster.disk(1), { topic: 'new', partition: 0 }), [])
 })
 
-test('a clean restart of all brokers saves no truncated records', async () => {
+test('a clean restart of all brokers creates no truncation backup', async () => {
   const { cluster, time, state, send, rejoin, saved } = await fixture('clean restart')
   await using _ = cluster
   await send('committed', 'all')

@@ -57,7 +57,7 @@ test('an unclean election preserves the other replicas’ records if the last in
   assert.deepEqual(w.ends(1, 2, 3), [10, 10, 10])
 })
 
-test('a share group delivers new records at the offsets of lost records, even to consumers that join later', async () => {
+test('a share group delivers new records that reuse the offsets of lost records, including to consumers that join later', async () => {
   await using w = await fixture({ replicas: [1, 2] })
   const { cluster, client } = w
   const { time } = cluster
@@ -93,7 +93,7 @@ test('a share group delivers new records at the offsets of lost records, even to
   assert.deepEqual(await consume(12), Array(12).fill('new'))
 })
 
-test('if the only replica loses its disk during a reassignment, copied records survive and cancellation is rejected', async () => {
+test('if the only replica loses its disk during a reassignment, replicated records survive and the reassignment cannot be cancelled', async () => {
   const small = { 'replica.fetch.max.bytes': '2000', 'replica.fetch.response.max.bytes': '4000' }
   await using w = await fixture({ replicas: [1], settings: small })
   const { cluster } = w

@@ -78,7 +78,7 @@ for (const options of [{ minInSync: 2 }, { minInSync: 1 }, { usesElr: false }]) 
 }
 
 for (const options of [{ minInSync: 2 }, { minInSync: 1 }, { usesElr: false }]) {
-  test(`the first broker to return stays a candidate while the others are not fenced: ${JSON.stringify(options)}`, async () => {
+  test(`a broker that restarts before the others are fenced remains a leader candidate: ${JSON.stringify(options)}`, async () => {
     await using w = await crashed(options)
     const { cluster } = w
     for (const id of [1, 2]) await cluster.startBroker(id)
@@ -89,7 +89,7 @@ for (const options of [{ minInSync: 2 }, { minInSync: 1 }, { usesElr: false }]) 
   })
 }
 
-test('a damaged replica is not elected before the other candidates return, even across a controller failover', async () => {
+test('a replica that lost data is not elected before the other candidates return, even after a controller failover', async () => {
   await using w = await crashed()
   const { cluster } = w
   await cluster.startBroker(3)
@@ -102,7 +102,7 @@ test('a damaged replica is not elected before the other candidates return, even 
   assert.deepEqual(await w.ends(), [RECORDS, RECORDS, RECORDS])
 })
 
-test('the live replica with the best log is elected after the unclean recovery timeout', async () => {
+test('the live replica with the most complete log is elected after the unclean recovery timeout', async () => {
   await using w = await crashed()
   const { cluster } = w
   for (const id of [1, 3]) await cluster.startBroker(id)
@@ -124,7 +124,7 @@ test('the controller logs one warning while it waits for a live candidate that c
   assert.match(JSON.stringify(warnings), /broker 2 has an offline log/)
 })
 
-test('an operator can end the wait for missing candidates with an unclean election', async () => {
+test('an operator can force an unclean election instead of waiting for offline candidates', async () => {
   await using w = await crashed()
   const { cluster } = w
   for (const id of [1, 3]) await cluster.startBroker(id)

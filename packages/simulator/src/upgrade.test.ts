@@ -77,7 +77,7 @@ class Fixture implements AsyncDisposable {
     return created!.error
   }
 
-  /** Sets the metadata level directly in the store, which no command allows. */
+  /** Sets the metadata level directly in the store, bypassing the validation of the admin API. */
   async force(level: number): Promise<void> {
     const { levels, epoch } = this.cluster.image.features
     const value = encodeFeatures(new Map([...levels, [FEATURE, level]]))
@@ -108,7 +108,7 @@ test('a rolling upgrade keeps the metadata level until all brokers are upgraded,
   await using w = await Fixture.start('previous')
   assert.equal(w.level, NOW - 1)
   await w.restart(2, 'current')
-  // This includes restarting the controller, and electing a controller of the previous version.
+  // Restart the controller too, so that a broker of the previous version becomes the controller.
   await w.restart(1, 'current')
   await assert.rejects(w.raise(), {
     error: 'INVALID_UPDATE_VERSION',
@@ -118,7 +118,7 @@ test('a rolling upgrade keeps the metadata level until all brokers are upgraded,
   assert.equal(w.level, NOW - 1)
   await w.restart(3, 'current')
   assert.equal(w.level, NOW - 1, 'only an operator raises the level')
-  // A broker of the previous version would misread references as records.
+  // Diskless topics must be rejected, because a broker of the previous version would misread object references as records.
   assert.match(String(await w.diskless()), /cluster features --set ottla\.metadata=4/)
   await w.raise()
   assert.equal(w.level, NOW)
@@ -146,7 +146,7 @@ test('the metadata level cannot be raised while a stopped broker of the previous
   await w.nothingIsLost()
 })
 
-test('a downgraded broker’s registration supersedes its registration with the newer version', async () => {
+test('a downgraded broker re-registers with the older version, replacing its previous registration', async () => {
   await using w = await Fixture.start('previous')
   for (const id of [1, 2, 3]) await w.restart(id, 'current')
   await w.restart(2, 'previous')
@@ -165,11 +165,11 @@ test('a new cluster starts at the latest metadata level, and a broker that does 
   await w.nothingIsLost()
 })
 
-test('links cannot be created until the metadata level guarantees that all brokers support them', async () => {
+test('cluster links cannot be created until the metadata level supports them', async () => {
   await using w = await Fixture.start('current')
   await w.force(2)
   await w.cluster.time.untilTrue(() => w.level === 2)
-  // A broker of the previous version would let producers write to the mirror topics of a link.
+  // Links must be rejected, because a broker of the previous version would let producers write to mirror topics.
   assert.match(String(await w.link()), /cluster features --set ottla\.metadata=3/)
   await w.raise()
   assert.equal(await w.link(), null)

@@ -7,7 +7,7 @@ import { SimulatedCluster } from './cluster.ts'
 const TOPIC = 't'
 const RECORDS = 20
 
-test('with write.caching, the election waits for the only broker that still has the records after a power failure', async () => {
+test('with write.caching, leader election after a power failure waits for the only replica that has all records', async () => {
   await using cluster = await SimulatedCluster.start({ seed: 'write caching' })
   const client = await cluster.client()
   const configs = { 'min.insync.replicas': '2', 'write.caching': 'true' }

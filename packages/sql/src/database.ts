@@ -1,4 +1,4 @@
-/** Owns the embedded DuckDB: loads the optional package, configures it so that it downloads nothing, and runs interruptible statements. */
+/** Manages the embedded DuckDB: loads the optional package, disables extension downloads, and runs interruptible statements. */
 import { join } from 'node:path'
 import type * as duckdb from '@duckdb/node-api'
 import { LazyModule, MissingModuleError } from '@ottla/base'
@@ -12,7 +12,10 @@ const INSTALL_ADVICE = `Install it beside ottla:
   npm install @duckdb/node-api             if ottla is installed in a project`
 /** Earlier versions of DuckDB have a different format for the syntax tree that `query/` reads. */
 const MAJOR_VERSION_MIN = 2
-/** Each thread needs buffers that cannot spill to disk, so one thread per core would exceed the default memory limit on a large machine. */
+/**
+ * The thread limit. Per-thread buffers cannot spill to disk, so one thread per core would exceed the default memory limit on a large
+ * machine.
+ */
 const THREADS_MAX = 8
 /**
  * The settings that `SET` may change. The others are locked, because some enable downloads, and because a result passes through a table
@@ -31,7 +34,7 @@ export class Database implements Disposable {
   readonly #instance: duckdb.DuckDBInstance
   readonly #connection: duckdb.DuckDBConnection
 
-  /** Throws MissingModuleError, with advice, unless a suitable version of DuckDB is installed. */
+  /** Loads DuckDB. Throws MissingModuleError with installation instructions if no supported version is installed. */
   static load(): typeof duckdb {
     let module: typeof duckdb
     try {
@@ -46,7 +49,7 @@ export class Database implements Disposable {
   }
 
   static async open({ directory, memory }: DatabaseOptions): Promise<Database> {
-    // INSTALL creates its directory before it downloads. A file in that place makes it fail, even inside IMPORT DATABASE.
+    // Block extension downloads by putting a file at the path of the extension directory. INSTALL then fails, even inside IMPORT DATABASE.
     const extensions = join(directory, 'extensions-are-disabled')
     appendTo(extensions, '')
     const instance = await Database.load().DuckDBInstance.create(':memory:', {
@@ -78,7 +81,7 @@ export class Database implements Disposable {
     return await (await this.#connection.run(sql)).getRows()
   }
 
-  /** Rejects with the signal's reason if the signal interrupts the statement. */
+  /** Runs a statement. Rejects with the abort reason if the signal interrupts it. */
   async run(sql: string, { signal }: { readonly signal: AbortSignal }): Promise<duckdb.DuckDBResult> {
     signal.throwIfAborted()
     const interrupt = (): void => this.#connection.interrupt()
@@ -106,7 +109,7 @@ export class Database implements Disposable {
     }
   }
 
-  /** The result must be read before the next statement runs. */
+  /** Runs a statement and streams its result, which must be consumed before the next statement runs. */
   async stream(sql: string): Promise<duckdb.DuckDBResult> {
     return await this.#connection.stream(sql)
   }

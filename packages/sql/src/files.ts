@@ -1,9 +1,9 @@
-/** Owns the files that a session writes. DuckDB opens them by path, so they do not go through the Disk port. */
+/** Manages the files that a session writes. DuckDB opens them by path, so they bypass the Disk interface. */
 import * as fs from 'node:fs'
 import { tmpdir } from 'node:os'
 import { basename, dirname, join, resolve } from 'node:path'
 
-/** A directory that only the user can read. It is removed on disposal, and when the terminal hangs up. */
+/** A temporary directory that only the current user can read. It is removed on disposal or on SIGHUP. */
 export class PrivateDirectory implements Disposable {
   readonly path: string
 
@@ -16,7 +16,7 @@ export class PrivateDirectory implements Disposable {
     process.on('SIGHUP', this.#onHangUp)
   }
 
-  /** Handles SIGHUP. Once the last directory has removed its listener, the signal terminates the process as usual. */
+  /** Handles SIGHUP. After all directories have removed their listeners, the signal terminates the process as usual. */
   readonly #onHangUp = (): void => {
     this[Symbol.dispose]()
     process.kill(process.pid, 'SIGHUP')
@@ -28,7 +28,7 @@ export class PrivateDirectory implements Disposable {
   }
 }
 
-/** Creates the file if necessary. */
+/** Appends to the file, creating it if necessary. */
 export function appendTo(path: string, bytes: Uint8Array | string): void {
   try {
     fs.appendFileSync(path, bytes)
@@ -60,7 +60,7 @@ export class PendingFile implements Disposable {
     appendTo(this.path, text)
   }
 
-  /** Replaces the target. An existing target keeps its permissions. */
+  /** Atomically replaces the target file, preserving its permissions if it exists. */
   commit(): void {
     const file = fs.openSync(this.path, 'a')
     try {

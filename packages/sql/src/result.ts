@@ -1,5 +1,5 @@
 /**
- * Owns a query result. The result is materialized in a temporary table, which spills to disk, before any row is read. So a query that
+ * Holds a query result. The result is materialized in a temporary table, which spills to disk, before any row is read. So a query that
  * fails prints nothing.
  */
 import { assert } from '@ottla/base'
@@ -20,10 +20,10 @@ const ROW_GROUP_ROWS_MIN = 2_048
 const ROW_GROUP_ROWS_MAX = 122_880
 
 const NUMERIC = /^(U?(TINY|SMALL|BIG|HUGE)INT|U?INTEGER|FLOAT|DOUBLE|BIGNUM|DECIMAL\(\d+, ?\d+\))$/
-/** Matches quoted field names too, so that they are skipped. */
+/** Matches the 128-bit integer types in a type name. It also matches quoted field names, so that the caller can skip them. */
 const HUGE_INTEGER = /"[^"]*"|\bU?HUGEINT\b(?! [A-Z])/g
 
-/** Valid until the session runs its next statement. */
+/** The result of a query. It is valid until the session runs its next statement. */
 export class QueryResult {
   readonly columns: readonly ResultColumn[]
   readonly rowCount: number
@@ -60,7 +60,7 @@ export class QueryResult {
   }
 
   async writeParquet(path: string, { signal }: { readonly signal: AbortSignal }): Promise<void> {
-    // DuckDB would write 128-bit integers, such as the sum of a BIGINT column, as doubles.
+    // Cast 128-bit integers, such as the sum of a BIGINT column, to DECIMAL, because DuckDB would write them as doubles.
     const cells = this.columns.map(({ name, type }) => {
       const exact = type.replace(HUGE_INTEGER, (match) => (match.startsWith('"') ? match : 'DECIMAL(38,0)'))
       return exact === type ? identifier(name) : `${identifier(name)}::${exact} as ${identifier(name)}`
@@ -70,7 +70,10 @@ export class QueryResult {
     await this.#database.run(`copy (${query}) to ${literal(path)} (${options})`, { signal })
   }
 
-  /** A Parquet row group is held in memory, and DuckDB can limit it only by row count while it preserves the row order. */
+  /**
+   * Estimates how many rows fit in a Parquet row group. Row groups are held in memory, and DuckDB can limit them only by row count when it
+   * preserves row order.
+   */
   async #rowGroupRows(): Promise<number> {
     const sample = `select strlen(columns(*)::varchar) from ${RESULT_TABLE} limit ${ROW_GROUP_ROWS_MIN}`
     const rows = await this.#database.rows(sample)

@@ -21,7 +21,7 @@ test('the table-based and native implementations agree for every length and star
   }
 })
 
-test('on a processor without SSE 4.1 the native module is not loaded', { skip: process.arch !== 'x64' }, () => {
+test('does not load the native module on a processor without SSE 4.1', { skip: process.arch !== 'x64' }, () => {
   const source = `import { crc32c } from ${JSON.stringify(import.meta.resolve('./crc32c.ts'))}
     const isLoaded = () => process.report.getReport().sharedObjects.some((name) => name.includes('crc32'))
     console.log(crc32c(Buffer.alloc(4096)), isLoaded())`

@@ -59,7 +59,7 @@ export function crc32cPlain(buffer: Buffer, start: number, end: number): number 
   return ~crc >>> 0
 }
 
-/** Row k has the contribution of each byte value to the remainder if k more bytes follow it. */
+/** Builds the lookup tables. Table k holds the CRC of each byte value followed by k zero bytes. */
 function buildTables(): Int32Array {
   const tables = new Int32Array(SLICES * 256)
   for (let byte = 0; byte < 256; byte++) {

@@ -1,6 +1,6 @@
 /** The error that all codecs throw if they reject the input or cannot decompress it. */
 
-/** 'too-large': the result is, or claims to be, larger than allowed. 'corrupt': the input is not valid for its codec. */
+/** 'too-large': the actual or declared decompressed size exceeds the limit. 'corrupt': the input is not valid for its codec. */
 export type DecompressionErrorKind = 'too-large' | 'corrupt'
 
 export class DecompressionError extends Error {
@@ -21,7 +21,7 @@ export class DecompressionError extends Error {
   }
 }
 
-/** Throws if the result would have more than maxBytes. */
+/** Throws if the decompressed size exceeds `maxBytes`. */
 export function checkSizeLimit(codec: string, bytes: number, maxBytes: number): void {
   if (bytes <= maxBytes) return
   throw new DecompressionError(codec, 'too-large', { reason: `${bytes} bytes or more, ${maxBytes} allowed` })

@@ -7,7 +7,7 @@
  */
 
 const TWO_TO_32 = 0x1_0000_0000
-/** With a high word in this range, any low word gives a safe integer. */
+/** The range of the high 32 bits within which an int64 is a safe integer, regardless of its low 32 bits. */
 const SAFE_HIGH_MIN = -0x20_0000
 const SAFE_HIGH_MAX = 0x1f_ffff
 const INT64_MIN = -(2 ** 63)
@@ -25,7 +25,7 @@ export function readInt32(buffer: Buffer, at: number): number {
   return (first << 24) | (buffer[at + 1]! << 16) | (buffer[at + 2]! << 8) | last
 }
 
-/** Like `buffer.readUInt16BE`: see `readInt32`. */
+/** Equivalent to `buffer.readUInt16BE`, but skips argument validation for speed. See `readInt32`. */
 export function readUint16(buffer: Buffer, at: number): number {
   const first = buffer[at]
   const last = buffer[at + 1]
@@ -36,12 +36,12 @@ export function readUint16(buffer: Buffer, at: number): number {
 export function readInt64(buffer: Buffer, at: number): number {
   const high = readInt32(buffer, at)
   if (high > SAFE_HIGH_MAX) return Number.MAX_SAFE_INTEGER
-  // -2^53 has this high word and the low word 0. It is one less than the smallest safe integer.
+  // Clamp -2^53 as well (this high word with a low word of 0), because it is one less than the smallest safe integer.
   if (high <= SAFE_HIGH_MIN) return high < SAFE_HIGH_MIN ? Number.MIN_SAFE_INTEGER : readLowestWord(buffer, at)
   return high * TWO_TO_32 + (readInt32(buffer, at + 4) >>> 0)
 }
 
-/** Reads a big-endian int64 as the nearest number. */
+/** Reads a big-endian int64, rounded to the nearest JavaScript number. */
 export function readTimestamp(buffer: Buffer, at: number): number {
   return Math.min(readInt32(buffer, at) * TWO_TO_32 + (readInt32(buffer, at + 4) >>> 0), INT64_MAX)
 }

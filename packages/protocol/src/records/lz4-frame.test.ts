@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { xxh32 } from './lz4-frame.ts'
 
-test('the hash matches the published test vectors', () => {
+test('xxh32 matches the published test vectors', () => {
   const vectors: [string, number][] = [
     ['', 0x02cc5d05],
     ['a', 0x550d7456],

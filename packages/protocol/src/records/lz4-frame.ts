@@ -78,14 +78,14 @@ export function compressLz4(input: Buffer): Buffer[] {
   )
 }
 
-/** Like `compressLz4`, in Node's thread pool. */
+/** Like `compressLz4`, but runs in Node's thread pool. */
 export async function compressLz4InPool(input: Buffer): Promise<Buffer[]> {
   const lz4 = lz4Module.load()
   const blocks = blocksToWrite(input)
   return frameOf(blocks, await Promise.all(blocks.map((block) => lz4.compress(block))))
 }
 
-/** Throws DecompressionError. Never uses more memory than 1.5 × maxBytes and one block. */
+/** Decompresses an LZ4 frame, using at most 1.5 × `maxBytes` plus one block of memory. Throws DecompressionError on failure. */
 export function decompressLz4(input: Buffer, maxBytes: number, scratch?: Scratch): Buffer {
   const output = new BoundedOutput('lz4', { expectedBytes: input.length * EXPECTED_EXPANSION, maxBytes, scratch })
   for (const { bytes, isStored } of blocksOf(input)) {
@@ -150,7 +150,7 @@ function blocksToWrite(input: Buffer): Buffer[] {
   return blocks
 }
 
-/** `compressed` holds the native module's output for each block. A block that does not shrink is stored uncompressed. */
+/** Assembles a frame from the blocks and their `compressed` forms. A block that does not shrink is stored uncompressed. */
 function frameOf(blocks: readonly Buffer[], compressed: readonly Buffer[]): Buffer[] {
   const pieces = [frameHeader()]
   for (const [index, block] of blocks.entries()) {
@@ -205,7 +205,7 @@ function headerChecksum(buffer: Buffer, end: number): number {
   return (xxh32(buffer, FLG_AT, end) >>> 8) & 0xff
 }
 
-/** The size of a block without the flag. 0 is the end mark. */
+/** Reads the size of a block, masking out the "uncompressed" flag. A size of 0 marks the end of the frame. */
 function blockSizeAt(input: Buffer, at: number): number {
   if (at + WORD_BYTES > input.length) throw corrupt('it is truncated')
   return input.readUInt32LE(at) % STORED_FLAG

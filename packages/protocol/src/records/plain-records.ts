@@ -42,7 +42,7 @@ export function passPlainRecords(buffer: Buffer, end: number, count: number, sta
     if (raw >= 0x80) raw = (raw & 0x7f) | (buffer[next++]! << 7)
     const hasKey = (raw & 1) === 0
     if (raw >= 0x4000 || (!hasKey && raw !== 1)) break
-    // A null key or value has the zigzag-encoded length 1, so the shift skips no bytes for it.
+    // A null key or value has length -1, which is zigzag-encoded as 1, so the shift yields 0 and no bytes are skipped.
     next += raw >>> 1
     if (next + TAIL_BYTES_MIN > recordEnd) break
     raw = buffer[next++]!

@@ -4,7 +4,7 @@
  * advances or stops with a fault, and never throws.
  */
 
-/** Why the bytes are not valid records. */
+/** The reason why a record is malformed. */
 export type RecordFault = keyof typeof FAULTS
 
 const FAULTS = {
@@ -21,7 +21,7 @@ const FAULTS = {
   'header-value-length': 'a header value has an invalid length',
 } as const
 
-/** Thrown if the bytes are not valid records. */
+/** Thrown when a batch contains a malformed record. */
 export class RecordFormatError extends Error {
   override readonly name = 'RecordFormatError'
 
@@ -30,7 +30,7 @@ export class RecordFormatError extends Error {
   }
 }
 
-/** Describes a fault, for use at the end of an error message to a client. */
+/** Returns a description of the fault, to be appended to the error message for the client. */
 export function faultText(fault: RecordFault): string {
   return FAULTS[fault]
 }
@@ -93,7 +93,7 @@ export class RecordCursor {
     return this.#at
   }
 
-  /** Continues with the record at this position. */
+  /** Moves the cursor to the record that starts at this position. */
   moveTo(at: number): void {
     this.#at = at
   }
@@ -157,7 +157,7 @@ export class RecordCursor {
     return true
   }
 
-  /** From now on, returns keys, values and headers as views of `copy`, which duplicates the part of `buffer` around the current record. */
+  /** Makes subsequent keys, values and headers views of `copy`, which is a copy of the part of `buffer` that starts at `at`. */
   viewCopy(copy: Buffer, at: number): void {
     this.#memory = copy.buffer
     this.#memoryAt = copy.byteOffset - at
@@ -236,7 +236,7 @@ export class RecordCursor {
     return true
   }
 
-  /** Keeps only the first fault, because it usually causes the later ones. */
+  /** Records a decoding error. Only the first error is kept, because later ones are usually caused by it. */
   #fail(fault: RecordFault): false {
     this.fault ??= fault
     return false

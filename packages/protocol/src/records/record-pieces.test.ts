@@ -20,7 +20,7 @@ function batchOf(valueBytes: readonly number[]): Buffer {
   return Buffer.from(builder.build())
 }
 
-/** Returns the same batch with its record bytes compressed, whether or not they are valid. */
+/** Returns a copy of the batch with its records lz4-compressed. The records are not validated. */
 function withLz4(batch: Buffer): Buffer {
   const packed = Buffer.concat([batch.subarray(0, BATCH_OVERHEAD), compress('lz4', batch.subarray(BATCH_OVERHEAD))])
   packed.writeInt32BE(packed.length - LOG_OVERHEAD, BATCH_LENGTH_AT)
@@ -46,7 +46,7 @@ test('decodes a record that spans two decompressed blocks at any split point, ev
   }
 })
 
-test('corrupt records decode identically from multiple decompressed blocks and from a single buffer', () => {
+test('decoding corrupt records gives the same result for multiple decompressed blocks as for a single buffer', () => {
   const random = numbersFrom(34)
   const batch = batchOf([BLOCK_BYTES - 100, 40, 30, 20, 10, 50, 60, BLOCK_BYTES, 5])
   const near = BATCH_OVERHEAD + BLOCK_BYTES - 100

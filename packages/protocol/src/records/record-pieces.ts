@@ -10,7 +10,7 @@ const EMPTY = Buffer.alloc(0)
 
 export class RecordPieces {
   readonly #pieces: readonly Buffer[]
-  /** The start of the bytes that have not been assigned to a cursor yet. */
+  /** The buffer index and the position of the first byte that has not been assigned to a cursor yet. */
   #index = 0
   #at = 0
 
@@ -38,7 +38,7 @@ export class RecordPieces {
     return bytes === null ? null : new RecordCursor(bytes, 0, bytes.length)
   }
 
-  /** Assembles the record that starts with these bytes. Returns null if they already hold the whole record, or if its end is missing. */
+  /** Copies a record that spans buffers into one buffer. Returns null if `begin` holds the whole record, or the record is truncated. */
   #joined(begin: Buffer): Buffer | null {
     let head = begin
     while (sizeOf(head) === Number.POSITIVE_INFINITY && head.length < LENGTH_BYTES_MAX) {
@@ -58,7 +58,7 @@ export class RecordPieces {
     return Buffer.concat(parts)
   }
 
-  /** Takes at most `bytesMax` further bytes, without crossing the end of a piece. */
+  /** Consumes up to `bytesMax` bytes, without crossing a buffer boundary. */
   #take(bytesMax: number): Buffer | null {
     const piece = this.#pieces[this.#index]
     if (piece === undefined) return null
@@ -77,7 +77,7 @@ function sizeOf(bytes: Buffer): number {
   let raw = 0
   for (let at = 0; at < Math.min(bytes.length, LENGTH_BYTES_MAX); at++) {
     raw += (bytes[at]! & 0x7f) * 2 ** (7 * at)
-    // Odd values are negative lengths.
+    // In zigzag encoding, odd values represent negative lengths.
     if (bytes[at]! < 0x80) return at + 1 + Math.floor(raw / 2)
   }
   return Number.POSITIVE_INFINITY

@@ -56,7 +56,7 @@ test('with LogAppendTime, every record has the timestamp of the batch', () => {
   )
 })
 
-test('a scan returns the smallest and largest timestamp delta, and the first record without a key', () => {
+test('scanRecords returns the minimum and maximum timestamp deltas and the index of the first record without a key', () => {
   assert.deepEqual(scanRecords(goldenPlain, BATCH_OVERHEAD, goldenPlain.length, 3), {
     ok: true,
     minTimestampDelta: -10,
@@ -66,7 +66,7 @@ test('a scan returns the smallest and largest timestamp delta, and the first rec
   })
 })
 
-test('a scan passes the position of each record to the visitor', () => {
+test('scanRecords passes the position of each record to the visitor', () => {
   const seen: unknown[] = []
   scanRecords(goldenPlain, BATCH_OVERHEAD, goldenPlain.length, 3, (record) => {
     seen.push([record.offsetDelta, record.key()?.toString(), record.valueLength, record.headerCount])
@@ -78,7 +78,7 @@ test('a scan passes the position of each record to the visitor', () => {
   ])
 })
 
-test('a scan reports a distinct reason for each kind of malformed record', () => {
+test('scanRecords reports a distinct error for each kind of malformed record', () => {
   const cases: [string, number, string][] = [
     ['', 1, 'records-missing'],
     ['0c00000001010000', 1, 'bytes-left'],
@@ -107,7 +107,7 @@ test('a scan reports a distinct reason for each kind of malformed record', () =>
   }
 })
 
-test('a scan reports the index of the malformed record', () => {
+test('scanRecords reports the index of the malformed record', () => {
   const section = sectionOf([0, 1, 2, 3].map((n) => ({ timestampMs: n, key: null, value: 'v' })))
   const third = (section.length / 4) * 2
   section[third + 3] = 8

@@ -134,7 +134,7 @@ export function recordsSection(batch: Buffer, options: ReadRecordsOptions = {}):
   return codec === 'none' ? section : decompress(codec, section, decompressOptions(options))
 }
 
-/** Like `recordsSection`, but returns consecutive pieces. A record may span several of them. */
+/** Like `recordsSection`, but returns a list of buffers. A record may span several of them. */
 function sectionPieces(batch: Buffer, options: ReadRecordsOptions): readonly Buffer[] {
   const { codec, section } = packedSection(batch)
   return codec === 'none' ? [section] : decompressInPieces(codec, section, decompressOptions(options))
@@ -152,7 +152,7 @@ function decompressOptions({ decompressedBytesMax: maxBytes = DECOMPRESSED_BYTES
   return { maxBytes, scratch }
 }
 
-/** The records of the batch at the start of the buffer. Throws the errors of recordsSection and recordsOf. */
+/** Decodes all records of the batch at the start of the buffer. Throws the same errors as `recordsSection` and `recordsOf`. */
 export function readRecords(batch: Buffer, options: ReadRecordsOptions = {}): LogRecord[] {
   return Array.from(recordsOf(batch, options))
 }
@@ -168,7 +168,7 @@ export function* recordsOf(batch: Buffer, options: ReadRecordsOptions = {}): Gen
 
 /** Iterates over the records of a batch, and allocates nothing for records that are not accessed. Offsets may have gaps. */
 export class RecordReader {
-  /** Points at the key and value of the current record. It is replaced for each piece of a compressed batch. */
+  /** The cursor at the current record. It is replaced for each decompressed block of a compressed batch. */
   cursor: RecordCursor
   /** The offset of the current record. */
   offset = -1
@@ -179,7 +179,7 @@ export class RecordReader {
   readonly #count: number
   readonly #baseOffset: number
   readonly #baseTimestamp: number
-  /** The timestamp of all records, with LogAppendTime. Otherwise each record has its own. */
+  /** The timestamp shared by all records if the batch uses LogAppendTime, otherwise null. */
   readonly #fixedTimestamp: number | null
   #index = 0
 
@@ -213,7 +213,7 @@ export class RecordReader {
     return this.cursor.headerCount === 0 ? NO_HEADERS : this.cursor.headers()
   }
 
-  /** Called when the next record crosses the end of the cursor's piece, or is malformed. */
+  /** Advances to the next decompressed block. Called when the next record crosses a block boundary or is malformed. */
   #nextPiece(): void {
     for (;;) {
       const next = this.#pieces.after(this.cursor)

@@ -71,7 +71,7 @@ function streamOf(compressed: readonly Buffer[]): Buffer[] {
   return pieces
 }
 
-/** Throws DecompressionError. Compares all sizes with maxBytes before it decompresses the first block. */
+/** Decompresses snappy data. Checks the declared sizes against `maxBytes` first, and throws DecompressionError on failure. */
 export function decompressSnappy(input: Buffer, maxBytes: number, scratch?: Scratch): Buffer {
   if (!startsWithMagic(input, 0)) return decompressBare(input, maxBytes, scratch)
   let totalBytes = 0
@@ -124,7 +124,7 @@ function startsWithMagic(input: Buffer, at: number): boolean {
   return end <= input.length && HEADER.compare(input, at, end, 0, MAGIC_BYTES) === 0
 }
 
-/** The decompressed size that the block declares. */
+/** Returns the decompressed size declared in the block's header. */
 function decompressedSize(block: Buffer): number {
   let size = 0
   for (let i = 0; i < SIZE_BYTES_MAX && i < block.length; i++) {

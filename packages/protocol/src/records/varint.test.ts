@@ -18,7 +18,7 @@ function written(write: typeof writeVarint, size: typeof varintBytes, value: num
   return buffer.toString('hex', 0, end)
 }
 
-test('varints have the same bytes as in Kafka', () => {
+test('varints are encoded exactly as in Kafka', () => {
   const vectors: [number, string][] = [
     [0, '00'],
     [-1, '01'],

@@ -52,7 +52,7 @@ export function writeVarlong(buffer: Buffer, value: number, at: number): number 
   return next
 }
 
-/** Reads all 64 bits of a varlong that RecordCursor has checked. */
+/** Reads a varlong as a bigint, preserving all 64 bits. The varlong must already have been validated by RecordCursor. */
 export function readVarlong64(buffer: Buffer, start: number): bigint {
   let raw = 0n
   let at = start
@@ -72,7 +72,7 @@ export function writeVarlong64(buffer: Buffer, value: bigint, at: number): numbe
   return next
 }
 
-/** The zigzag value without its lowest bit, which is the sign. */
+/** Returns the zigzag encoding of the value without its sign bit (the lowest bit). */
 function magnitude(value: number): number {
   return value < 0 ? -value - 1 : value
 }

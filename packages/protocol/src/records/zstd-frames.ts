@@ -45,7 +45,7 @@ export function zstdFrames(input: Buffer, framesMax: number): Buffer[] | null {
   return input.length > 0 ? frames : null
 }
 
-/** The end of the frame at `at`, which may be after the end of the input; −1 if no valid frame starts there. */
+/** Returns the end position of the frame at `at`, which may exceed the input length, or −1 if no valid frame starts there. */
 function frameEnd(input: Buffer, at: number): number {
   if (at + SKIPPABLE_HEADER_BYTES > input.length) return -1
   const magic = input.readUInt32LE(at)

@@ -6,7 +6,7 @@ import { ScramClient, ScramError } from './scram.ts'
 const USER = { username: 'user', password: 'pencil', nonce: 'rOprNGfwEbeRWgbNEkqO' }
 const SERVER_FIRST = 'r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096'
 
-test('matches the example of RFC 7677', () => {
+test('the SCRAM exchange matches the example in RFC 7677', () => {
   const client = new ScramClient('SCRAM-SHA-256', USER)
   assert.equal(client.first(), 'n,,n=user,r=rOprNGfwEbeRWgbNEkqO')
   const proof = 'dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ='

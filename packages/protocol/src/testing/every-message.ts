@@ -1,4 +1,4 @@
-/** For tests: every message that has a table, and arbitrary values for each. Not imported by production code. */
+/** Test utilities that list all message definitions and generate arbitrary values for them. Not imported by production code. */
 import * as fc from '@ottla/base/testing/fast-check.ts'
 import type { Message } from '../codec.ts'
 import * as consumerProtocol from '../embedded/consumer-protocol.ts'

@@ -63,7 +63,7 @@ function mayBeNull(field: AnyField, version: number): boolean {
   return version >= field.rules.nullableFrom && version <= field.rules.nullableTo
 }
 
-/** The value of an omitted field; undefined if the field must not be omitted. */
+/** Returns the value to write for an omitted field, or undefined if the field is required. */
 export function standIn(field: AnyField, version: number): unknown {
   const { rules, type } = field
   if (rules.default !== undefined || rules.tag !== null) return zeroOf(field)

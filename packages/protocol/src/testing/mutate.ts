@@ -11,7 +11,7 @@ export function numbersFrom(seed: number): () => number {
   }
 }
 
-/** Returns a copy with one to four changed bytes. Every third copy is also shortened. */
+/** Returns a copy with one to four corrupted bytes. One in three copies is also truncated. */
 export function mutated(bytes: Buffer, random: () => number): Buffer {
   const length = random() % 3 === 0 ? random() % (bytes.length + 1) : bytes.length
   const copy = Buffer.from(bytes.subarray(0, length))

@@ -43,7 +43,7 @@ const PRIMITIVES = new Set('bool int8 int16 uint16 int32 uint32 int64 float64 st
 /** The lowest tag of Ottla's own tagged fields. Kafka's readers skip those fields. */
 const OWN_TAGS_MIN = 1000
 
-/** Returns the lines of each of Ottla's tables, keyed by message name. */
+/** Renders each of Ottla's message definitions as lines of text, keyed by message name. */
 export function linesOfTables(): ReadonlyMap<string, readonly string[]> {
   const apis = [...everyApi.values()].flatMap((api) => [
     [api.request, headOf(api)] as const,
@@ -53,7 +53,7 @@ export function linesOfTables(): ReadonlyMap<string, readonly string[]> {
   return new Map([...apis, ...stored].map(([message, head]) => [message.name, linesOfTable(message, head)]))
 }
 
-/** Returns the lines of a Kafka schema. They equal the lines of Ottla's table if that table is correct. */
+/** Renders a Kafka schema as lines of text, for comparison with the corresponding Ottla message definition. */
 export function linesOfSchema(schema: Schema): string[] {
   const { type, apiKey = -1, listeners = [], latestVersionUnstable = false } = schema
   const versions = rangeOf(schema.validVersions)

@@ -12,7 +12,7 @@ const BODIES_BYTES_MAX = 64 * 1024 * 1024
 /** An extra allowance for small requests, so that large records cannot block a configuration change. */
 const SMALL_BYTES_MAX = 64 * 1024
 const SMALL_BODIES_BYTES_MAX = 4 * 1024 * 1024
-/** A caller may send its request slowly, so each caller is limited to a fraction of the budget. */
+/** Limits each caller to a fraction of the budget, so that a slow upload cannot exhaust it. */
 const CALLER_DIVISOR = 2
 /** The maximum total size of the responses that callers have not read yet. A larger response is sent only when no other is pending. */
 const RESPONSES_LENGTH_MAX = 256 * 1024 * 1024
@@ -39,7 +39,10 @@ export class BodyBudget {
     return [...this.#bodies.keys()]
   }
 
-  /** Reads the body, which is charged to the budget until `release`. Returns an error if it is too large or does not currently fit. */
+  /**
+   * Reads the request body and charges it to the budget until `release`. Returns an error if the body is too large or the budget is
+   * exhausted.
+   */
   async read(request: HttpRequest, id: number): Promise<Buffer<ArrayBuffer> | HttpError> {
     const { headers, body } = request
     if (!hasBody(request)) return Buffer.alloc(0)
@@ -67,7 +70,7 @@ export class BodyBudget {
     this.#bodies.delete(id)
   }
 
-  /** Charges the response to the budget until `gone` aborts. Returns an error if it does not currently fit. */
+  /** Charges the response to the budget until the `gone` signal aborts. Returns an error if the budget is exhausted. */
   admitResponse({ length }: string | Uint8Array, gone: AbortSignal): HttpError | null {
     if (length <= SMALL_BYTES_MAX || gone.aborted) return null
     if (this.#responsesLength > 0 && this.#responsesLength + length > RESPONSES_LENGTH_MAX) {
@@ -81,7 +84,7 @@ export class BodyBudget {
     return null
   }
 
-  /** Replaces the reservation of the request. Returns false if the new one does not fit. */
+  /** Replaces the request's reservation. Returns false if the new reservation would exceed the budget. */
   #reserve(id: number, { caller, bytes }: Reservation): boolean {
     this.release(id)
     const budgetBytes = BODIES_BYTES_MAX + (bytes > SMALL_BYTES_MAX ? 0 : SMALL_BODIES_BYTES_MAX)
@@ -108,7 +111,7 @@ function tooLarge(): HttpError {
   return new HttpError(413, `The request is too large: the limit is ${BODY_BYTES_MAX} bytes`)
 }
 
-/** Most DELETE requests have no body, and use none of the budget. */
+/** Whether the request has a body. Requests without one, such as most DELETE requests, are not charged to the budget. */
 export function hasBody({ method, headers }: HttpRequest): boolean {
   const isSent = headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0
   return isSent && method !== 'GET' && method !== 'HEAD'

@@ -79,7 +79,7 @@ test('with several brokers the console uses the SASL listener, even if it is not
   assert.equal(addressesOf({ settings }, brokers, 1).bootstrap, '127.0.0.1:6,127.0.0.1:8')
 })
 
-test('the Kafka listener accepts the HTTP endpoint’s client certificate if both trust the same CAs', async () => {
+test('a client certificate presented to the HTTP endpoint is accepted for a Kafka listener that trusts the same CAs', async () => {
   const [own, other] = [selfSigned('own'), selfSigned('other')]
   const settings = {
     listeners: 'SASL_SSL://127.0.0.1:5',

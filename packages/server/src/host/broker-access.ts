@@ -37,7 +37,7 @@ export class BrokerAccess implements Disposable {
   readonly #certificates: ReadonlyMap<string, ListenerTls>
   #current: { readonly addresses: Addresses; readonly tls: readonly ClientTls[] } | null = null
 
-  /** Rejects with ConfigError. */
+  /** Loads the listener certificates. Rejects with ConfigError if the configuration is invalid. */
   static async open(options: StartOptions, brokers: ServingAddresses): Promise<BrokerAccess> {
     const { config } = configFor(options)
     const certificates = new Map<string, ListenerTls>()
@@ -96,7 +96,7 @@ export class BrokerAccess implements Disposable {
 
   #clusterAt(config: BrokerConfig, listener: Listener): ClusterAddress {
     const certificates = this.#certificates.get(listener.name)
-    // If the listener only requests a client certificate, none is sent for SASL users: a user may have no certificate, and the brokers may
+    // Send no client certificate for SASL users if it is optional on this listener: a user may have no certificate, and the brokers may
     // not trust the listener's own certificate.
     const isShown = !hasSasl(listener) || wantsCertificate(config, listener)
     return {
@@ -133,7 +133,7 @@ async function certificatesOf(
   return new ListenerTls({ ...kind, config: () => config, files, clock, timers, logger: NOOP_LOGGER })
 }
 
-/** The brokers' addresses for the listener at this index in their settings. */
+/** Returns the brokers' addresses for the listener with the given index. */
 export function addressesOf(
   options: StartOptions,
   { bootstrap, port }: ServingAddresses,

@@ -1,4 +1,4 @@
-/** Determines on which listeners users reach services, and how they authenticate there. */
+/** Determines which listeners users connect to for HTTP services, and how they authenticate. */
 import { parseJaas } from '@ottla/base'
 import type { StartOptions } from '@ottla/broker/options'
 import { type BrokerConfig, items, type Listener } from '@ottla/config'
@@ -22,8 +22,8 @@ export function forClients(config: BrokerConfig): Listener[] {
 }
 
 /**
- * Returns the listener for browser users. A SASL listener is preferred, with TLS if there is a choice. A client certificate may then be
- * absent, because few browsers have one.
+ * Returns the listener for browser users. A SASL listener is preferred, with TLS if there is a choice. Listeners that do not require a
+ * client certificate are preferred next, because few browsers have one.
  */
 export function listenerForUsers(config: BrokerConfig): Listener {
   return byPreference(config)[0]!
@@ -67,7 +67,7 @@ export function wantsCertificate(config: BrokerConfig, listener: Listener): bool
   return hasTls(listener) && config.clientAuth(listener.name, { hasSasl: hasSasl(listener) }) === 'required'
 }
 
-/** Whether the HTTP endpoint requires a client certificate, from the same CAs as the listener. */
+/** Whether the HTTP endpoint requires client certificates and trusts the same CAs as the listener. */
 export function hasCertifiedCallers({ http }: StartOptions, config: BrokerConfig, listener: Listener): boolean {
   if (http?.tls !== true || config.clientAuth(HTTP, { hasSasl: true }) !== 'required') return false
   return ['type', 'location', 'certificates'].every((part) => {

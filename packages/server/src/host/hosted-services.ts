@@ -18,7 +18,7 @@ const THIS_MACHINE = ['127.0.0.1', '::1']
 
 export interface ServingBrokers extends ServingAddresses {
   readonly traffic: () => Promise<Traffic>
-  /** Provided by a broker in this process. It is absent in the supervisor, which has no broker and serves only local callers. */
+  /** Signs a forwarded principal. Absent in the supervisor process, which runs no broker and serves only local callers. */
   readonly signPrincipal?: Broker['signPrincipal']
 }
 
@@ -31,7 +31,7 @@ export class HostedServices implements AsyncDisposable {
   readonly #access: BrokerAccess
   readonly #threads = new Map<string, ServiceThread>()
 
-  /** Rejects with ConfigError. */
+  /** Creates the service host. Rejects with ConfigError if the configuration is invalid. */
   static async open(options: StartOptions, brokers: Host): Promise<HostedServices> {
     return new HostedServices(options, brokers, await BrokerAccess.open(options, brokers))
   }
@@ -87,7 +87,7 @@ export class HostedServices implements AsyncDisposable {
   }
 
   #callerOf({ remoteAddress: address, principal }: HttpRequest): ForwardedCaller | null {
-    // There is no need to forward the caller, because the brokers see this machine's address anyway.
+    // An anonymous local caller needs no forwarded identity, because the brokers already see this machine's address.
     if (principal === null && THIS_MACHINE.includes(address)) return null
     const signed = this.#brokers.signPrincipal?.({ address, principal }) ?? null
     return signed && { address, principal, signed }

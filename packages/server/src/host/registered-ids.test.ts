@@ -35,7 +35,7 @@ test('a cached schema id stays valid for ten minutes of a registry outage, and i
   await assert.rejects(check()!, /unavailable/)
 })
 
-test('validation accepts a topic whose subject is an alias', async () => {
+test('schema validation resolves a topic’s subject that is an alias of another subject', async () => {
   const { registry, check } = fixture()
   Object.assign(registry, { subjects: ['shared'], alias: 'other' })
   assert.match((await check())!, /not registered/)

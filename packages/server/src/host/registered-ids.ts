@@ -7,7 +7,7 @@ import type { Logger } from '@ottla/base/logging'
 import type { Clock } from '@ottla/base/time'
 import type { SchemaIds, SchemaRules, SchemaUse } from '@ottla/broker/options'
 
-/** After this time, the next use of a cached id verifies it again in the background, so that a deleted schema is soon rejected. */
+/** The age after which a cached id is revalidated in the background on its next use, so that deleted schemas are detected quickly. */
 const FRESH_MS_MAX = 10_000
 /** If an id has not been verified for this long, a batch that uses it must wait for the registry. */
 const USABLE_MS_MAX = 10 * 60_000
@@ -24,7 +24,7 @@ export interface RegisteredIdsOptions {
 
 export class RegisteredIds implements SchemaIds {
   readonly #options: RegisteredIdsOptions
-  /** The time at which each cached use of a schema id was last verified. */
+  /** The last verification time of each cache entry. */
   readonly #verifiedMs = new Map<string, number>()
   readonly #verifying = new Map<string, Promise<string | null>>()
   #warnedMs = Number.NEGATIVE_INFINITY
@@ -73,7 +73,7 @@ export class RegisteredIds implements SchemaIds {
     return subjects
   }
 
-  /** A serializer that registers under an alias gets an id that belongs to the alias's target subject. */
+  /** Whether the subject is an alias of one of `subjects`. A schema registered under an alias belongs to the alias's target subject. */
   async #isAliasOfAny(subject: string | null, subjects: readonly string[]): Promise<boolean> {
     if (subject === null || subjects.length === 0) return false
     const config = (await this.#options.query(`/config/${subject}`)) as { alias?: string } | null

@@ -47,7 +47,7 @@ async function startCluster(settings: Record<string, string>, brokers: number) {
   return Object.assign(stack.move(), { bootstrap: cluster.bootstrap, first })
 }
 
-/** Returns a function that resolves with the response, or with the status of an error. */
+/** Returns a function that calls the registry as the given user, and resolves with the response body or the HTTP error status. */
 function callerAt(
   port: number,
   { user = '', prefix = '/registry', network = new NodeNetwork() as ReturnType<typeof securedNetwork> },
@@ -159,7 +159,7 @@ test('no response contains parts of a referenced schema that the caller may not 
   for (const [line, body, expected] of cases) assert.deepEqual(await ann!(line, body), expected, line)
 })
 
-test('a service principal is accepted only with a broker’s signature, and may access only the service’s own resources', async () => {
+test('a service principal requires a broker signature and is authorized only for the service’s own resources', async () => {
   await using cluster = await startCluster(SASL, 1)
   const signed = cluster.first.signPrincipal({
     address: '127.0.0.1',
@@ -200,7 +200,7 @@ test('the registry works on a listener that requires client certificates', async
   assert.equal(await caller(own)('GET /schemas/ids/1'), 403)
 })
 
-test('a standalone registry needs only the ACLs that the manual lists, and authorizes its callers', async () => {
+test('a standalone registry works with the documented ACLs and authorizes its callers', async () => {
   await using cluster = await startCluster(SASL, 1)
   const { bootstrap } = cluster
   await using client = await openClient({ bootstrap, sasl: as('admin') })
@@ -228,7 +228,7 @@ test('a standalone registry needs only the ACLs that the manual lists, and autho
   )
 })
 
-test('schema validation accepts only ids of the topic’s subject, with every codec and with ids in headers', async () => {
+test('schema validation accepts only schema ids registered for the topic’s subject, including in compressed batches and headers', async () => {
   await using cluster = await startCluster(SASL, 1)
   await using client = await openClient({ bootstrap: cluster.bootstrap, sasl: as('admin') })
   await createTopics(client, [{ name: 'orders', configs: { 'confluent.value.schema.validation': 'true' } }])

@@ -84,7 +84,7 @@ export async function serveRequests(
   }
   const calls = new PendingCalls(send)
   const runtime = openRuntime({ logger: forwardingLogger(send), traffic, call: (call) => calls.send(call) })
-  /** The request stays open until the host is done with it. Only then are the handler's resources freed. */
+  /** Reports a failed request to the host. The handler's resources are freed later, when the host closes the request. */
   const failed = (id: number, error: unknown): void => {
     send({ kind: 'failed', id, message: error instanceof Error ? error.message : String(error) })
   }
@@ -97,7 +97,7 @@ export async function serveRequests(
       .finally(() => free(request.body))
     const isWhole = typeof body === 'string' || body instanceof Uint8Array
     if (!isWhole) one.stream = body[Symbol.asyncIterator]()
-    // The browser may have disconnected before the response. The request is still charged to the host's memory budget.
+    // If the caller has already disconnected, the host still needs a reply so that it can release the request's memory budget.
     if (one.leaving.signal.aborted) {
       end(one)
       return send({ kind: 'end', id })

@@ -5,7 +5,7 @@ import type { ServiceCall } from '@ottla/service/host'
 /** The host's entry point for requests. */
 export type Dispatch = (request: HttpRequest, listener: string | undefined) => Promise<HttpAnswer>
 
-/** Sends the request to the other service. That service's guard and the brokers check the caller again. Never rejects. */
+/** Sends the request to another service, which authenticates and authorizes the caller again. Never rejects. */
 export async function callService(dispatch: Dispatch, call: ServiceCall): Promise<HttpReply> {
   const { url, listener, isLocal, caller } = call
   const sent = call.body === undefined ? null : Buffer.from(call.body)

@@ -44,7 +44,7 @@ async function withConsole(settings: Record<string, string>, options: { port?: n
   }
 }
 
-test('serves the console on the client port, and logs only this address', async () => {
+test('serves the console on the client port and logs a single console URL', async () => {
   await using opened = await withConsole({})
   const { broker, announce, logger, serve } = opened
   assert.equal((await httpGet(broker.port, '/')).status, 503)
@@ -76,7 +76,7 @@ test('also serves the console on the legacy port, and starts even if that port i
   assert.equal(logger.lines.length, 2)
 })
 
-test('logs the local address if the client listener has TLS but no SASL', async () => {
+test('logs a loopback console URL if the client listener has TLS but no SASL', async () => {
   const settings = { listeners: 'SSL://127.0.0.1:0', 'inter.broker.listener.name': 'SSL', ...TLS_ONLY }
   await using opened = await withConsole(settings, {})
   const { broker, announce, logger, serve } = opened
@@ -131,7 +131,7 @@ const secured: [name: string, settings: Record<string, string>, user: string | n
   ],
 ]
 
-/** Sends a request like a browser that trusts the broker's certificate. */
+/** Sends an HTTPS request, trusting the broker's certificate as a browser would. */
 async function visit(port: number, path: string, { settings, header }: { settings: object; header?: string }) {
   const hasTls = JSON.stringify(settings).includes('SSL://')
   const tls = testClientTls(own, { checksHostName: false })
@@ -140,20 +140,20 @@ async function visit(port: number, path: string, { settings, header }: { setting
 }
 
 for (const [name, settings, user] of secured) {
-  test(`the console reaches a broker with ${name}`, async () => {
+  test(`the console connects to a broker with ${name}`, async () => {
     await using opened = await withConsole(settings, {})
     opened.serve()
     const { port } = opened.broker
     if (user !== null) assert.equal((await visit(port, '/api/v1/cluster', { settings })).status, 401)
     const { status, body } = await visit(port, '/api/v1/cluster', { settings, header: ALICE })
     assert.deepEqual([status, JSON.parse(body).user], [200, user], body)
-    // No mechanism other than the user's was tried.
+    // Verify that the console tried only the user's own SASL mechanism.
     const authFailures = opened.log.lines.filter(({ message }) => message.startsWith('Authentication failed'))
     assert.deepEqual(authFailures, [])
   })
 }
 
-test('an inter-broker listener does not serve browsers', async () => {
+test('the console is not served on the inter-broker listener', async () => {
   const settings = {
     listeners: 'INSIDE://127.0.0.1:0,OUTSIDE://127.0.0.1:0',
     'listener.security.protocol.map': 'INSIDE:PLAINTEXT,OUTSIDE:PLAINTEXT',
@@ -192,7 +192,7 @@ test('a listener that requires client certificates authenticates the browser by 
   for (const identity of [null, stranger]) assert.notEqual((await send(identity, '/cluster')).status, 200)
 })
 
-test('a listener with mTLS and SASL requires both from the browser, and other addresses reject the request', async () => {
+test('with mTLS and SASL, console requests need both a certificate and a password, and are rejected outside that listener', async () => {
   const [laptop, stranger] = [selfSigned('laptop'), selfSigned('stranger')]
   const settings = {
     listeners: 'SASL_SSL://127.0.0.1:0',
@@ -306,7 +306,7 @@ test('in a multi-broker cluster, the console authenticates users and connects to
   }
 })
 
-test('the HTTP endpoint serves the console in addition to its own pages', async () => {
+test('the HTTP endpoint serves the console in addition to its admin routes', async () => {
   await using console = new ServiceHost({ port: 0 }, SERVICES)
   await using broker = await Broker.start({
     storage: 'memory',

@@ -42,7 +42,7 @@ export class ServiceHost implements HttpServices, AsyncDisposable {
   #webApps: Promise<typeof import('@ottla/service/host')> | null = null
   /** The allowed origins, keyed by service name. */
   readonly #origins = new Map<string, readonly string[]>()
-  /** Null until a topic first requires schema id validation. */
+  /** The schema id validator. It is created lazily, when a topic first requires validation. */
   #registeredIds: SchemaIds | null = null
 
   constructor(options: StartOptions, services: readonly ServiceEntry[]) {
@@ -59,7 +59,7 @@ export class ServiceHost implements HttpServices, AsyncDisposable {
     }
   }
 
-  /** Returns the options with which a broker passes its HTTP requests to this host. */
+  /** Returns the broker options, extended so that the broker forwards its HTTP requests to this host. */
   added(options: StartOptions): StartOptions {
     return this.#services.length === 0 ? options : { ...options, services: this }
   }

@@ -71,7 +71,7 @@ function request(gone = new AbortController().signal, body: Buffer | null = Buff
   }
 }
 
-/** Returns the same request, sent by another caller. */
+/** Returns a copy of the request that comes from a different caller. */
 const from = (caller: number, same: HttpRequest): HttpRequest => ({ ...same, remoteAddress: `127.0.1.${caller}` })
 
 const text = (body: HttpAnswer['body']): HttpAnswer => ({ status: 200, contentType: 'text/plain', body })
@@ -205,7 +205,7 @@ test('a caller that sends large requests slowly cannot exhaust the memory budget
   assert.deepEqual([others, ...(await Promise.all(waiting))], [200, 200, 200])
 })
 
-test('many concurrent DELETE requests use none of the body budget', async () => {
+test('DELETE requests without a body do not count against the memory budget', async () => {
   const responded = deferred<void>()
   const { console } = open(async () => {
     await responded.promise
@@ -232,7 +232,7 @@ test('bounds the memory used by large responses that browsers do not read', asyn
   assert.equal(await statusOf('/'), 200)
 })
 
-test('slow uploads of records do not block a small write request', async () => {
+test('slow uploads of large bodies do not block a small write request', async () => {
   const { console } = open(async () => text('well'))
   const arrived = deferred<Buffer>()
   const whole = { ...request(), headers: { 'content-length': '16777216' }, body: async () => await arrived.promise }
@@ -329,7 +329,7 @@ test('a streamed response ends with an error if its thread fails', async () => {
   await assert.rejects(read.next(), /has exited/)
 })
 
-test('after the console has stopped, requests from open browser pages do not start a new thread', async () => {
+test('polling requests do not restart the service thread after the console has stopped', async () => {
   const { console, started } = open(async () => text('well'))
   await console.answer(request())
   await console[Symbol.asyncDispose]()

@@ -47,7 +47,7 @@ export interface ServiceThreadOptions {
   readonly threads: BackgroundThreads
   readonly timers: Timers
   readonly logger: Logger
-  /** This callback and the next two are absent if the service runs standalone. */
+  /** This and the next two callbacks are undefined if the service runs standalone. */
   readonly traffic?: () => Promise<Traffic>
   readonly callerOf?: (request: HttpRequest) => ForwardedCaller | null
   readonly call?: (call: ServiceCall) => Promise<HttpReply>
@@ -70,7 +70,7 @@ export class ServiceThread implements AsyncDisposable {
   /** The number of requests whose response is not complete. */
   #open = 0
   #lastId = 0
-  /** Whether `load` is running. It reports a failure to its caller, so the failure is not logged. */
+  /** Whether `load` is in progress. Failures are not logged during that time, because `load` reports them to its caller. */
   #isLoading = false
   #isDisposed = false
 
@@ -93,7 +93,8 @@ export class ServiceThread implements AsyncDisposable {
   }
 
   /**
-   * `listener` is the Kafka client listener on which the request arrived, if any. Rejects if the thread fails or the caller disconnects.
+   * Forwards a request to the thread. `listener` is the Kafka client listener on which it arrived, if any. Rejects if the thread fails or
+   * the caller disconnects.
    */
   async answer(request: HttpRequest, listener?: string): Promise<HttpAnswer> {
     let status = 500
@@ -225,7 +226,8 @@ export class ServiceThread implements AsyncDisposable {
     { id, gone }: { id: number; gone: AbortSignal },
   ): AsyncGenerator<string | Uint8Array, void, void> {
     while (!gone.aborted) {
-      // A restarted thread has no state for this stream and would report its end, so a truncated response would appear complete.
+      // Fail if the thread was restarted: the new thread would report this unknown stream as ended, making a truncated response look
+      // complete.
       if (this.#thread !== thread) throw new Error(`The ${this.config.name} thread has exited`)
       const reply = await this.#send(thread, { kind: 'next', id })
       if (reply.kind === 'failed') throw new Error(reply.message)

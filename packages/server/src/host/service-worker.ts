@@ -9,7 +9,7 @@ serveBackgroundThread((host) => {
   const config = host.data as ServiceConfig
   const entry = SERVICES.find(({ name }) => name === config.name)!
   if (entry.isOnDataPath !== true) lowerThreadPriority()
-  // If the service cannot start, the rejection is unhandled. That terminates the thread, and its owner receives the error.
+  // A startup failure is deliberately left unhandled, so that it terminates the thread and the host receives the error.
   void serveRequests(host, async (ports) => {
     const { service } = await entry.load()
     return await ServiceRuntime.open(service, config, ports)

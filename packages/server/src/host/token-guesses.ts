@@ -25,7 +25,7 @@ export class TokenGuesses {
     this.#options = options
   }
 
-  /** Whether this address has reached its limit, so that no further token from it may be checked now. */
+  /** Whether this address has reached the limit of failed attempts. If so, its tokens must not be checked. */
   areTooMany(address: string): boolean {
     return (this.#waiting.get(blockOf(address)) ?? 0) >= GUESSES_MAX
   }

@@ -51,7 +51,7 @@ async function run({ name, options: given, log, serviceNames, sharesStore, broke
   }
 }
 
-/** Why the broker failed; null if it was stopped. */
+/** Resolves with the reason for the broker's failure, or null if it was stopped on request. */
 async function outcome(): Promise<Explanation | null> {
   const start = await started.promise
   try {

@@ -39,9 +39,9 @@ export type ToBroker =
   | StartBroker
   | { readonly type: 'stop' }
   | { readonly type: 'store'; readonly reply: StoreReply }
-  /** The broker responds with an `alive` message. */
+  /** A liveness check. The broker responds with an `alive` message. */
   | { readonly type: 'ping' }
-  /** The broker responds with a `traffic` message. */
+  /** Requests traffic statistics. The broker responds with a `traffic` message. */
   | { readonly type: 'count' }
   /** The total traffic of all brokers, in response to `count-all`. */
   | { readonly type: 'all-traffic'; readonly traffic: Traffic }

@@ -26,7 +26,7 @@ function keep() {
   return { time, children, broker, logger }
 }
 
-test('restarts an exited broker on the same port, with backoff after repeated exits', async () => {
+test('restarts a broker on the same port after it exits, with backoff after repeated exits', async () => {
   const { time, children, broker } = keep()
   await time.settle()
   children.all[0]!.emit({ type: 'ready', ready: READY })
@@ -100,7 +100,7 @@ test('kills and replaces an unresponsive process, but not one that a debugger ha
   broker.stop()
 })
 
-test('does not kill a broker process after a machine suspend of any length', async () => {
+test('does not kill a broker process after the machine resumes from suspend', async () => {
   const { time, children, broker } = keep()
   await time.settle()
   const [first] = children.all

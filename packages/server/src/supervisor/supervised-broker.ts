@@ -25,7 +25,7 @@ export interface SupervisedBrokerOptions {
   readonly serviceNames: readonly string[]
   /** How many brokers share the memory of the container or machine. */
   readonly brokers: number
-  /** The process is spawned immediately, but starts its broker only after this promise has resolved. */
+  /** Resolves when the broker may start. Its process is spawned immediately and waits for this promise. */
   readonly mayStart: Promise<void>
   /** The supervisor's metadata store, which outlives this broker. Null if the broker opens its own store. */
   readonly store: MetadataStore | null
@@ -77,7 +77,7 @@ export class SupervisedBroker implements AsyncDisposable {
     return this.#failedStarts
   }
 
-  /** Returns null if the broker does not respond. */
+  /** Requests the broker's traffic statistics. Returns null if the broker does not respond. */
   async traffic(): Promise<Traffic | null> {
     if (!this.#hasServed) return null
     if (this.#counting !== null) return await this.#counting.promise

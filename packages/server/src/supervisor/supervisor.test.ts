@@ -23,7 +23,7 @@ async function startTwo(disk = new MemoryDisk()) {
   return { time, children, stopping, starting }
 }
 
-test('does not restart brokers that were signalled together with the supervisor', async () => {
+test('does not restart brokers that received the same shutdown signal as the supervisor', async () => {
   const { time, children, stopping, starting } = await startTwo()
   for (const child of children.all) child.emit({ type: 'ready', ready: READY })
   const cluster = await starting
@@ -82,7 +82,7 @@ test('sums the traffic of all brokers for the console, excluding an unresponsive
   await cluster[Symbol.asyncDispose]()
 })
 
-test('a stop during startup reports the stop reason instead of a broker error', async () => {
+test('a shutdown during startup rejects with the abort reason instead of a broker error', async () => {
   const { time, children, stopping, starting } = await startTwo()
   children.all[0]!.emit({ type: 'ready', ready: READY })
   await time.settle()
@@ -96,7 +96,7 @@ test('a stop during startup reports the stop reason instead of a broker error', 
   await assert.rejects(starting, (error) => error === stopping.signal.reason)
 })
 
-test('starts brokers concurrently, except that the first broker of a new cluster starts first', async () => {
+test('starts brokers concurrently, but waits for the first broker when formatting a new cluster', async () => {
   const started = async (disk: MemoryDisk) => {
     const { children, stopping, starting } = await startTwo(disk)
     const counted = children.all.filter(({ received }) => received[0]?.type === 'start').length

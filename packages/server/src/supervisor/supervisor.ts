@@ -40,11 +40,11 @@ export interface SupervisorOptions extends LocalClusterOptions {
 const FAILED_STARTS_MAX = 3
 
 export class Supervisor implements AsyncDisposable {
-  /** What each broker reported when it first became ready. */
+  /** The addresses that each broker reported when it first became ready. */
   readonly brokers: readonly BrokerReady[]
   /** Rejects with BrokerProcessError when no broker can start any more. Never resolves. */
   readonly failed: Promise<never>
-  /** The bytes that all responding brokers have received and sent since they started. */
+  /** Returns the total bytes received and sent since startup, summed over all brokers that respond. */
   readonly traffic: () => Promise<Traffic>
   readonly #stack: AsyncDisposableStack
 

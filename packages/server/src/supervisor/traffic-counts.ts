@@ -4,7 +4,7 @@ import { type Deferred, deferred } from '@ottla/base'
 import type { Traffic } from '@ottla/service/host'
 import type { FromBroker } from './ipc-messages.ts'
 
-/** The part of a broker that counts bytes. */
+/** The subset of the broker interface that reports traffic statistics. */
 export interface CountedBroker {
   partitions(): Iterable<{ readonly traffic: { readonly inBytes: number; readonly outBytes: number } }>
 }

@@ -18,7 +18,7 @@ const PING_INTERVAL_MS = 5_000
  * leaderships to other brokers long before that.
  */
 const MISSED_PINGS_MAX = 12
-/** A killed process that still exists after this many further pings is blocked on disk I/O. */
+/** The number of ping intervals after which a killed process that has not exited is assumed to be blocked on disk I/O. */
 const UNENDED_MAX = 2
 
 export interface WatchdogOptions {

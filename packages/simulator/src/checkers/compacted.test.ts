@@ -27,7 +27,7 @@ function kinds(records: readonly Seen[], all: readonly Sent[], ...readings: read
 
 const ALL = [sent(0, 'a'), sent(1, 'b'), sent(2, 'a')]
 
-test('accepts a missing superseded record, whether or not it was consumed', () => {
+test('accepts the removal of a superseded record, whether or not it was consumed', () => {
   const left = [seen(1, 'b'), seen(2, 'a')]
   assert.deepEqual(
     kinds(left, ALL, reading(left, 3), reading([seen(0, 'a'), ...left], 3), reading([seen(0, 'a')], 1)),
@@ -42,7 +42,7 @@ test('allows a reader to miss compacted records, but not the newer records that 
   assert.deepEqual(kinds(left, ALL, reading([seen(1, 'b')], 2)), ['unseen'])
 })
 
-test('reports the loss of a key’s latest record, even if only a reader observed the record', () => {
+test('reports the loss of a key’s latest record, even if it was consumed but never acknowledged', () => {
   assert.deepEqual(kinds([seen(1, 'b')], ALL), ['compaction loss'])
   const unknown = [sent(0, 'a'), sent(1, 'b'), sent(2, 'a', null)]
   assert.deepEqual(kinds([seen(0, 'a'), seen(1, 'b')], unknown), [])

@@ -23,13 +23,13 @@ test('accepts a group whose members collectively consume all records, with or wi
   assert.deepEqual(kinds(session('a', [0, 1, 2], { endedMs: 5 }), session('b', [1, 2, 3], { assignedMs: 6 })), [])
 })
 
-test('reports sessions that skip records or rewind, and records that no member read', () => {
+test('reports members that skip records or rewind, and records that no member consumed', () => {
   assert.deepEqual(kinds(session('a', [0, 2, 3])), ['poll skip', 'unseen'])
   assert.deepEqual(kinds(session('a', [0, 1, 0, 1, 2, 3])), ['poll back'])
   assert.deepEqual(kinds(session('a', [0, 1], { endedMs: 5 }), session('b', [3], { assignedMs: 6 })), ['unseen'])
 })
 
-test('reports a session that starts below the offset committed at assignment time, and ignores later commits', () => {
+test('reports a member that starts below the offset that was committed when the partition was assigned', () => {
   const early = session('a', [0, 1, 2], { endedMs: 9, commits: [{ offset: 3, sentMs: 4, ackedMs: 5 }] })
   assert.deepEqual(kinds(early, session('b', [2, 3], { assignedMs: 10 })), ['committed-offset regression'])
   assert.deepEqual(kinds(early, session('b', [3], { assignedMs: 10 })), [])

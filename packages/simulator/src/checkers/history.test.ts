@@ -32,7 +32,7 @@ function kinds(anomalies: readonly string[]): string[] {
   return anomalies.map((anomaly) => anomaly.split(':')[0]!)
 }
 
-test('accepts a record that occurs once at its acknowledged offset, and a record with an unknown outcome', () => {
+test('accepts a record stored once at its acknowledged offset, and a record whose send outcome is unknown', () => {
   const all = [sent('p0', 0), sent('p1', null), sent('p2', 1), sent('p3', null, { error: new Error('late') })]
   assert.deepEqual(checkProduced(logOf('p0', 'p2', 'p3'), all), [])
 })
@@ -53,7 +53,7 @@ test('reports lost, duplicated, moved, reordered and unknown records', () => {
   assert.deepEqual(kinds(checkProduced(logOf('p0', 'p1', 'x'), all)), ['unknown'])
 })
 
-test('allows records that only the leader acknowledged to be lost or duplicated', () => {
+test('allows records with acks=1 to be lost or duplicated', () => {
   assert.deepEqual(checkProduced(logOf('p1', 'p1'), [sent('p0', 0, { acks: 1 }), sent('p1', 0, { acks: 1 })]), [])
 })
 

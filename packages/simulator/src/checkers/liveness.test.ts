@@ -9,7 +9,7 @@ function imageWith(partition: Partial<PartitionImage>): Pick<MetadataImage, 'top
   return { topicsByName: new Map([['t', topic]]) } as unknown as Pick<MetadataImage, 'topicsByName'>
 }
 
-test('reports once that a partition has not recovered within seconds of the last fault', () => {
+test('reports a single anomaly if a partition does not recover in time after the last fault', () => {
   for (const [partition, problem] of [
     [{ leader: -1 }, 'has no leader'],
     [{ isr: [1] }, 'is not in sync on broker 2'],
@@ -26,7 +26,7 @@ test('reports once that a partition has not recovered within seconds of the last
   }
 })
 
-test('does not report problems that are recent, resolved, or occur during a fault', () => {
+test('does not report an unhealthy partition during a fault, before the deadline, or after it has recovered', () => {
   const anomalies: string[] = []
   const liveness = new Liveness(anomalies)
   liveness.update(imageWith({ isr: [1] }), 0)

@@ -32,7 +32,10 @@ export class Liveness {
     this.#problems = new Map(problems.map((problem) => [problem, this.#problems.get(problem) ?? nowMs]))
   }
 
-  /** `calmSinceMs` is the time at which the last fault ended, or null during a fault. */
+  /**
+   * Reports problems that have outlasted the recovery deadline. `calmSinceMs` is the time at which the last fault ended, or null during a
+   * fault.
+   */
   inspect(calmSinceMs: number | null, nowMs: number): void {
     if (calmSinceMs === null || nowMs - calmSinceMs <= RECOVERY_MS_MAX) return
     for (const [problem, sinceMs] of this.#problems) {

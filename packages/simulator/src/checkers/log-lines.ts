@@ -1,4 +1,4 @@
-/** Scans the brokers' logs. Some lines indicate events that the run counts. A line that contains a programming error is an anomaly. */
+/** Scans the brokers' log messages to count events, and reports messages that contain a programming error as anomalies. */
 import { AssertionError } from '@ottla/base'
 import type { LogLine } from '@ottla/base/testing/memory-logger.ts'
 import { LOST_MARKER } from '@ottla/broker/testing/internals.ts'

@@ -55,7 +55,9 @@ export function savedRecords(disk: Disk, place: Place): Seen[] {
   return paths.flatMap((path) => recordsIn({ brokerId: -1, bytes: disk.readFile(path) }, place).records)
 }
 
-/** The directories of partitions that are known to have had durable records. If one is lost, the broker detects it at the next startup. */
+/**
+ * Returns the directories of partitions whose checkpoint shows durable records. The broker detects the loss of such a directory at startup.
+ */
 export function checkpointedDirectories(disk: Disk): string[] {
   return LOG_DIRECTORIES.flatMap((path) => {
     const checkpoint = `${path}/recovery-point-offset-checkpoint`

@@ -27,7 +27,7 @@ function reading(log: CommittedLog): Reading {
   return { topic, partition, consumer: 'reader', records: [...log.records], error: null, position: () => 0 }
 }
 
-test('accepts a complete transaction, and a missing transaction whose commit was not acknowledged', () => {
+test('accepts a fully committed transaction, and allows a transaction to be absent if its commit was not acknowledged', () => {
   const logs = [logOf(LEFT, ['1 left', '3 left']), logOf(RIGHT, ['1 right', '3 right'])]
   const transactions = [
     recorded(1, 'committed'),
@@ -53,7 +53,7 @@ test('reports transactions that are partial, lost, duplicated, committed despite
   assert.deepEqual(kinds([logOf(LEFT, [], ['1 left']), logOf(RIGHT, [])], recorded(1, 'open')), ['hanging'])
 })
 
-test('reports a reader that does not read exactly the committed records', () => {
+test('reports a read_committed consumer whose records differ from the committed records', () => {
   const log = logOf(LEFT, ['a', 'b'])
   const kinds = (read: Reading): string[] => checkTransactions([log], [], [read]).map((text) => text.split(':')[0]!)
   assert.deepEqual(kinds(reading(log)), [])

@@ -7,7 +7,7 @@ function sets(fields: Partial<PartitionImage>): PartitionImage {
   return { index: 0, replicas: [1, 2, 3], isr: [], leader: -1, leaderEpoch: 0, partitionEpoch: 0, ...fields }
 }
 
-test('tolerates lost records only if every leader candidate has lost power', () => {
+test('tolerates data loss only if all leader candidates have lost power', () => {
   const keepers = new Keepers(() => true)
   keepers.update(sets({ isr: [1], elr: [3], lastKnownElr: [2] }), 0)
   keepers.lostPower(1, 10)
@@ -25,7 +25,7 @@ test('tolerates data loss if a replica loses power and becomes the only candidat
   assert.equal(keepers.excusedMs, 30)
 })
 
-test('treats a replica that lost power as intact once it has rejoined the ISR', () => {
+test('no longer tolerates data loss from a power failure once the replica has rejoined the ISR', () => {
   for (const lastKnownElr of [[], [1]]) {
     const keepers = new Keepers(() => true)
     keepers.update(sets({ isr: [1, 2] }), 0)

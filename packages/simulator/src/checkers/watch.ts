@@ -23,7 +23,7 @@ interface Observed {
   readonly isLeader: boolean
   readonly highWatermark: number
   readonly logEndOffset: number
-  /** The last stable offset; for topics without transactions the high watermark. */
+  /** The last stable offset, which equals the high watermark for topics without transactions. */
   readonly stableOffset: number
 }
 
@@ -67,7 +67,7 @@ export class ClusterWatch {
     this.#lines = new LogLines(cluster, { ...options, anomalies: this.anomalies })
   }
 
-  /** Records acknowledged up to this time may be lost from the topic with `write.caching`. */
+  /** The latest acknowledgement time for which records of the `write.caching` topic are allowed to be lost. */
   get excusedMs(): number {
     return this.#cluster.ids.length === 1 ? this.#lostPowerMs : this.#keepers.excusedMs
   }
@@ -102,7 +102,7 @@ export class ClusterWatch {
     this.#liveness.inspect(calmSinceMs, nowMs)
   }
 
-  /** See `InSyncSets.exposed`. */
+  /** Records that a client has consumed the record at this offset, or received its acknowledgement. */
   exposed({ topic, partition: index }: Place, offset: number): void {
     if (!this.#strictTopics.includes(topic)) return
     this.#inSync.exposed({ topicId: this.#image.topicsByName.get(topic)!.id, index }, offset)
@@ -115,7 +115,7 @@ export class ClusterWatch {
     }
   }
 
-  /** Reports at most one anomaly per file. */
+  /** Reports fsyncs that blocked the broker's event loop, at most once per file. */
   #inspectSyncs(id: number): void {
     for (const path of this.#cluster.takeBlockingSyncs(id)) {
       if (this.#blocking.has(path)) continue
@@ -232,7 +232,7 @@ export class Keepers {
     this.#isServing = isServing
   }
 
-  /** Records that were acknowledged up to this time may be lost. */
+  /** The latest acknowledgement time for which records are allowed to be lost. */
   get excusedMs(): number {
     return this.#excusedMs
   }
@@ -245,7 +245,7 @@ export class Keepers {
       if (hasRejoined || !this.#candidates.includes(id)) this.#damaged.delete(id)
     }
     this.#lastKnownElr = partition.lastKnownElr ?? []
-    // A broker that has lost power keeps its session for a while, and may be elected in that time.
+    // Re-evaluate on every update, because a broker that lost power can still be elected until its session expires.
     this.#judge(nowMs)
   }
 
@@ -298,7 +298,7 @@ class Invariants {
     return true
   }
 
-  /** Reports at most one anomaly per invariant. */
+  /** Runs an invariant check, and reports at most one anomaly per invariant. */
   #check(name: string, verify: () => void): void {
     try {
       verify()

@@ -57,7 +57,7 @@ class ConsumerRun {
     this.#random = trial.random('consumers')
     this.#setup = drawSetup(trial)
     this.#ledger = new Ledger(trial, this.#setup)
-    // Transaction markers leave gaps in the record offsets.
+    // Use a transactional producer in some runs, so that markers leave gaps in the record offsets.
     this.#producer = new Producer(client, trial.has('markers') ? { transactionalId: 'input' } : {})
   }
 

@@ -34,7 +34,7 @@ export function drawSetup(trial: Trial) {
     commits,
     isLoop,
     protocol: trial.pick<(typeof PROTOCOLS)[number]>('protocol', PROTOCOLS),
-    /** Without the context, handlers call `consumer.commit()` and `sendOffsets(consumer)`. */
+    /** Whether handlers use the handler context. If not, they call `consumer.commit()` and `sendOffsets(consumer)`. */
     usesContext: !isLoop && trial.has('context'),
     concurrency: trial.pick('concurrency', [1, 2, PARTITIONS]),
     attempts: trial.pick('attempts', [1, 2, 4]),
@@ -43,7 +43,9 @@ export function drawSetup(trial: Trial) {
     seeks: trial.has('seek', 3),
     pauses: trial.has('pause'),
     leaves: trial.has('leave'),
-    /** A commit includes all records that the loop has received, so a timer must not commit concurrently with the loop's transaction. */
+    /**
+     * Whether timers commit offsets. Disabled for a transactional loop, because a commit would include the records of the open transaction.
+     */
     commitsInTimers: !(isLoop && isTransactional) && trial.has('timer-commits'),
     hasSecondMember: trial.has('second-member'),
     losesResponses: trial.has('lost-responses'),

@@ -1,4 +1,4 @@
-/** A group member's record handler. It checks each delivery against the ledger, and then simulates processing, commits, or fails. */
+/** A group member's record handler. It checks each delivery against the model, and then simulates processing, a commit or a failure. */
 
 import type { Random } from '@ottla/base'
 import type { MemoryNetwork } from '@ottla/base/network'
@@ -24,7 +24,7 @@ export interface ApplicationOptions {
   readonly random: Random
   readonly host: string
   readonly client: Client
-  /** Aborts when the faults end. */
+  /** Aborts when fault injection ends. */
   readonly calm: AbortSignal
 }
 
@@ -40,7 +40,7 @@ interface Member {
   retryBySeek(partition: number): Promise<void>
 }
 
-/** The only error that is caused by the record itself. */
+/** The error for a poison record. All other errors are unrelated to the record being handled. */
 class BadRecordError extends Error {}
 
 /** One handler call, or one iteration of a consumer loop. */
@@ -56,7 +56,7 @@ export class Handler {
   readonly #member: Member
   /** The transactional producers, one for each partition, if the run uses transactions. */
   readonly #producers: Producer[]
-  /** The pass in which each error was thrown, which is needed to check the resulting dead letter. */
+  /** Maps each thrown error to the partition pass in which it occurred, so that the resulting dead letter can be checked. */
   readonly #thrown = new WeakMap<object, { readonly pass: Pass; readonly failures: number }>()
   #tick: Promise<void> | null = null
   #hasTimer = false
@@ -71,7 +71,7 @@ export class Handler {
     )
   }
 
-  /** The ledger records a dead letter when the consumer chooses the dead-letter topic for it. */
+  /** The dead-letter options. Their topic callback also records the dead letter in the model. */
   readonly deadLetters: DeadLetterOptions = {
     producer: { send: async () => await this.#options.time.sleep(this.#options.random.below(TICK_MS)) },
     topic: (record, error) => {

@@ -15,9 +15,9 @@ interface Entry {
   mayLackOutput: boolean
 }
 
-/** One pass of a member over a partition, from one assignment or seek to the next. */
+/** A member's sequential read of one partition, from an assignment or seek until the next one. */
 export class Pass {
-  /** The offset at which the pass started. It is null until the first record reveals the group's committed offset. */
+  /** The start offset of this pass. Null until the first record is delivered if the pass starts at the committed offset. */
   fromOffset: number | null
   readonly processed = new Set<number>()
   /** Offsets whose redelivery depends on the outcome of a commit. */
@@ -104,7 +104,7 @@ export class Ledger {
     this.#committed.set(partition, offset)
   }
 
-  /** The first offset that no handler has processed; Infinity if there is none. */
+  /** Returns the first unprocessed offset, or Infinity if all records are processed. */
   firstNew(partition: number): number {
     return Math.min(...this.#offsets(partition, (_, { state }) => state === 'new'))
   }

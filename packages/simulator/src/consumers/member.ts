@@ -14,7 +14,7 @@ const RETRY_MS = 50
 
 export class Member {
   readonly consumer: GroupConsumer
-  /** The current pass over each partition. */
+  /** The current read state of each partition. */
   readonly passes: Map<number, Pass>
   readonly #options: ApplicationOptions
   readonly #handler: Handler
@@ -91,7 +91,7 @@ export class Member {
     await this.consumer.leave()
   }
 
-  /** An application timer. A timer that a handler starts inherits the handler's async context. */
+  /** Performs random actions periodically, like an application timer. If a handler starts it, it inherits the handler's async context. */
   async actRegularly(): Promise<void> {
     const { time, random, setup, calm } = this.#options
     while (!this.#hasLeft && !calm.aborted) {
@@ -175,7 +175,7 @@ export class Member {
     this.#log(`pauses ${some?.map(({ partition }) => partition) ?? 'all'}`)
     trial.count('pause')
     this.consumer.pause(some)
-    // Handlers that wake in the same event loop iteration race with the call to `resume`.
+    // Wake in the same event loop iteration as the handlers, so that they race with the call to `resume`.
     await this.#handler.tick()
     if (random.below(2) === 0) await time.sleep(random.below(TIMER_MS_MAX))
     for (let count = random.below(8); count > 0; count--) await Promise.resolve()

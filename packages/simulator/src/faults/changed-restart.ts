@@ -6,7 +6,7 @@ import type { FaultHost } from './fault.ts'
 import type { ProcessFaults } from './process-faults.ts'
 
 export interface DiskChange {
-  /** Whether the change loses data. If so, it is applied only while the other replicas have all data. */
+  /** Whether the disk modification loses data. If so, it is applied only while the other replicas have all data. */
   readonly isLoss: boolean
   /** Called while the broker is stopped. */
   readonly change: () => void
@@ -17,9 +17,11 @@ interface Restart extends DiskChange {
   readonly processes: ProcessFaults
 }
 
-/** How long the modified broker runs alone. Usually long enough to be elected, if the controller allows it. */
+/** The maximum time for which the modified broker is the only running broker. It is usually long enough for an election. */
 const ALONE_MS_MAX = 4_000
-/** One in this many crashes is a kill, which leaves the page cache intact so that recovery needs no journal. The rest are power losses. */
+/**
+ * One in this many crashes kills only the process, so the page cache survives and recovery needs no journal. The others are power failures.
+ */
 const KILLED_ONE_IN = 4
 /** The delay between two broker shutdowns. */
 const STEP_MS_MAX = 1_000

@@ -17,7 +17,7 @@ import { StoreFaults } from './store-faults.ts'
 const PAUSE_MS_MAX = 20_000
 
 const SLOW_SYNC_MS_MAX = 400
-/** Free space that is left on a disk that becomes full. */
+/** The maximum free space that a disk-full fault leaves. */
 const FREE_BYTES_MAX = 4096
 const FULL_MS_MAX = 4000
 
@@ -108,11 +108,11 @@ class DiskFaults {
     log(`the disk of broker ${id} is full until ${endMs}`)
   }
 
-  /** Fails one operation on one log, which stays offline until the broker reopens it. */
+  /** Injects a single I/O error into one log, which stays offline until the broker reopens it. */
   #failOnce(id: number): void {
     const { cluster, events, pick, log, later } = this.#host
     const disk = cluster.disk(id)
-    // The topic of the retention workload is excluded, because that workload blames retention whenever its log goes offline.
+    // Exclude the retention workload's topic, because that workload reports any offline log as a retention bug.
     const paths = logFilePaths(disk).filter((path) => !path.includes(`/${nameOf(EXPIRING_PLACE)}/`))
     if (paths.length === 0 || cluster.serving(id) === null) return
     const [operation, path] = [pick(['write', 'sync'] as const), pick(paths)]

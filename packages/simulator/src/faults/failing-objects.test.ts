@@ -51,7 +51,7 @@ describe('FailingObjects', () => {
     assert.ok(time.monotonicMs() >= 500)
   })
 
-  test('simulated store incompatibilities affect only conditional writes', async () => {
+  test('simulated S3 incompatibilities affect only conditional writes', async () => {
     const { objects } = fixture(0)
     const source = bytesSource(Buffer.from('a'))
     objects.quirk = 'rejects matching If-Match'
@@ -62,7 +62,7 @@ describe('FailingObjects', () => {
     await objects.put('b', source)
   })
 
-  test('injects every kind of fault, each with its expected request result and object state', async () => {
+  test('each kind of injected fault produces the expected response and object state', async () => {
     const seen = new Set<string>()
     for (let seed = 0; seed < 10; seed++) for (const outcome of (await run(seed)).outcomes) seen.add(outcome)
     assert.deepEqual([...seen].toSorted(), [
@@ -80,7 +80,7 @@ describe('FailingObjects', () => {
     assert.deepEqual((await run(3)).outcomes, (await run(3)).outcomes)
   })
 
-  test('a delayed request takes effect, even on an object that was deleted meanwhile', async () => {
+  test('a delayed request is still applied after the object has been deleted', async () => {
     const { time, store, objects, outcomes } = await run(1)
     const delayed = outcomes.flatMap((outcome, index) => (/^(late|copied)/.test(outcome) ? [`${index}`] : []))
     await store.delete(Array.from({ length: 20 }, (_, index) => `${index}`))

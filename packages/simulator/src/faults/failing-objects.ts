@@ -28,12 +28,15 @@ export interface FailingObjectsOptions {
   readonly random: Random
 }
 
-/** The fault that hit a request, or `served` if there was none. */
+/** The fault injected into a request, or `served` if there was none. */
 export type ObjectFault = 'refused' | 'answer lost' | 'silent' | 'late' | 'copied' | 'half uploaded'
 
 export type ObjectOperation = 'get' | 'put' | 'list' | 'delete'
 
-/** Ceph rejects a matching ETag in quotes. A bucket policy can deny the probe that precedes all conditional writes. */
+/**
+ * S3 incompatibilities: Ceph rejects a matching ETag if it is quoted, and a bucket policy can deny the initial check for conditional
+ * writes.
+ */
 export type ObjectQuirk = 'rejects matching If-Match' | 'denies conditional writes'
 
 interface Request {
@@ -47,7 +50,7 @@ const READ_FAULTS: readonly ObjectFault[] = ['refused', 'answer lost', 'silent']
 const CHANGE_FAULTS: readonly ObjectFault[] = [...READ_FAULTS, 'late', 'copied']
 
 export class FailingObjects implements ObjectStore {
-  /** One in this many requests fails. 0 disables both faults and delays. */
+  /** One in this many requests fails. A value of 0 disables both faults and delays. */
   oneFailsIn = 0
   /** Whether the store is down, so that no request gets a response. */
   isDown = false
@@ -60,7 +63,7 @@ export class FailingObjects implements ObjectStore {
   segmentUploadMs = 0
   /** The number of keys per list page. A real store may return fewer keys than the requested limit. */
   pageLength = LIST_LENGTH_MAX
-  /** How long a request, or a duplicate of it, may still take effect. */
+  /** The maximum delay after which a request, or a duplicate of it, can still be applied. */
   lateMsMax = 40_000
   /** The kinds of the faults that were injected so far. */
   readonly faults: ObjectFault[] = []
@@ -78,7 +81,7 @@ export class FailingObjects implements ObjectStore {
     return this.#options.store
   }
 
-  /** The number of requests that will still take effect although their senders already received a response. */
+  /** The number of requests that are yet to be applied although their senders have already received a response. */
   get delayedRequests(): number {
     return this.#delayedRequests
   }

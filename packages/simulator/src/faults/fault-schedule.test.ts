@@ -8,7 +8,7 @@ import { FaultSchedule } from './fault-schedule.ts'
 const STATE = 'follower.truncating'
 const KINDS = Array.from({ length: 20 }, (_, index) => `kind-${index}`)
 
-/** Broker 2 reaches a probed state once per second. The interval between random faults is longer than the run. */
+/** Runs a schedule in which broker 2 hits a probe once per second, and no randomly timed fault occurs. */
 async function run(seed: number) {
   const trial = new Trial({ seed, faultsMs: 0 })
   await using cluster = await SimulatedCluster.start({ seed, trial })
@@ -37,7 +37,7 @@ async function run(seed: number) {
   return { started, isTrigger: trial.features.has(`after:${STATE}`) }
 }
 
-test('in some runs, a probe triggers faults within milliseconds, mostly on the broker that reached it', async () => {
+test('some runs inject a fault within milliseconds of a probe hit, usually into the broker that hit the probe', async () => {
   const runs = []
   for (let seed = 1; seed <= 8; seed++) runs.push(await run(seed))
   assert.deepEqual(new Set(runs.map(({ isTrigger }) => isTrigger)), new Set([true, false]))

@@ -26,25 +26,27 @@ export interface FaultScheduleOptions {
 const KINDS = [2, 3, 3, 4, 5] as const
 const FAVORED_KINDS = [1, 2] as const
 /**
- * No fault starts while this many steps of other faults are pending. Some faults need a cluster that has recovered from the previous one.
+ * The limits on pending fault steps, at which no new fault starts. Some faults need a cluster that has recovered from the previous one.
  */
 const PENDING_MAX = [1, 3, 6, Infinity] as const
 const PAUSES_MS_MAX = [1_000, 2_000, 4_000] as const
-/** One in N faults is long, where N is one of these values. A cluster that is unavailable for most of a run exercises little code. */
+/**
+ * The possible values of N, where one in N faults is long. Long faults are limited because an unavailable cluster exercises little code.
+ */
 const LONG_ONE_IN = [2, 5, 20] as const
 const SHORT_MS_MAX = [100, 400, 800] as const
 /** The maximum durations of long faults. Most of them exceed the broker session timeout. */
 const LONG_MS_MAX = [2_000, 5_000, 9_000] as const
-/** One in this many probed states triggers faults in a run. */
+/** In each run, one in this many probed states acts as a fault trigger. */
 const TRIGGER_ONE_IN = 4
 const TRIGGER_IN_AREA_ONE_IN = 3
 const TRIGGER_OUTSIDE_AREA_ONE_IN = 12
 /** The possible delays before the first fault, so that most runs write some data first. */
 const QUIET_MS = [0, 300, 300, 600] as const
 const TRIGGER_DELAYS_MS_MAX = [0, 2, 6, 12] as const
-/** One in this many triggered faults hits a random broker. */
+/** One in this many triggered faults targets a random broker instead of the broker that hit the probe. */
 const ELSEWHERE_ONE_IN = 4
-/** The maximum time for which all triggers are disabled after a triggered fault. The triggering state is disabled four times as long. */
+/** The maximum cooldown of all triggers after a triggered fault. The trigger that fired has a cooldown four times as long. */
 const TRIGGER_PAUSE_MS_MAX = 1_000
 const RESTART_PAUSE_MS = 500
 
@@ -62,7 +64,7 @@ export class FaultSchedule {
   /** The pending steps of active faults. */
   readonly #pending = new Map<Timer, () => void>()
   readonly #atTheEnd: (() => void)[] = []
-  /** The earliest time at which each state may trigger a fault. A state that is not a trigger in this run is never armed. */
+  /** The earliest time at which each state may trigger a fault. Only the states that are triggers in this run are armed. */
   readonly #armedMs = new Map<StateName, number>()
   #allArmedMs: number
   #random: Random
@@ -97,7 +99,7 @@ export class FaultSchedule {
   }
 
   /**
-   * The start of the current period with no active fault and all brokers serving, as sampled by this getter. Null outside such a period.
+   * The time since which no fault has been active and all brokers have been serving, or null otherwise. It is sampled on each call.
    */
   get calmSinceMs(): number | null {
     const cluster = this.#cluster
@@ -174,7 +176,7 @@ export class FaultSchedule {
     return this.#trial.has(`after:${state}`, this.#area === undefined ? TRIGGER_ONE_IN : oneIn)
   }
 
-  /** Begins a fault. Each fault is a feature of the trial, so that shrinking can remove it. */
+  /** Injects a fault. Each fault is registered as a feature of the trial, so that shrinking can disable it. */
   #begin(id: number, { name, cause }: { name: string; cause?: string }): void {
     if (this.#faults.length === 0 || this.#pending.size >= this.#pendingMax) return
     if (!this.#trial.has(`at:${name}`, 1)) return

@@ -32,7 +32,7 @@ export class JointFaults {
   readonly #host: FaultHost
   readonly #processes: ProcessFaults
   readonly #stores: StoreFaults
-  /** Only one follower may flap at a time, because a second one would heal the network links of the first. */
+  /** Whether a follower is flapping. Only one may flap at a time, because a second one would heal the network links of the first. */
   #isFlapping = false
   #isHealed = false
 
@@ -56,7 +56,7 @@ export class JointFaults {
     ]
   }
 
-  /** All machines lose power. Only synced data survives, and one disk may be lost too. */
+  /** Simulates a power failure on all machines. Only synced data survives, and one disk may be lost too. */
   #powerOfAll(id: number): void {
     const { cluster, random, later } = this.#host
     const isDiskGone = random.below(2) === 0 && this.#processes.isSpare(id)
@@ -67,7 +67,7 @@ export class JointFaults {
     else later(() => cluster.ids.forEach((one) => void this.#host.start(one)))
   }
 
-  /** The broker appends records that no follower fetches, and then crashes. */
+  /** Isolates the broker so that it appends unreplicated records, and then crashes it. */
   #crashIsolated(id: number): void {
     const { cluster, events, random, log, after, later, start } = this.#host
     const links = cluster.ids
@@ -215,7 +215,7 @@ export class JointFaults {
     next(() => [first, third].forEach((id) => void this.#host.start(id)))
   }
 
-  /** Assigns a different broker to each role. Returns null if the controller leads all partitions. */
+  /** Picks distinct brokers as controller, leader and follower. Returns null if the controller leads all partitions. */
   #roles(): Roles | null {
     const { cluster, pick } = this.#host
     const { controllerId, topicsById } = cluster.image
@@ -223,7 +223,7 @@ export class JointFaults {
     const leaders = [...topicsById.values()].flatMap(({ partitions }) => partitions.map(({ leader }) => leader))
     const others = leaders.filter((leader) => leader !== NO_LEADER && leader !== controllerId)
     if (others.length === 0) {
-      // Force a controller change, because the next controller leads fewer partitions.
+      // Force a controller change, so that a later attempt finds a leader other than the controller.
       this.#stores.loseLease(controllerId)
       return null
     }

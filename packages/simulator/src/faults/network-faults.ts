@@ -13,7 +13,7 @@ export class NetworkFaults {
   }
 
   get all(): readonly Fault[] {
-    // All clients of a scenario may be down at the same time.
+    // Skip client faults if no client is running.
     const ifClients = (inject: (id: number) => void) => (id: number) => {
       if (this.#host.cluster.clients.hosts.length > 0) inject(id)
     }
@@ -60,7 +60,7 @@ export class NetworkFaults {
     log(`traffic from ${from} to ${to} is delayed until ${endMs}`)
   }
 
-  /** Requests arrive and are executed, but their responses are lost. The sender sees a reset and retries. */
+  /** Drops the responses to requests that the broker has executed. The sender sees a connection reset and retries. */
   #loseResponses(id: number, sender: string): void {
     const { cluster, events, random, log, after } = this.#host
     events.count('lost answers')
@@ -72,7 +72,7 @@ export class NetworkFaults {
     log(`responses from ${broker(id)} to ${sender} are dropped until ${endMs}, and then the connections are reset`)
   }
 
-  /** All connections of the broker break at once, as if a firewall had been restarted. */
+  /** Resets all of the broker's connections at once, as a firewall restart would. */
   #reset(id: number): void {
     const { cluster, events, log } = this.#host
     events.count('reset')

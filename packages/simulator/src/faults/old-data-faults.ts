@@ -10,7 +10,9 @@ const AGE_MS_MAX = 2_000
 export class OldDataFaults {
   readonly #host: FaultHost
   readonly #processes: ProcessFaults
-  /** Only one backup is pending at a time, because a second backup would replace the first before it becomes stale. */
+  /**
+   * Whether a backup is waiting to be restored. Only one is allowed at a time, because a second would replace the first before it is stale.
+   */
   #isAging = false
 
   constructor(host: FaultHost, processes: ProcessFaults) {
@@ -58,7 +60,7 @@ export class OldDataFaults {
     return { isLoss: true, change }
   }
 
-  /** Until the disk is remounted, `log.dirs` either points to the empty mount point, or lists only the other directory. */
+  /** Unmounts a log directory. Until it is remounted, `log.dirs` either points to the empty mount point or omits the directory. */
   #unmountDirectory(id: number): DiskChange | null {
     const { cluster, events, random, log } = this.#host
     if (cluster.secondDirectory(id) === 'there') {
@@ -78,7 +80,7 @@ export class OldDataFaults {
       log(`the log directory of broker ${id} is remounted unchanged`)
     }
     return {
-      // Remounting hides the data that the broker has written to the empty directory.
+      // Remounting loses any data that the broker wrote to the empty mount point.
       get isLoss() {
         return cluster.secondDirectory(id) === 'replaced'
       },

@@ -7,7 +7,7 @@ import type { ProcessFaults } from './process-faults.ts'
 
 const ABSENCE_MS_MAX = 30
 const SYNC_MS_MAX = 100
-/** The power fails after at most this many operations. With a small number, it often fails during startup. */
+/** The maximum number of disk operations before the power failure. With a small value, the failure often occurs during startup. */
 const OPERATIONS_MAX = [30, 100, 300] as const
 
 export class Outages {

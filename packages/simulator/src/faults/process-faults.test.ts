@@ -4,7 +4,7 @@ import { damage } from './process-faults.ts'
 
 const file = (path: string, text: string) => ({ path, bytes: Buffer.from(text) })
 
-test('classifies crash damage to logs: none, missing bytes, or changed bytes', () => {
+test('classifies a log after a crash as intact, truncated or corrupted', () => {
   const before = [file('a', 'abc'), file('b', 'xyz')]
   assert.deepEqual(damage(before, before), [false, false])
   assert.deepEqual(damage(before, [file('a', 'ab'), file('b', 'xyz')]), [true, false])

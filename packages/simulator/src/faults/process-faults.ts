@@ -43,7 +43,7 @@ export class ProcessFaults {
     return partitions.every(({ isr }) => others.some((other) => isr.includes(other)))
   }
 
-  /** Kills the process. With `power` the machine loses power. */
+  /** Kills the process. If `power` is true, the machine also loses power. */
   end(id: number, { power }: { power: boolean }): void {
     const { cluster, events, log } = this.#host
     const before = logFilesOf(cluster.disk(id))
@@ -71,7 +71,7 @@ export class ProcessFaults {
     })
   }
 
-  /** In half of the cases, the disk is slowed down first, so that more unsynced data can be lost or torn. */
+  /** Simulates a power failure. Half of the time, the disk is slowed down first, so that more unsynced data can be lost or torn. */
   #losePower(id: number): void {
     const { cluster, random, after } = this.#host
     if (random.below(2) === 0 || !cluster.isRunning(id)) return this.#crash(id, { power: true })

@@ -8,10 +8,13 @@ const SLOW_STORE_MS_MAX = 400
 const CONGESTION_MS_MAX = 800
 /** Each follower sends at least one fetch in this period. */
 const FETCH_PERIOD_MS = 550
-/** A broker without a session rejects its clients after two seconds. */
+/** The maximum stall. It is below two seconds, after which a broker without a session rejects client requests. */
 const STALL_MS_MAX = 1_500
 const DOWN_MS_MAX = 6000
-/** Two clocks differ by less than twice this value. As in Kafka, records more than an hour in the future would be rejected. */
+/**
+ * The maximum skew of each clock. Two clocks must differ by less than an hour, because records further in the future are rejected, as in
+ * Kafka.
+ */
 const CLOCK_OFF_MS_MAX = 25 * 60_000
 
 export class StoreFaults {
@@ -117,7 +120,7 @@ export class StoreFaults {
   }
 
   #jumpClientClock(): void {
-    // All clients of a scenario may be down at the same time.
+    // Skip this fault if no client is running.
     if (this.#host.cluster.clients.hosts.length === 0) return
     const host = this.#host.pick(this.#host.cluster.clients.hosts)
     const offMs = this.#wrong()
@@ -132,7 +135,7 @@ export class StoreFaults {
     this.#host.log(`the clock of ${name} jumps by ${byMs} ms`)
   }
 
-  /** Returns a random clock error. Small errors are as likely as large ones. */
+  /** Returns a random clock skew. Small and large skews are equally likely. */
   #wrong(): number {
     const offMsMax = this.#host.pick([2_000, CLOCK_OFF_MS_MAX])
     return this.#host.random.below(2 * offMsMax) - offMsMax

@@ -42,7 +42,7 @@ const PLACEMENT = 'broker/src/cluster/controller/placement.ts'
 const CONNECTION = 'broker/src/network/connection.ts'
 const MAY_START = 'this.#pendingResponses === 0 || apiKey === this.#pipelinedKey'
 
-/** Lets any request overtake in-flight requests with this API key. */
+/** Returns edits that let any request be processed ahead of in-flight requests with this API key. */
 function overtaken(apiKey: number): Edit[] {
   return [
     { file: CONNECTION, from: MAY_START, to: `${MAY_START} || this.#pipelinedKey === ${apiKey}` },

@@ -21,12 +21,12 @@ export interface PlantedBug {
   /** A one-sentence description of the incorrect behavior. */
   readonly what: string
   readonly edits: readonly Edit[]
-  /** The scenario that covers the bug's area, or a file with model or property tests. */
+  /** The scenario or property test file that is expected to detect the bug. */
   readonly focus: string
 }
 
 export interface Planting {
-  /** The files that were loaded with their edits. */
+  /** The files that have been patched so far. */
   readonly planted: ReadonlySet<string>
 }
 

@@ -8,7 +8,7 @@ import { edited } from './plant.ts'
 
 const PACKAGES = fileURLToPath(new URL('../../../', import.meta.url))
 
-test('every planted bug applies to the current source and yields valid code', () => {
+test('the patch of every injected bug applies to the current source and yields valid code', () => {
   for (const bug of PLANTED_BUGS) {
     for (const file of new Set(bug.edits.map((edit) => edit.file))) {
       const source = readFileSync(`${PACKAGES}${file}`, 'utf8')
@@ -20,7 +20,7 @@ test('every planted bug applies to the current source and yields valid code', ()
   assert.equal(new Set(PLANTED_BUGS.map(({ name }) => name)).size, PLANTED_BUGS.length)
 })
 
-test('reports a planted bug whose edit no longer applies instead of skipping it', () => {
+test('throws if the patch of an injected bug no longer applies', () => {
   const bug = { name: 'gone', what: '', focus: '', edits: [{ file: 'a.ts', from: 'two', to: 'three' }] }
   assert.equal(edited(bug, { file: 'a.ts', source: 'one two' }), 'one three')
   assert.throws(() => edited(bug, { file: 'a.ts', source: 'one' }), /Cannot plant "gone": a.ts must .* 0 times/)

@@ -60,7 +60,7 @@ test('reports a job that starts before it is due, or that starts although its tr
   assert.deepEqual(kinds(checkAttempts(historyOf(aborted))), ['aborted job'])
 })
 
-test('reports a job that runs twice concurrently, unless there was an outage since its first delivery', () => {
+test('reports concurrent processing of the same job, unless an outage occurred after its first delivery', () => {
   const twice = job([attempt('accepted', [10_000, 19_000]), attempt('accepted', [15_000, 16_000])])
   assert.deepEqual(kinds(checkAttempts(historyOf(twice, 9_999 - RECOVERY_MS))), ['twice at once'])
   assert.deepEqual(kinds(checkAttempts(historyOf(twice, 10_000))), [])
@@ -76,7 +76,7 @@ test('reports the redelivery of an accepted job, unless its worker was killed be
   assert.deepEqual([soon, later], [[], ['redelivered']])
 })
 
-test('reports a job archived with unobserved deliveries, unless an outage may have lost them', () => {
+test('reports a job that is archived before handlers saw all delivery attempts, unless an outage occurred', () => {
   const failed = attempt('released', [10_000, 10_001])
   assert.deepEqual(outcomeOf(historyOf(job([failed, failed])), { letter: USED_UP }), [])
   assert.deepEqual(outcomeOf(historyOf(job([failed])), { letter: USED_UP }), ['unseen deliveries'])
@@ -90,7 +90,7 @@ test('reports a job that is neither accepted nor dead-lettered, even after an ou
   assert.deepEqual(outcomeOf(historyOf(job([]), 10_000), { logStart: 1 }), ['expired'])
 })
 
-test('reports jobs as late if they wait while a worker is idle', () => {
+test('reports due jobs that remain undelivered while a worker is idle', () => {
   const jobs = [job([attempt('accepted', [20_000, 20_001])]), job([attempt('accepted', [20_000, 20_001])])]
   const shortage = { ...PLACE, worker: 'client-2', atMs: 10_000 + LATE_MS }
   const check = (fields: Partial<Shortage>, outageEndMs?: number): string[] =>
@@ -102,7 +102,7 @@ test('reports jobs as late if they wait while a worker is idle', () => {
   assert.deepEqual(check({}, 9_000), [])
 })
 
-test('requires the lag of a drained partition to equal the number of delayed jobs not yet due', () => {
+test('expects the lag of a drained partition to equal the number of delayed jobs that are not yet due', () => {
   const jobs = [job([], { isFar: true }), job([attempt('accepted', [10_000, 10_001])])]
   const outcomes = [0, 1, 2, undefined].map((lag) => kinds([checkLag(jobs, { ...PLACE, lag })]))
   assert.deepEqual(outcomes, [['wrong lag'], [], ['stalled'], ['stalled']])

@@ -9,9 +9,9 @@ export interface Job extends Place {
   readonly topicId: string
   /** The time at which the job is due. For a job without a delay, this is the time at which it was sent. */
   readonly dueMs: number
-  /** Whether the job is due only long after the run. */
+  /** Whether the job's due time is long after the end of the run. */
   readonly isFar: boolean
-  /** How many attempts throw before one succeeds. */
+  /** The number of attempts that fail before one succeeds. */
   readonly failures: number
   /** Whether the handler rejects the job instead of accepting it. */
   readonly isInvalid: boolean
@@ -20,7 +20,7 @@ export interface Job extends Place {
   /** Whether the job's transaction aborts. */
   readonly isAborted: boolean
   readonly attempts: Attempt[]
-  /** Set when the producer receives the acknowledgement. Only then must the queue deliver the job. */
+  /** Set when the producer receives the acknowledgement. Only acknowledged jobs are required to be delivered. */
   stored: { readonly offset: number; readonly atMs: number } | null
 }
 
@@ -42,7 +42,7 @@ export interface Period {
 
 /** After an outage, clients and brokers need this long to reconnect and to complete their retries. */
 export const RECOVERY_MS = 2_500
-/** A worker sends an acknowledgement after its current fetch, which waits for up to 500 ms. */
+/** The maximum acknowledgement delay. A worker acknowledges only after its current fetch, which waits for up to 500 ms. */
 const ACK_MS_MAX = 1_000
 
 export class JobHistory {
@@ -93,7 +93,7 @@ export function jobName({ id, topic, partition, stored }: Job): string {
   return `job ${id} (${topic}-${partition}${stored === null ? '' : ` offset ${stored.offset}`})`
 }
 
-/** Formats a time as in the transcript. */
+/** Formats a time in seconds, as in the run's transcript. */
 export function seconds(ms: number): string {
   return `${(ms / 1000).toFixed(3)} s`
 }

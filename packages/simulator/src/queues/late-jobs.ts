@@ -21,7 +21,7 @@ export function checkLateJobs(history: JobHistory, { jobs, shortages, lockMs }: 
   for (const shortage of shortages) {
     const { worker, atMs } = shortage
     const fromMs = atMs - LATE_MS
-    // A record whose delivery or release was lost in an outage stays locked.
+    // Exclude jobs that may still be locked because their delivery or release was lost in an outage.
     const mayBeLocked = ({ dueMs }: Job): boolean =>
       history.isDisturbed(Math.max(dueMs, fromMs - lockMs), atMs) || history.hasKill(fromMs, atMs)
     const waiting = jobs.filter(isAt(shortage)).filter((job) => waitsThroughout(job, fromMs, atMs))
@@ -35,7 +35,7 @@ export function checkLateJobs(history: JobHistory, { jobs, shortages, lockMs }: 
   return []
 }
 
-/** Whether the job was waiting during the whole period. Only a later attempt proves that it was waiting and had not been archived. */
+/** Whether the job was available during the whole period. This requires a later delivery attempt, which proves that it was not archived. */
 function waitsThroughout({ stored, dueMs, attempts }: Job, fromMs: number, toMs: number): boolean {
   const next = attempts.findIndex(({ startMs }) => startMs > toMs)
   if (stored === null || next < 0) return false

@@ -70,7 +70,10 @@ function checkLetter(
   return job.attempts.length < deliveriesMax ? `unseen deliveries: ${name} was archived` : null
 }
 
-/** A delivery increments the delivery count even if the worker is killed or the response is lost before a handler sees it. */
+/**
+ * Whether deliveries may have been lost. The delivery count increases even if the worker is killed or the response is lost before a handler
+ * runs.
+ */
 function mayHaveLostDeliveries(history: JobHistory, { dueMs }: Job, untilMs: number): boolean {
   return history.isDisturbed(dueMs, untilMs) || history.hasKill(dueMs, untilMs)
 }

@@ -2,12 +2,12 @@
 import type { Trial } from '../search/trial.ts'
 
 const SCHEDULED_JOBS = 200
-/** With this many jobs, of which half are due only after the run, a snapshot needs two slices for the completed jobs. */
+/** A job count that is large enough to split a state snapshot into two slices, if half of the jobs are due after the run. */
 const SLICED_JOBS = 1_200
 
 export type QueuePlan = ReturnType<typeof queuePlan>
 
-/** Draws the plan of a run. `areSnapshotsSmall` is true if the run has lowered the knob `share.snapshot-runs-max`. */
+/** Generates the random configuration of a run. `areSnapshotsSmall` is true if the run has lowered `share.snapshot-runs-max`. */
 export function queuePlan(trial: Trial, areSnapshotsSmall: boolean) {
   const workers = {
     count: trial.pick('workers:count', [1, 2, 3, 3, 4]),

@@ -68,7 +68,7 @@ class QueueRun {
   async run(): Promise<void> {
     const context = this.#context
     const { cluster, trial, plan, client } = context
-    // A group that starts at the latest offset does not deliver earlier jobs.
+    // Wait for the start offsets to be initialized, because a group that starts at the latest offset would skip earlier jobs.
     if (plan.group.startsAtLatest) await this.#awaitOffsets()
     const parts = [new JobSource(context), this.#fleet, new TopicOperator(context)]
     const loads = Promise.all(parts.map((part) => part.run()))
@@ -114,7 +114,7 @@ class QueueRun {
     outage.toMs = this.#nowMs
   }
 
-  /** Waits until the lags show that the queue is drained, or until the handlers have been idle for a long time. Resolves with the lags. */
+  /** Waits until the queue is drained or the handlers have been idle for a long time. Resolves with the lag of each partition. */
   async #drain(): Promise<ReadonlyMap<string, number>> {
     const { cluster, history, plan } = this.#context
     const lastDueMs = Math.max(this.#nowMs, ...history.jobs.map(({ dueMs, isFar }) => (isFar ? 0 : dueMs)))
@@ -233,7 +233,7 @@ function checkRedelivery(
   history: JobHistory,
   { job, before, next }: { readonly job: Job; readonly before: Attempt; readonly next: Attempt },
 ): string | null {
-  // A record whose lock was lost can remain in its worker's buffer, so its handler may start after a later delivery.
+  // Ignore this case after an outage: a worker may still buffer a record whose lock was lost, and handle it after a later delivery.
   if (history.isDisturbed(next.heldSinceMs, next.startMs)) return null
   const again = `started again on ${next.worker} at ${seconds(next.startMs)}`
   if (next.startMs < before.endMs) {

@@ -43,7 +43,8 @@ export class TopicOperator {
   async #createExtra(): Promise<void> {
     const { cluster, client, plan, trial, history } = this.#context
     if (cluster.image.topicsByName.has(EXTRA)) {
-      // In an outage, a stale leader may acknowledge a job for the deleted topic, and a retry may delete the recreated topic.
+      // Skip this during an outage, in which a stale leader may acknowledge a job for the deleted topic, or a retry may delete the new
+      // topic.
       if (!plan.topics.isRecreated || history.hasOpenOutage) return
       trial.log(`${EXTRA} is deleted`)
       trial.count('job topic deleted')

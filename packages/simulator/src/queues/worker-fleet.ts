@@ -67,7 +67,8 @@ export class WorkerFleet {
   }
 
   /**
-   * The topics to which a new worker subscribes. A topic that is created later is either included from the start, or added once it exists.
+   * The topics to which a new worker subscribes. A topic that is created during the run is included either from the start or once it
+   * exists.
    */
   get #topics(): string[] {
     const { cluster, plan, trial } = this.#context

@@ -10,9 +10,9 @@ import { nameOf, type Place } from '../workloads/workload.ts'
 import { type Attempt, type Job, jobName } from './job-history.ts'
 import { GROUP, type QueueContext } from './queue-context.ts'
 
-/** An orchestrator kills a worker that has not stopped after this time. */
+/** The grace period after which a worker that has not stopped is killed. */
 const GRACE_MS = 6_000
-/** How often a slow handler checks whether it has to return. */
+/** The interval at which a slow handler checks for cancellation. */
 const WORK_STEP_MS = 400
 
 export class Worker {
@@ -92,7 +92,7 @@ export class Worker {
     trial.count('worker killed')
     for (const attempt of this.#running) this.#end(attempt, 'killed')
     if (isHostLost) cluster.network.cut(this.name)
-    // The worker's last fetch can still acquire records.
+    // Allow extra time before the records are considered released, because the worker's last fetch can still acquire records.
     this.#exit(isHostLost ? plan.group.lockMs + 1_000 : 100)
     history.addKill(this.name, { fromMs: this.#nowMs, toMs: this.releasedMs })
   }

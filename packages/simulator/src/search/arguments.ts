@@ -25,7 +25,7 @@ export class UsageError extends Error {}
 
 export type Arguments = ReturnType<typeof parseArguments>
 
-/** Throws UsageError. */
+/** Parses the command-line arguments. Throws UsageError if they are invalid. */
 export function parseArguments(args: readonly string[]) {
   const values = valuesOf(args)
   const number = (name: 'minutes' | 'jobs' | 'seeds' | 'from' | 'faults-ms' | 'seed'): number | undefined => {

@@ -8,9 +8,9 @@ export interface Case {
   readonly faultsMs?: number
   /** The features that shrinking has disabled. */
   readonly without?: readonly string[]
-  /** The name of the known fault whose features stay enabled. */
+  /** The name of a known bug to reproduce. The features that expose it stay enabled. */
   readonly known?: string
-  /** The planted bug. */
+  /** The name of the bug to inject. */
   readonly plant?: string
 }
 
@@ -32,7 +32,7 @@ export function isTestFile(focus: string): boolean {
   return focus.endsWith('.test.ts')
 }
 
-/** A result with no coverage data. */
+/** Creates a result with no coverage data. */
 export function bareResult(one: Case, { anomalies, cpuMs }: Pick<Result, 'anomalies' | 'cpuMs'>): Result {
   return { case: one, anomalies, transcript: [], features: [], counts: {}, pairs: [], cpuMs }
 }

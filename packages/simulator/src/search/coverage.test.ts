@@ -13,7 +13,7 @@ const [LEADING, TRUNCATING, LOADING, ELECTED] = [
   'controller.elected',
 ] as const
 
-test('records pairs of states that one broker reaches in quick succession, and reports uncovered pairs', () => {
+test('coverage records the pairs of states that a broker reaches in quick succession, and lists the missing pairs', () => {
   const [trial, time] = [new Trial({ seed: 1, faultsMs: 0 }), new FakeTime()]
   const probes = new ClusterProbes(trial, time)
   const [one, other, killed] = [probes.of(1, () => true), probes.of(2, () => true), probes.of(3, () => false)]
@@ -32,7 +32,7 @@ test('records pairs of states that one broker reaches in quick succession, and r
   assert.deepEqual(coverage.pairs, { met: 1, neverMet: [`${LOADING} + ${TRUNCATING}`, `${LOADING} + ${LEADING}`] })
 })
 
-test('rare branches are taken only during fault injection, and only in some runs', () => {
+test('rare code paths are forced only during fault injection, and only in some runs', () => {
   const taken = (seed: number, isBuggifying: boolean): boolean => {
     const probes = Object.assign(new ClusterProbes(new Trial({ seed, faultsMs: 0 }), new FakeTime()), { isBuggifying })
     const port = probes.of(1, () => true)

@@ -19,7 +19,7 @@ export class Coverage {
   readonly #reached = new Map<string, Set<string>>()
   readonly #states: ReadonlySet<string>
 
-  /** `states`: the names of all probed states. */
+  /** Takes the names of all probed states. */
   constructor(states: readonly string[]) {
     this.#states = new Set(states)
   }

@@ -105,7 +105,7 @@ export async function shrink(failed: Result, run: (one: Case) => Promise<Result>
   for (const factor of SHORTER) {
     const shorter = (): number => Math.round((smallest.case.faultsMs ?? 0) * factor)
     while (shorter() >= FAULTS_MS_MIN && (await stillFails({ faultsMs: shorter() }))) {
-      // `stillFails` keeps the shorter case whenever it returns true, so the loop needs no body.
+      // The loop body is empty because `stillFails` stores the shorter case whenever it returns true.
     }
   }
   for (let size = Math.ceil(smallest.features.length / 4); size >= 1; size = Math.floor(size / 2)) {

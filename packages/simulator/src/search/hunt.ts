@@ -15,12 +15,12 @@ export interface Target {
 }
 
 export interface HuntOptions extends Pick<SearchOptions, 'from' | 'durationMs' | 'runsMax' | 'jobs' | 'common'> {
-  /** The scenarios to search. Null selects each target's own scenarios. */
+  /** The scenarios to search. If null, each bug is searched for in the scenarios that cover it. */
   readonly focuses: readonly string[] | null
   readonly print: (line: string) => void
 }
 
-/** A crash does not count as finding the bug, because a process also crashes if an edit no longer applies to the source. */
+/** Matches any anomaly except a crash, because the process also crashes if a bug's patch no longer applies to the source. */
 const NO_CRASH = /^(?!crash:)/
 const ANOMALY_CHARACTERS_MAX = 110
 
@@ -36,7 +36,7 @@ export function knownTargets(): Target[] {
   })
 }
 
-/** Each target gets one process and the full time budget. Resolves with true if all were found. */
+/** Searches for each bug in its own process, with the full time budget. Resolves with true if all bugs were found. */
 export async function hunt(targets: readonly Target[], options: HuntOptions): Promise<boolean> {
   const { print, jobs } = options
   const waiting = [...targets]
@@ -73,7 +73,7 @@ async function find(target: Target, { options, control }: { options: HuntOptions
     coverage,
     onFailure: async (failed) => {
       if (!failed.anomalies.some((text) => target.anomaly.test(text))) return true
-      // If the case also fails without the target, it has found a different bug.
+      // Rerun the case without the target bug. If it still fails, it has found a different bug.
       const { plant: _plant, known: _known, ...plain } = failed.case
       if ((await control.run(plain)).anomalies.length > 0) {
         options.print(`Fails without ${target.name} too: ${replayCommand(plain)}`)

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { REPOSITORY_ROOT } from '@ottla/base/testing/seeds.ts'
 
 const IMPORTS_SEEDS = /from '(@ottla\/base|\.\.?)\/testing\/(seeds|fast-check)\.ts'/
-/** These files test the seeds themselves, or run scenarios that the search runs directly. */
+/** Test files to skip, because they test seed handling itself or run scenarios that the fuzzer runs directly. */
 const EXCLUDED = ['packages/base/src/testing/seeds.test.ts', 'packages/simulator/**']
 
 /** Returns the paths of these files, relative to the repository root. */

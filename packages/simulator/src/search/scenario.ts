@@ -2,13 +2,13 @@
 import type { Trial } from './trial.ts'
 
 export interface Scenario {
-  /** The value of `--focus`. */
+  /** The name of the scenario, as passed to `--focus`. */
   readonly name: string
-  /** One line for `--list`. */
+  /** A one-line description, shown by `--list`. */
   readonly summary: string
   /** The default duration of fault injection, in simulated time. */
   readonly faultsMs: number
-  /** The probed states and counted events that many runs must reach. The search reports those that no run has reached. */
+  /** The probed states and events that the scenario is expected to cover. The fuzzer reports those that no run has reached. */
   readonly expected: readonly string[]
   readonly knownFaults: readonly KnownFault[]
   /**

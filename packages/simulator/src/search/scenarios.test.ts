@@ -32,13 +32,13 @@ async function assertNoAnomaly(cases: readonly Case[]): Promise<void> {
 }
 
 for (const { name: focus } of SCENARIOS) {
-  test(`${focus}: the fixed seeds and the regression seeds find no anomaly`, async () => {
+  test(`${focus}: runs with the fixed seeds and the regression seeds have no anomalies`, async () => {
     const fixed = Array.from({ length: SEEDS }, (_, index) => ({ focus, seed: index + 1 }))
     await assertNoAnomaly([...fixed, ...regressions().filter((one) => one.focus === focus)])
   })
 }
 
-test('a case is deterministic regardless of which cases ran earlier in the process', async () => {
+test('a simulation is deterministic regardless of which simulations ran earlier in the process', async () => {
   using fresh = new Worker()
   for (const { name: focus } of SCENARIOS) {
     const run = async (worker: Worker) => ({ ...(await worker.run({ focus, seed: 1 }, { isReplay: true })), cpuMs: 0 })
@@ -58,7 +58,7 @@ test('every regression seed, planted bug and known fault refers to an existing s
   assert.deepEqual(stale, [])
 })
 
-test('every probed state and branch is expected by at least one scenario', () => {
+test('every probe is in the expected coverage of at least one scenario', () => {
   const expected = new Set(SCENARIOS.flatMap(({ expected }) => expected))
   const probes = PROBE_TABLES.flatMap(({ states, branches }) => [...states, ...branches])
   assert.deepEqual(

@@ -1,4 +1,4 @@
-/** All kinds of simulated runs. Importing this file loads the broker. */
+/** The list of all simulation scenarios. Importing this file loads the broker. */
 import { CLUSTER_SCENARIOS } from '../cluster-scenarios.ts'
 import { CONSUMER_SCENARIO } from '../consumers/consumer-scenario.ts'
 import { COPY_SCENARIO } from '../copy-scenario.ts'

@@ -1,4 +1,6 @@
-/** Distributes cases to workers until a limit is reached. Each focus gets the same CPU time, or the same number of seeds. */
+/**
+ * Distributes cases to workers until a limit is reached. Each scenario or test file gets the same CPU time, or the same number of seeds.
+ */
 import { systemClock } from '@ottla/base/time'
 import { type Case, isTestFile, type Result } from './case.ts'
 import { type Coverage, MODELS } from './coverage.ts'
@@ -10,11 +12,11 @@ export interface SearchOptions {
   readonly focuses: readonly string[]
   /** The fields that all cases share. */
   readonly common: Omit<Case, 'focus' | 'seed'>
-  /** The first seed of each focus. */
+  /** The first seed for each scenario or test file. */
   readonly from: number
   /** The time budget of the search. No new run starts after it has elapsed. */
   readonly durationMs: number
-  /** The maximum number of runs per focus. */
+  /** The maximum number of runs per scenario or test file. */
   readonly runsMax: number
   readonly jobs: number
   readonly coverage: Coverage
@@ -32,7 +34,7 @@ export async function search(options: SearchOptions): Promise<void> {
   const files = focuses.includes(MODELS) ? modelFiles() : []
   let isStopped = false
 
-  /** The cost includes runs in flight, so that several workers do not all choose the same focus. */
+  /** Returns the cost so far, including runs in flight so that the workers do not all choose the same scenario. */
   const costOf = (focus: string): number => {
     const { runs, cpuMs } = coverage.totalsOf(isTestFile(focus) ? MODELS : focus)
     return ((cpuMs + 1) / (runs + 1)) * started.get(focus)!

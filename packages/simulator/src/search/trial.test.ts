@@ -21,7 +21,7 @@ test('enables a feature in the configured fraction of runs, and records only non
   }
 })
 
-test('disabling a feature changes no other random choice', () => {
+test('disabling a feature does not affect other random choices', () => {
   for (const seed of SEEDS) {
     const { has, some } = choices(seed)
     const { features: _, ...without } = choices(seed, ['pick', 'a'])
@@ -29,7 +29,7 @@ test('disabling a feature changes no other random choice', () => {
   }
 })
 
-test('the same seed makes different choices in different scenarios', () => {
+test('the same seed produces different random choices in different scenarios', () => {
   const [one, other] = ['one', 'other'].map((scenario) =>
     new Trial({ seed: 1, faultsMs: 0, scenario }).random('x').float(),
   )

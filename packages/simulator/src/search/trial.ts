@@ -9,7 +9,7 @@ import type { Clock } from '@ottla/base/time'
 
 export interface TrialOptions {
   readonly seed: number
-  /** The name of the scenario. It makes the choices for one seed differ between scenarios. */
+  /** The name of the scenario. It is mixed into the seed, so that random choices differ between scenarios. */
   readonly scenario?: string
   /** The duration of fault injection, in simulated time. */
   readonly faultsMs: number
@@ -44,7 +44,7 @@ export class Trial {
     return seededRandom(`${stream} of ${this.#scenario} ${this.seed}`)
   }
 
-  /** Returns whether this run has the feature. One in `oneIn` runs has it. */
+  /** Returns whether the feature is enabled in this run, which has a probability of 1 / `oneIn`. */
   has(feature: string, oneIn = 2): boolean {
     return this.random(feature).below(oneIn) === 0 && this.#enable(feature)
   }

@@ -9,9 +9,9 @@ import { systemClock } from '@ottla/base/time'
 import { bareResult, type Case, isTestFile, type Result } from './case.ts'
 import type { Job } from './worker-main.ts'
 
-/** Runs create many short-lived objects. A larger young generation avoids copying most of them. */
+/** Enlarges V8's young generation, which reduces garbage collection overhead because runs create many short-lived objects. */
 const NODE_FLAGS = ['--max-semi-space-size=32']
-/** The timeout of a run in real time, to which the simulated fault duration is added. It is far more than a run needs on a busy machine. */
+/** The wall-clock timeout of a run, excluding the fault duration. It is generous so that runs do not time out on a busy machine. */
 const RUN_MS_MAX = 300_000
 const STDERR_CHARACTERS_MAX = 4_000
 const TEST_OUTPUT_BYTES_MAX = 64 * 1024 * 1024
@@ -30,7 +30,7 @@ export class Worker implements Disposable {
   async run(one: Case, { isReplay = false } = {}): Promise<Result> {
     if (!isTestFile(one.focus)) return await this.#simulate({ case: one, isVerbose: isReplay })
     const result = await runTestFile(one, { isReplay, plant: this.#plant })
-    // An uncaught error, a crash or a hang does not report its seed, so its case contains only the first seed of the run.
+    // If the seed alone passes, run the whole range, because a crash, hang or uncaught error reports only the first seed of its range.
     return isReplay && result.anomalies.length === 0
       ? await runTestFile(one, { isReplay: false, plant: this.#plant })
       : result
@@ -84,12 +84,12 @@ function runTestFile(
   { isReplay, plant }: { isReplay: boolean; plant: string | undefined },
 ): Promise<Result> {
   const startMs = systemClock.monotonicMs()
-  // A test runner that inherits NODE_TEST_CONTEXT reports to the parent runner instead of printing its results.
+  // Remove NODE_TEST_CONTEXT, which would make the child report to the parent test runner instead of printing its results.
   const { NODE_TEST_CONTEXT: _, ...inherited } = process.env
   const env = { ...inherited, [isReplay ? 'TEST_SEED' : 'TEST_SEEDS_FROM']: String(one.seed) }
   const planting =
     plant === undefined ? [] : ['--import', new URL(`../planted/preload.ts?bug=${plant}`, import.meta.url).href]
-  // Without process isolation, node:test ignores the error of a file that throws after it has declared a test.
+  // Keep process isolation enabled, because otherwise node:test ignores an error that a file throws after declaring a test.
   const args = [...planting, '--test', '--test-reporter=spec', one.focus]
   const options = { cwd: REPOSITORY_ROOT, env, timeout: RUN_MS_MAX, maxBuffer: TEST_OUTPUT_BYTES_MAX }
   const { promise, resolve } = deferred<Result>()

@@ -27,7 +27,7 @@ test('accepts a deleted log prefix, whether or not it was consumed, even if it e
   assert.deepEqual(kinds(seen(1, 2, 3), { deletedTo: 2 }, reading(seen(2, 3))), [])
 })
 
-test('reports gaps after the log start offset, moved and duplicated records, and undone deletions', () => {
+test('reports gaps after the log start offset, moved or duplicated records, and deleted records that reappear', () => {
   assert.deepEqual(kinds(seen(2), {}), ['lost'])
   assert.deepEqual(kinds(seen(1, 3), { startOffset: 1 }), ['hole', 'lost'])
   assert.deepEqual(kinds([...seen(2), { offset: 3, value: 'v3' }, { offset: 4, value: 'v3' }], {}), ['duplicate'])

@@ -40,7 +40,7 @@ export class Churn implements Workload {
   readonly #running: Promise<void>
   /** The log start offset of each broker at the end of the run. */
   readonly #startOffsets = new Map<number, number>()
-  /** The cluster has confirmed that the records below this offset are deleted. */
+  /** The offset below which the cluster has confirmed the deletion of records. */
   #deletedTo = 0
   #highestStart = 0
   #isChanging = true
@@ -128,9 +128,9 @@ export class Churn implements Workload {
 export interface Bounds {
   /** The log start offset. */
   readonly startOffset: number
-  /** The broker has confirmed that records below this offset were deleted. */
+  /** The offset below which the broker has confirmed the deletion of records. */
   readonly deletedTo: number
-  /** The highest log start offset of any leader. A later leader may not have applied an unconfirmed deletion. Default: 0. */
+  /** The highest log start offset of any leader. A later leader's may be lower if a deletion was not confirmed. Default: 0. */
   readonly highestStart?: number
 }
 

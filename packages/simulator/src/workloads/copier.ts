@@ -60,7 +60,7 @@ export class Copier {
     return this.#isEnded
   }
 
-  /** Leaves gracefully, or crashes if it has not joined yet. */
+  /** Leaves the group gracefully, or crashes if it has not joined yet. */
   async leave(): Promise<void> {
     if (this.#isEnded || this.#consumer === null) return this.crash()
     this.#stop.abort(new Error('The copier leaves'))

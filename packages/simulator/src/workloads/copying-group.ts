@@ -26,7 +26,7 @@ const SLOTS = 2
 const LIFETIME_MS_MIN = 1_000
 const LIFETIME_MS_MAX = 6_000
 const ABSENCE_MS_MAX = 1_000
-/** How an instance ends. An instance that keeps running is fenced by the next one. */
+/** The ways in which an instance can end. An instance that keeps running becomes a zombie and is fenced by its successor. */
 const ENDS = ['leaves', 'dies', 'dies', 'goes on'] as const
 const DELIVERY_TIMEOUTS_MS = [600, 1_500, 10_000] as const
 const POLL_MS = 300

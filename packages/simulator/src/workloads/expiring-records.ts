@@ -15,7 +15,7 @@ export interface ExpiringRecordsOptions {
   readonly events: Events
   readonly log: (line: string) => void
   readonly client: Client
-  /** No other workload writes to this partition. The leader assigns the timestamps, and retains records for `RETENTION_MS`. */
+  /** The partition, which only this workload writes to. It uses LogAppendTime and a retention of `RETENTION_MS`. */
   readonly place: Place
   /** Enough time for retention to find and delete expired segments. */
   readonly deletionMsMax: number
@@ -44,7 +44,10 @@ export class ExpiringRecords implements Workload {
   readonly #options: ExpiringRecordsOptions
   readonly #random: Random
   readonly #anomalies: string[] = []
-  /** Each disk is filled only once, because a broker backs off exponentially before reopening a log that keeps failing. */
+  /**
+   * The brokers whose disks have been filled. Each is filled only once, because a broker backs off exponentially after repeated log
+   * failures.
+   */
   readonly #filled = new Set<number>()
   readonly #calm = new AbortController()
   readonly #running: Promise<void>
@@ -114,7 +117,7 @@ export class ExpiringRecords implements Workload {
         this.#anomalies.push(`offline: ${what}: retention has taken a readable log offline`)
         return
       }
-      // A follower must persist the new leader epoch, which fails on a full disk.
+      // Stop if the broker lost leadership: as a follower it must persist the new leader epoch, which fails on a full disk.
       if (leaderId() !== brokerId) return
     }
     events.count('expired on a full disk')

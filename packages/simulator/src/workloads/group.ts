@@ -15,7 +15,10 @@ import { GroupHistory } from './group-history.ts'
 import { GroupMember } from './group-member.ts'
 import { type FinalLogs, isAt, nameOf, type Place, type Workload } from './workload.ts'
 
-/** `both`: each member uses either protocol, as during a rolling upgrade or downgrade. Delayed duplicates of their commits also arrive. */
+/**
+ * The group protocol. With `both`, members mix the two protocols as in a rolling upgrade or downgrade, and some commits are duplicated with
+ * a delay.
+ */
 export type GroupProtocol = 'classic' | 'consumer' | 'both'
 
 export interface GroupOptions {
@@ -35,7 +38,7 @@ export interface GroupOptions {
 }
 
 const SLOTS = 2
-/** Three members are needed: with only two, a joining member never sees another member revoke partitions for a third. */
+/** The number of members with mixed protocols. Three are needed so that a member can join while another revokes partitions for a third. */
 const SLOTS_OF_BOTH = 3
 const ABSENCE_MS_MAX = 1_500
 const LIFETIME_MS_MAX = 5_000

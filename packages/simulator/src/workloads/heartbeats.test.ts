@@ -4,7 +4,7 @@ import { Ownership, SESSION_MS } from './heartbeats.ts'
 
 const at = (nowMs: number) => ({ sentMs: nowMs, nowMs, coordinatorId: 1, isLeaveInDoubt: false })
 
-test('reports a partition assigned to a second member while the first still owns it and heartbeats', () => {
+test('reports a partition that is assigned to a second member while an active member still owns it', () => {
   const ownership = new Ownership()
   ownership.recordAssignment('a', ['p'], at(0))
   ownership.recordAssignment('b', ['p'], at(SESSION_MS - 1))
@@ -24,7 +24,7 @@ test('allows a partition to be reassigned once its owner has revoked it, left, b
   assert.deepEqual(ownership.anomalies, [])
 })
 
-test('counts a partition with several owners only once', () => {
+test('a partition with several owners counts once toward the number of owned partitions', () => {
   const ownership = new Ownership()
   ownership.recordAssignment('a', ['p', 'q'], at(0))
   ownership.recordAssignment('b', ['p'], at(SESSION_MS))
@@ -42,7 +42,7 @@ test('reports a member that is removed although its last heartbeat was accepted 
   ])
 })
 
-test('allows an in-doubt leave request to take effect later, but only on a different coordinator', () => {
+test('allows a leave request with an unknown outcome to take effect later, but only on a different coordinator', () => {
   const anomalies = (isLeaveInDoubt: boolean, coordinatorId: number): number => {
     const ownership = new Ownership()
     ownership.recordAssignment('a', ['p'], { ...at(0), isLeaveInDoubt })

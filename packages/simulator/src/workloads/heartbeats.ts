@@ -1,7 +1,7 @@
 /**
  * A group whose members only heartbeat, and stress the coordinator: they join and leave, revoke partitions slowly, and retry on a new
- * connection while the original heartbeat is still in flight. No member consumes. ownership.ts defines the invariants. At the end, the
- * members stay, and each partition must have an owner.
+ * connection while the original heartbeat is still in flight. No member consumes. The `Ownership` class checks the invariants. At the end,
+ * the members stay, and each partition must have an owner.
  */
 
 import { type Random, randomUuid, seededRandom } from '@ottla/base'
@@ -84,7 +84,7 @@ export class Heartbeats implements Workload {
     const { host, client: opening } = clients.open({ signal })
     const client = await opening.catch(() => null)
     if (client === null) return
-    // A separate random stream, so that rejoining under the same id does not change the rest of a seed's run.
+    // Use a separate random generator, so that rejoin decisions do not affect the other random choices for this seed.
     const habits = seededRandom(`returns of ${groupOf(this.#options)} ${slot} of ${seed}`)
     const shared = { ...this.#options, host, client, random, habits, signal, ownership: this.#ownership }
     let member: Member | null = null
@@ -99,7 +99,7 @@ export class Heartbeats implements Workload {
   }
 }
 
-/** The consumer group keeps its original name, because recorded seeds depend on it. */
+/** Returns the group id. The id for the consumer protocol must not change, because recorded seeds depend on it. */
 function groupOf({ protocol }: HeartbeatsOptions): string {
   return protocol === 'consumer' ? 'heartbeats' : `${protocol} heartbeats`
 }
@@ -108,7 +108,7 @@ interface MemberOptions extends HeartbeatsOptions {
   readonly host: string
   readonly client: Client
   readonly random: Random
-  /** The random stream that decides how the member leaves and rejoins. */
+  /** The random generator that decides how the member leaves and rejoins. */
   readonly habits: Random
   readonly signal: AbortSignal
   readonly ownership: Ownership
@@ -121,7 +121,7 @@ class Member {
   /** The owned partitions, keyed by topic id and partition number. The value is the time at which a pending revocation completes. */
   readonly #owned = new Map<string, number>()
   #epoch = JOIN_EPOCH
-  /** The member epoch at the last leave request that failed. If a rejoin returns this epoch, it has not superseded the leave in the log. */
+  /** The member epoch at the last failed leave request. If a rejoin returns the same epoch, that leave request may still take effect. */
   #epochAtFailedLeave: number | null = null
 
   constructor(options: MemberOptions) {

@@ -19,7 +19,7 @@ export interface LastReplicaOptions {
   readonly events: Events
   readonly log: (line: string) => void
   readonly brokers: readonly number[]
-  /** The start of the current period with no active fault and all brokers serving. Null outside such a period. */
+  /** Returns the time since which no fault has been active and all brokers have been serving, or null otherwise. */
   readonly calmSinceMs: () => number | null
   readonly leaderOf: (place: Place) => number
   readonly inSync: (place: Place) => readonly number[]
@@ -27,13 +27,13 @@ export interface LastReplicaOptions {
   readonly stop: (brokerId: number) => Promise<void>
   /** Kills the broker, as `kill -9` does. */
   readonly kill: (brokerId: number) => void
-  /** The values of the records that the broker has saved before it truncated them. */
+  /** Returns the values of the records that the broker backed up before truncating them. */
   readonly savedValues: (brokerId: number, place: Place) => readonly string[]
   /** Starts the broker, with an empty disk if `isDiskLost` is set. */
   readonly start: (brokerId: number, options: { isDiskLost: boolean }) => Promise<void>
   /** Whether the cluster survives the loss of a disk. */
   readonly losesDisks: boolean
-  /** Whether an operator deletes records while two replicas are left. */
+  /** Whether the workload calls DeleteRecords while only two replicas are running. */
   readonly deletesRecords: boolean
   /** The log start offset of the leader. */
   readonly logStartOffset: (place: Place) => number | null
@@ -52,7 +52,7 @@ export class LastReplica implements Workload {
   readonly #options: LastReplicaOptions
   readonly #random: Random
   readonly #stop = new AbortController()
-  /** The cluster has confirmed that the records below this offset are deleted. */
+  /** The offset below which the cluster has confirmed the deletion of records. */
   #deletedTo = 0
   #finalStart = 0
   /** The last in-sync replica, if it has restarted with its disk intact. */
@@ -125,7 +125,7 @@ export class LastReplica implements Workload {
     if (this.#options.deletesRecords) await this.#deleteBelow(offset! + this.#random.below(2))
     await stop(most)
     await send('of the last')
-    // If the broker is killed instead, its checkpointed high watermark is stale.
+    // Either stop the broker cleanly, or kill it so that its checkpointed high watermark is stale.
     if (this.#random.below(2) === 0) await stop(last)
     else this.#options.kill(last)
     const returning = [least, most, ...(isDiskLost ? [last] : [])].toSorted(() => this.#random.below(3) - 1)

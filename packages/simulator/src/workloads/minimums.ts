@@ -16,7 +16,7 @@ export interface MinimumsOptions {
   readonly events: Events
   readonly log: (line: string) => void
   readonly topic: string
-  /** The smallest value that the run's faults allow. */
+  /** The lowest `min.insync.replicas` that is safe with the faults of this run. */
   readonly least: number
   readonly brokers: readonly number[]
 }
@@ -65,12 +65,12 @@ export class Minimums implements Workload {
       events.count('minimum altered')
       log(`${topic} has ${NAME}=${value}`)
     }
-    // If an unacknowledged change takes effect later, all replicas are in sync by then.
+    // Restore the default. An unacknowledged change that takes effect later is harmless, because all replicas are in sync by then.
     do this.#isRestored = await this.#change({ name: NAME, operation: 'delete', value: null })
     while (!this.#isRestored && (await this.#pause(TIMEOUT_MS / 10, this.#stop.signal)))
   }
 
-  /** Returns false if the signal aborted the wait. */
+  /** Sleeps for `delayMs`. Returns false if the signal aborted the wait. */
   #pause(delayMs: number, signal: AbortSignal): Promise<boolean> {
     return this.#options.time.sleep(delayMs, { signal }).then(
       () => !signal.aborted,

@@ -28,7 +28,7 @@ export interface MixedRequestsOptions {
   readonly leaderOf: (place: Place) => number
 }
 
-/** The connections of these lanes carry no other requests. */
+/** Dedicated connection lanes, which carry no other requests. */
 const OBSERVER: Lane = 'reader 1001'
 const WRITER: Lane = 'producer 1001'
 const PAUSE_MS_MAX = 200
@@ -41,14 +41,14 @@ const CALL = { timeoutMs: TIMEOUT_MS, versionMax: 12 }
 const LATEST = -1
 const APIS = ['Produce', 'Fetch', 'ListOffsets', 'Metadata', 'ApiVersions'] as const
 
-/** The state that a response reveals. Absent or negative values are unknown. */
+/** The partition state contained in a response. Absent or negative values mean unknown. */
 interface Observation {
   readonly endOffset?: number
   readonly leaderEpoch?: number
   readonly featuresEpoch?: number
 }
 
-/** The highest value of each kind that a connection's responses have contained, keyed by a description of the kind. */
+/** The highest values seen in the responses on one connection, keyed by a description of the value. */
 type Highest = Map<string, { readonly value: number; readonly api: string }>
 
 /** The parameters that all requests in a burst share. */

@@ -13,7 +13,7 @@ function kinds(records: readonly ReturnType<typeof put>[], writes: readonly Writ
 
 const ALL = [put(0, 'a'), put(1, 'b'), deletion(2, 'a'), put(3, 'c')]
 
-test('reports a reader that saw a key but missed its earlier tombstone', () => {
+test('reports a reader that saw a key but missed the tombstone that deleted it', () => {
   assert.deepEqual(kinds([put(0, 'a'), put(1, 'b'), put(3, 'c')], ALL, [0, 1, 2, 3]), ['deleted key'])
   assert.deepEqual(kinds(ALL, ALL, [0, 1, 2, 3]), [])
   assert.deepEqual(kinds([put(1, 'b'), put(3, 'c')], ALL, [1, 3]), [])
@@ -29,7 +29,7 @@ test('reports a reader that saw a key from an aborted transaction', () => {
   assert.deepEqual(kinds([put(0, 'x')], [], [0]), ['aborted read'])
 })
 
-test('reports records served after compaction removed them, and ignores newer records', () => {
+test('reports a read of a record that compaction had already removed, but not of a newly appended record', () => {
   assert.deepEqual(kinds([put(1, 'b'), put(3, 'c')], ALL, [3]), ['superseded'])
   assert.deepEqual(kinds([put(1, 'b'), put(3, 'c')], ALL, [1]), [])
 })

@@ -123,7 +123,7 @@ export class NewestValues implements Workload {
     await producer[Symbol.asyncDispose]()
   }
 
-  /** Each transaction stays open for a while. Then the application commits it, or fails. */
+  /** Runs transactions in a loop. Each stays open for a while, and then commits or fails. */
   async #keepTransacting(): Promise<void> {
     const { writer, time, place, events } = this.#options
     const { signal } = this.#calm

@@ -19,7 +19,7 @@ export interface OfflinePartitionOptions {
   readonly events: Events
   readonly log: (line: string) => void
   readonly brokers: readonly number[]
-  /** The start of the current period with no active fault and all brokers serving. Null outside such a period. */
+  /** Returns the time since which no fault has been active and all brokers have been serving, or null otherwise. */
   readonly calmSinceMs: () => number | null
   readonly leaderOf: (place: Place) => number
   /** Whether read_committed consumers can read to the end. */
@@ -82,7 +82,7 @@ export class OfflinePartition implements Workload {
   async #leaveOneOut(): Promise<void> {
     const { client, brokers, leaderOf, stop, start, log, time } = this.#options
     const offlineId = brokers[this.#random.below(brokers.length)]!
-    // Each broker leads one of the other partitions, so one of these leaders is also the transaction coordinator.
+    // Make each broker lead one partition, so that one of the leaders is also the transaction coordinator.
     const assignments = brokers.map((id) => [id, ...brokers.filter((other) => other !== id)])
     const others = assignments.map((_, partition): Place => ({ topic: NEAR, partition }))
     const places = [...others, OFFLINE]

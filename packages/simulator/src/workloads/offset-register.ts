@@ -71,7 +71,7 @@ export class OffsetRegister implements Workload {
       const committing = id < 0 ? this.#commit(offset) : this.#commitAt(id, offset)
       const isConfirmed = await committing.catch(() => false)
       if (isConfirmed) this.#confirmed = offset
-      // A deposed coordinator responds only while it has no pending commit.
+      // Stay idle until the coordinator changes, because a deposed coordinator serves stale reads only while it has no pending commit.
       do await pause(time, 1 + random.below(PAUSE_MS_MAX), signal)
       while (isConfirmed && id >= 0 && id === this.#coordinatorId() && !signal.aborted)
     }

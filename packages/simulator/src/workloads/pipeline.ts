@@ -20,7 +20,7 @@ export interface PipelineOptions {
   readonly leaderOf: (place: Place) => number
 }
 
-/** The connections of this lane carry no other requests. */
+/** A dedicated connection lane, which carries no other requests. */
 const LANE = 'producer 1000'
 const PAUSE_MS_MAX = 60
 const BURST = 10

@@ -24,7 +24,7 @@ export interface Sent extends Place {
   offset: number | null
   /** When the producer received the acknowledgement. */
   ackedMs?: number | null
-  /** Why the outcome is unknown. Null while the record is in flight, or once it is acknowledged. */
+  /** The error that left the outcome unknown. Null while the record is in flight, or once it is acknowledged. */
   error: Error | null
 }
 
@@ -61,7 +61,7 @@ export interface ProduceOptions {
   readonly name: string
   readonly acks: 'all' | 1
   readonly places: readonly Place[]
-  /** Default: `none`. */
+  /** The compression codec. Default: `none`. */
   readonly compression?: Codec
   /** The number of distinct keys. Some records are tombstones. Default: no keys. */
   readonly keys?: number
@@ -123,7 +123,7 @@ export class ProduceAndRead {
     this.sent.push(...values.map((value, offset) => ({ ...common, value, number: offset, offset, ackedMs: 0 })))
   }
 
-  /** With `leavesOff`, the reader occasionally stops, even in the middle of a batch, and resumes there with a new consumer. */
+  /** Starts a reader. With `leavesOff`, it occasionally stops, even in the middle of a batch, and resumes with a new consumer. */
   read(client: Client, options: ReadOptions): void {
     const readings = options.places.map((place): Reading => {
       return { ...place, consumer: options.name, records: [], error: null, position: () => 0 }
@@ -207,7 +207,8 @@ export class ProduceAndRead {
           isolation,
           ...(rack === undefined ? {} : { rack }),
         } as const
-        // The reader may restart while no broker is reachable. A reader that never resumes is reported as stuck at the end.
+        // Ignore connection errors, because no broker may be reachable. A reader that never resumes is reported as stuck at the end of the
+        // run.
         await using consumer = await AssignedConsumer.open(client, options, { signal }).catch(() => null)
         if (consumer === null) await this.#pause(REOPEN_PAUSE_MS)
         else await this.#readFrom(consumer, readings, leavesOff === true)

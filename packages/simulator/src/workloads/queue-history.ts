@@ -21,7 +21,7 @@ export interface Delivery extends Place {
   readonly count: number
   readonly sentMs: number
   readonly receivedMs: number
-  /** Identifies the leader that delivered the record. Null if another broker may already have been the leader. */
+  /** Identifies the leadership under which the record was delivered. Null if the leader may have changed during the request. */
   readonly leadership: string | null
   readonly lockMs: number
   /** Whether the record was delivered before it was due, according to its header and the leader's clock. */
@@ -32,7 +32,7 @@ export interface Delivery extends Place {
 export interface Acknowledgement {
   readonly type: 'accept' | 'release' | 'reject'
   readonly sentMs: number
-  /** When the broker responded. Null until then, or permanently if the response was lost. */
+  /** The time of the broker's response. Null if the response has not arrived or was lost. */
   respondedMs: number | null
   outcome: 'stored' | 'refused' | 'unknown'
 }

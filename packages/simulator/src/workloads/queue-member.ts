@@ -221,7 +221,7 @@ export class QueueMember {
     const rows = response.responses.flatMap(({ partitions }) => partitions)
     for (const delivery of acked) {
       const code = rows.find(({ partitionIndex }) => partitionIndex === delivery.partition)?.acknowledgeErrorCode ?? 0
-      // Only these errors are conclusive. After any other error, the acknowledgement may still have been stored.
+      // Only these errors prove a rejection. After any other error, the acknowledgement may still have been stored.
       const isRejected = ['INVALID_RECORD_STATE', 'INVALID_REQUEST', 'UNKNOWN_TOPIC_OR_PARTITION'].includes(
         errorName(code),
       )
@@ -230,7 +230,7 @@ export class QueueMember {
         outcome: code === 0 ? 'stored' : isRejected ? 'refused' : 'unknown',
       })
     }
-    // Abandoned records stay locked.
+    // Forget all held records. Those that were not acknowledged stay locked on the broker.
     known.held = []
     const when = { sentMs, receivedMs, lockMs: response.acquisitionLockTimeoutMs }
     for (const { partitionIndex: partition, acquiredRecords, records } of rows) {
@@ -252,7 +252,7 @@ export class QueueMember {
     }
   }
 
-  /** A few records are neither accepted nor rejected, so their locks expire. */
+  /** Chooses how to acknowledge a record. A few records are left unacknowledged, so that their locks expire. */
   #decide(delivery: Delivery, sentMs: number): Delivery[] {
     const { random, isCalm, events } = this.#options
     const luck = isCalm() ? 0 : random.below(20)
@@ -266,7 +266,7 @@ export class QueueMember {
   }
 }
 
-/** The due times, in wall-clock ms and by offset, of the records with a delay header. */
+/** Returns the due time in wall-clock ms of each record with a delay header, keyed by offset. */
 function dueTimesOf(records: Buffer): ReadonlyMap<number, number> {
   const dueMs = new Map<number, number>()
   for (const batch of batchesIn(records)) {

@@ -20,7 +20,7 @@ export interface QueueOptions {
   readonly clients: ClientHosts
   readonly events: Events
   readonly log: (line: string) => void
-  /** All partitions belong to one topic. */
+  /** The partitions to consume, which all belong to one topic. */
   readonly places: readonly Place[]
   readonly leadership: QueueMemberOptions['leadership']
   readonly highWatermark: (place: Place) => number
@@ -56,7 +56,7 @@ export class Queue implements Workload {
   unrest(): string | null {
     const { places, leadership, time } = this.#options
     for (const place of places) {
-      // Delayed records become due by the leader's clock. If that clock is far behind, they become due only long after the run.
+      // Skip the partition if its leader's clock is far behind, because its delayed records would become due only after the run.
       if (time.wallMs() - leadership(place).wallMs > CLOCK_LAG_MS_MAX) continue
       const end = this.#options.highWatermark(place)
       for (let offset = 0; offset < end; offset++) {

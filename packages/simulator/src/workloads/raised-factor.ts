@@ -21,7 +21,7 @@ export interface RaisedFactorOptions {
   readonly events: Events
   readonly brokers: readonly number[]
   readonly controllerId: () => number
-  /** The start of the current period with no active fault and all brokers serving. Null outside such a period. */
+  /** Returns the time since which no fault has been active and all brokers have been serving, or null otherwise. */
   readonly calmSinceMs: () => number | null
   /** Partitions two brokers from each other. Returns a function that heals the partition. */
   readonly cut: (left: number, right: number) => () => void
@@ -81,7 +81,7 @@ export class RaisedFactor implements Workload {
     }
   }
 
-  /** Returns the latency of a write while the new replica could not fetch. */
+  /** Adds the second replica, and returns the latency of a write made while that replica cannot fetch. */
   async #raise(name: string): Promise<number> {
     const { time, openClient, brokers, controllerId, cut } = this.#options
     await using client = await openClient()

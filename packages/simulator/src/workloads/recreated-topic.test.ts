@@ -9,11 +9,11 @@ function kinds(values: readonly string[], all: readonly Written[]): string[] {
   return checkRecreated({ topic: 't', partition: 0, records }, all).map((anomaly) => anomaly.split(':')[0]!)
 }
 
-test('accepts records that were written to the current topic, or to an unknown incarnation of it', () => {
+test('accepts records written to the current topic, and records whose topic is not known to have been deleted', () => {
   assert.deepEqual(kinds(['b', 'c'], [written('a', 5), written('b', null), written('c', null)]), [])
 })
 
-test('reports records of the deleted topic, and duplicated records', () => {
+test('reports duplicates and records that survive from the deleted topic', () => {
   assert.deepEqual(kinds(['a', 'b'], [written('a', 5), written('b', null)]), ['deleted record'])
   assert.deepEqual(kinds(['b', 'b'], [written('b', null)]), ['duplicate'])
 })

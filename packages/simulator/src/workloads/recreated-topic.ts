@@ -109,7 +109,7 @@ export class RecreatedTopic implements Workload {
     const outcome = await outcomeOf(deleteTopics(client, [RECREATED], { timeoutMs: TIMEOUT_MS }))
     log(`${RECREATED} is deleted: ${outcome}`)
     if (outcome === 'NONE' || outcome === 'UNKNOWN_TOPIC_OR_PARTITION') return true
-    // The topic may or may not exist, so it may still contain earlier records.
+    // The outcome of the deletion is unknown, so the topic may still contain earlier records.
     for (const one of this.#written) if (one.deletedMs === requestedMs) one.deletedMs = null
     return false
   }
@@ -140,11 +140,13 @@ export class RecreatedTopic implements Workload {
     return offset
   }
 
-  /** After the faults, a record from a long-lived client must reach the current topic and be readable from it. */
+  /**
+   * Verifies that, after all faults have healed, a long-lived client can produce a record to the current topic and that it can be consumed.
+   */
   async #finish(): Promise<void> {
     this.#left = 'the topic does not exist'
     for (let at = 0; this.#left !== '' && !this.#stop.signal.aborted; at++) {
-      // An earlier deletion with an unknown outcome may take effect now.
+      // Create the topic again if necessary, because an earlier deletion with an unknown outcome may have taken effect.
       await this.#create()
       const value = `last ${at}`
       this.#left = 'the final record has not been accepted'

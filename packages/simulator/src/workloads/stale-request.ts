@@ -54,7 +54,7 @@ export async function delayTrafficTo(
   slow(0)
 }
 
-/** Call right before sending the request. Requests in this window are executed, but the client receives no response. */
+/** Drops the responses to requests sent within `forMs`, although the broker executes them. Call it right before sending the request. */
 export async function loseResponses(forMs: number, options: Omit<RequestFaultOptions, 'events'>): Promise<void> {
   const { network, host, brokers, timers, signal } = options
   const ways = brokers.map((id) => `broker-${id}`)

@@ -17,7 +17,7 @@ export interface StoppedReadersOptions {
   readonly events: Events
   readonly clients: ClientHosts
   readonly writer: Client
-  /** No other workload uses this partition. */
+  /** The partition, which only this workload uses. */
   readonly place: Place
 }
 

@@ -18,7 +18,7 @@ test('reports a request accepted from a fenced producer, unless it was sent befo
   assert.match(history.anomalies.join(), /^zombie: EndTxn of old/)
 })
 
-test('does not report a lower epoch as fenced if it belongs to a new producer id', () => {
+test('does not treat a producer with a lower epoch as fenced if it has a new producer id', () => {
   const history = new TransactionHistory()
   history.tookOver('id', { ...OWNER, host: 'old', epoch: 27, sinceMs: 100 })
   const request = { host: 'new', api: 'EndTxn', producerId: 10, epoch: 3, sinceMs: 300, sentMs: 400 }

@@ -20,7 +20,7 @@ export interface RecordedTransaction {
 
 /** The result of InitProducerId. */
 interface Identity {
-  /** The coordinator may change the producer id, which resets the epoch. */
+  /** The producer id. The coordinator may assign a new one, which resets the epoch. */
   readonly producerId: number
   readonly epoch: number
   /** The time at which the producer received this identity. */

@@ -45,7 +45,7 @@ export class TransactionRequests {
   readonly #group: Coordinator
   identity = NO_IDENTITY
 
-  /** Offsets are committed for a group named after the transactional id. */
+  /** The transactional id is also used as the group id for offset commits. */
   constructor(options: TransactionRequestsOptions) {
     this.#options = options
     const { client, transactionalId } = options
@@ -68,7 +68,7 @@ export class TransactionRequests {
     return errorName(response.errorCode)
   }
 
-  /** Only transaction protocol 1 uses this request. */
+  /** Sends AddPartitionsToTxn, which only transaction protocol 1 uses. */
   async add(places: readonly Place[]): Promise<ErrorName> {
     const topics = Map.groupBy(places, ({ topic }) => topic)
     const { producerId, epoch } = this.identity
@@ -118,7 +118,7 @@ export class TransactionRequests {
     return errorName(response.responses[0]!.partitionResponses[0]!.errorCode)
   }
 
-  /** Only transaction protocol 1 uses this request. */
+  /** Sends AddOffsetsToTxn, which only transaction protocol 1 uses. */
   async addOffsets(): Promise<ErrorName> {
     const { transactionalId } = this.#options
     const { producerId, epoch: producerEpoch } = this.identity

@@ -25,7 +25,7 @@ export interface TransactionStreamOptions {
   readonly readings: readonly Reading[] | null
   /** Called when a record was acknowledged. */
   readonly onExposed: (place: Place, offset: number) => void
-  /** Called when all brokers have stopped. */
+  /** Returns the committed records of the partition. Called after all brokers have stopped. */
   readonly committed: (place: Place) => CommittedLog
 }
 

@@ -59,7 +59,7 @@ const AGAIN: readonly ErrorName[] = [
 /** Errors that the broker must never return, however the producer behaves. */
 const NEVER: readonly ErrorName[] = ['UNKNOWN_SERVER_ERROR', 'INVALID_REQUEST', 'OUT_OF_ORDER_SEQUENCE_NUMBER']
 
-/** `gave up`: the outcome of the request is unknown. */
+/** The result of a request. `gave up` means that the outcome is unknown. */
 type Outcome = ErrorName | 'gave up'
 
 export class ProducerIncarnation {
@@ -140,9 +140,9 @@ export class ProducerIncarnation {
     transaction.records.push(...values.map((value) => ({ ...place, value })))
     const baseSequence = this.#sequences.get(nameOf(place)) ?? 0
     const attempt = (): Promise<ErrorName> => this.#requests.produce(place, { values, baseSequence })
-    // The first batch makes the leader verify the transaction with the coordinator.
+    // Abort early more often on the first batch, because it makes the leader verify the transaction with the coordinator.
     if (random.below(batch === 0 ? HASTY_ONE_IN / 2 : HASTY_ONE_IN) === 0) {
-      // Aborts while the leader may still be verifying the transaction, so the marker may arrive before the verification response.
+      // Abort while the leader may still be verifying the transaction, so that the marker can arrive before the verification response.
       this.#isUncertain = true
       void attempt().catch(() => undefined)
       await delayTrafficTo(leaderOf(place), { ...this.#options, timers: client.ports.timers })
@@ -206,7 +206,7 @@ export class ProducerIncarnation {
     return false
   }
 
-  /** Retries until it receives a conclusive response. */
+  /** Retries the request until it succeeds, fails with a non-retriable error, or the deadline expires. */
   async #retry(api: string, attempt: () => Promise<ErrorName>): Promise<Outcome> {
     const { nowMs, signal, random, client, history, transactionalId, host, log } = this.#options
     const endMs = nowMs() + DEADLINE_MS

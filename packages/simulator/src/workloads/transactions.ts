@@ -36,7 +36,7 @@ export interface TransactionsOptions {
   readonly leaderOf: (place: Place) => number
   /** The read_committed readers. */
   readonly readings: readonly Reading[]
-  /** Called when all brokers have stopped. */
+  /** Returns the committed records of the partition. Called after all brokers have stopped. */
   readonly committed: (place: Place) => CommittedLog
 }
 
@@ -145,7 +145,7 @@ export class Transactions implements Workload {
       const [row] = await listGroupOffsets(client, transactionalId, { timeoutMs: REQUEST_TIMEOUT_MS })
       if (row !== undefined) this.#offsets.set(transactionalId, row.offset)
     }
-    // A response from before the last producer stopped may be stale.
+    // Use the result only if all producers had already stopped, because it may otherwise be stale.
     if (isOver) this.#open = open
   }
 }

@@ -6,7 +6,10 @@
 export type BoundedColumn = '_partition' | '_offset' | '_timestamp'
 export type Operator = '=' | '<>' | '<' | '<=' | '>' | '>='
 
-/** A timestamp is in ms since the Unix epoch. `and` without children is true; it represents any expression that cannot be analyzed. */
+/**
+ * A filter condition. Timestamps are in ms since the Unix epoch. An empty `and` is always true, and represents any expression that cannot
+ * be analyzed.
+ */
 export type Condition =
   | { readonly kind: 'and' | 'or'; readonly children: readonly Condition[] }
   | { readonly kind: 'compare'; readonly column: BoundedColumn; readonly operator: Operator; readonly value: number }
@@ -28,7 +31,7 @@ const UNBOUNDED: Bounds = {
   timestampMsMax: Infinity,
 }
 
-/** Null if no record of the partition can satisfy the condition. */
+/** Returns the scan bounds for the partition, or null if none of its records can satisfy the condition. */
 export function boundsOf(condition: Condition, partition: number): Bounds | null {
   if (condition.kind === 'compare') {
     const { column, operator, value } = condition
@@ -46,7 +49,10 @@ export function boundsOf(condition: Condition, partition: number): Bounds | null
   return bounds.offsetMin > bounds.offsetMax || bounds.timestampMsMin > bounds.timestampMsMax ? null : bounds
 }
 
-/** A fraction is rounded outwards, because DuckDB may round it either way when it casts it to the type of the column. */
+/**
+ * Returns the range that satisfies a comparison. Fractional values widen the range, because DuckDB's cast to the column type may round up
+ * or down.
+ */
 function rangeOf(operator: Exclude<Operator, '<>'>, value: number): [min: number, max: number] {
   const [below, above] = [Math.floor(value), Math.ceil(value)]
   if (operator === '=') return [below, above]

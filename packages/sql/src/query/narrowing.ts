@@ -13,7 +13,7 @@ import type { SyntaxNode } from './syntax-tree.ts'
 
 export interface Narrowing {
   readonly condition: Condition
-  /** Any set of this many rows gives a correct result. Infinity unless the query only selects columns and has a LIMIT. */
+  /** The number of rows after which the scan may stop. Infinity unless the query is a plain projection with a LIMIT. */
   readonly rowsMax: number
   /** The names, in lower case, that the partial table must have as columns. */
   readonly columns: readonly string[]
@@ -26,7 +26,7 @@ const PLAIN_MEMBERS = ['type', 'cte_map', 'select_list', 'from_table', 'modifier
 const SELECT_MEMBERS = [...PLAIN_MEMBERS, 'where_clause', 'group_expressions', 'group_sets', 'having', 'qualify']
 const TABLE_MEMBERS = ['type', 'alias', 'schema_name', 'table_name', 'qualified_name']
 const STAR_MEMBERS = ['class', 'type', 'columns']
-/** Excludes subqueries, stars and positions such as `#1`. */
+/** The supported expression classes. Subqueries, stars and positional references such as `#1` are excluded. */
 const EXPRESSION_CLASS =
   /^(COLUMN_REF|CONSTANT|FUNCTION|WINDOW|OPERATOR|COMPARISON|CONJUNCTION|BETWEEN|CASE|CAST|TYPE|COLLATE|LAMBDA)$/
 
@@ -45,7 +45,7 @@ const MIRRORED = { '=': '=', '<>': '<>', '<': '>', '<=': '>=', '>': '<', '>=': '
 const STABLE_FUNCTION =
   /^([-+*/]|now|today|trunc|date_trunc|epoch_ms|make_(date|timestamp(tz)?)|to_(timestamp|[a-z]+s))$/i
 
-/** Resolves with null if the query is not on the allowlist. */
+/** Determines which part of the topic the query needs. Resolves with null if the query shape is not supported. */
 export async function narrowingOf(select: SyntaxNode, evaluate: EvaluateTime): Promise<Narrowing | null> {
   const { from_table: from, where_clause: where } = select
   if (select.type !== 'SELECT_NODE' || !hasOnly(select, SELECT_MEMBERS) || select.cte_map?.map !== undefined)
@@ -65,7 +65,7 @@ function hasOnly(node: SyntaxNode, members: readonly string[]): boolean {
   return Object.keys(node).every((member) => members.includes(member))
 }
 
-/** The expressions that DuckDB binds to the table. Returns null if a clause may refer to the position of a column of `*`. */
+/** Returns the expressions that DuckDB binds to the table, or null if a clause may refer to a column of `*` by position. */
 function boundExpressionsOf(select: SyntaxNode): SyntaxNode[] | null {
   const { select_list: items = [], modifiers = [], ...clauses } = select
   const orders = modifiers.flatMap((modifier) => modifier.orders ?? []).map(({ expression }) => expression)
@@ -77,8 +77,8 @@ function boundExpressionsOf(select: SyntaxNode): SyntaxNode[] | null {
       others.every(({ type }) => type === 'LIMIT_MODIFIER')
     return isByName ? expressionsIn([clauses, modifiers]) : null
   }
-  // In ORDER BY, a lone alias takes precedence over a column, and a star that is the only term stands for the select list.
-  // Beside other terms, a star stands for the columns of the table.
+  // In ORDER BY, a bare alias takes precedence over a column name, and a lone `*` refers to the select list.
+  // When combined with other terms, `*` refers to the columns of the table.
   const isOutput = (order: SyntaxNode): boolean =>
     (order.class === 'STAR' && orders.length === 1 && hasOnly(order, STAR_MEMBERS)) ||
     (order.column_names?.length === 1 && items.some(({ alias }) => alias === order.column_names![0]))
@@ -136,7 +136,10 @@ class ConditionReader {
     this.#evaluate = evaluate
   }
 
-  /** NOT is pushed down to the comparisons, because the complement of a superset is not a superset of the complement. */
+  /**
+   * Converts an expression to a condition. NOT is pushed down to the comparisons, because negating an over-approximation could exclude
+   * matching records.
+   */
   async read(node: SyntaxNode, isNegated: boolean): Promise<Condition> {
     const { type, children = [] } = node
     if (type === 'OPERATOR_NOT') return await this.read(children[0]!, !isNegated)
@@ -149,7 +152,10 @@ class ConditionReader {
     return comparisons === null ? ALWAYS : await this.#compare(comparisons, isNegated)
   }
 
-  /** DuckDB casts all operands of BETWEEN and IN to one type, so a single unknown operand makes all of the comparisons unknown. */
+  /**
+   * Converts comparisons to a condition. DuckDB casts all operands of BETWEEN and IN to one type, so none can be analyzed if one operand is
+   * unknown.
+   */
   async #compare({ subject, isAnd, terms }: Comparisons, isNegated: boolean): Promise<Condition> {
     const name = subject.column_names?.join('\0').toLowerCase()
     const column = COLUMNS.find((one) => name === one || name === `${this.#table}\0${one}`)
@@ -188,7 +194,7 @@ function comparisonsOf(node: SyntaxNode): Comparisons | null {
 function isConstant(node: SyntaxNode): boolean {
   if (node.class === 'CAST') return isConstant(node.child!)
   if (node.class !== 'FUNCTION') return node.class === 'CONSTANT'
-  // A qualified function such as `total.trunc()` may take a column as its first argument.
+  // Exclude qualified calls such as `total.trunc()`, in which the qualifier may be a column passed as the first argument.
   const isStable = node.qualified_name?.path?.length === 1 && STABLE_FUNCTION.test(node.function_name!)
   return isStable && (node.arguments ?? []).every((one) => isConstant(one.expression))
 }

@@ -10,7 +10,7 @@ test('does not split statements at a semicolon inside a string, an identifier or
   }
 })
 
-test('a carriage return ends a comment, and a zero-width space is whitespace', () => {
+test('the tokenizer ends a line comment at a carriage return and treats a zero-width space as whitespace', () => {
   const statements = ['select 1', 'select 2']
   assert.deepEqual(splitStatements('\u200bselect 1; -- one\rselect 2;\u2060'), { statements, rest: '' })
 })

@@ -39,7 +39,7 @@ export function tokensOf(sql: string): Token[] {
   return tokens
 }
 
-/** The position after the closing delimiter, or −1. Comments nest. */
+/** Returns the position after the closing delimiter, or −1 if there is none. Handles nested comments. */
 function endOf(sql: string, { opening, from }: { opening: string; from: number }): number {
   const closing = opening === '/*' ? '*/' : opening.replace(/^e/i, '')
   const hasBackslashes = /^e/i.test(opening)

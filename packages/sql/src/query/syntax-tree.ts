@@ -2,7 +2,7 @@
 
 /** The node properties that this package reads. DuckDB omits empty properties. */
 export interface SyntaxNode {
-  /** Only expressions have a class. */
+  /** The expression class. It is absent for nodes that are not expressions. */
   readonly class?: string
   readonly type?: string
   readonly alias?: string
@@ -35,7 +35,10 @@ export interface SyntaxNode {
 /** The parts of a dotted name. */
 export type Path = readonly string[]
 
-/** A CTE shadows a table in later CTEs and in the query. A recursive reference is treated as a table, which costs at most a scan. */
+/**
+ * Returns the referenced tables, excluding names that a CTE shadows. A recursive CTE reference is treated as a table, which at worst causes
+ * an extra scan.
+ */
 export function tablesIn(value: unknown, outerCtes: readonly string[] = []): Path[] {
   if (typeof value !== 'object' || value === null) return []
   const { cte_map: cteMap, ...node } = value as SyntaxNode

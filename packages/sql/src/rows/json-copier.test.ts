@@ -35,7 +35,7 @@ test('accepts the same inputs as JSON.parse for every single-character mutation 
         assert.throws(() => copy(text), { name: 'FormatError' }, text)
         continue
       }
-      // These mutations produce a field name that the copier renames, or a number that it quotes.
+      // Skip mutations that produce a field name that the copier renames, or a number that it quotes.
       if (/"[E]?":|e\+?\d{3}/.test(text)) continue
       assert.deepEqual(JSON.parse(copy(text)), expected, text)
     }
@@ -50,7 +50,7 @@ test('rejects JSON that DuckDB cannot read', () => {
   assert.throws(() => copy(`{"a":${'['.repeat(1e5)}${']'.repeat(1e5)}}`), /nested too deeply/)
 })
 
-test('a rejected record adds no column and changes no type', () => {
+test('a rejected record does not affect the inferred columns or types', () => {
   const { copy, typeOf } = fixture()
   copy('{"a":1}')
   const wide = Array.from({ length: COLUMNS_MAX - 1 }, (_, i) => `"c${i}":1`).join()

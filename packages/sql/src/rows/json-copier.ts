@@ -60,7 +60,10 @@ export class JsonCopier {
     this.#row = row
   }
 
-  /** Throws FormatError, after which the caller must discard the line. Column types change only if `infers` is set. */
+  /**
+   * Copies one JSON object, and updates the column types if `infers` is set. Throws FormatError, after which the caller must discard the
+   * line.
+   */
   copy(bytes: Buffer, infers: boolean): void {
     this.#bytes = bytes
     this.#at = 0
@@ -87,7 +90,7 @@ export class JsonCopier {
     return -1
   }
 
-  /** `shape` is null inside a value that is read as JSON. */
+  /** Copies one value. `shape` is null inside a value of type JSON, for which no types are inferred. */
   #value(shape: Shape | null, depth: number): void {
     if (depth > NESTING_MAX) throw new FormatError('the value is nested too deeply')
     const byte = this.#peek()
@@ -111,7 +114,7 @@ export class JsonCopier {
     shape.kinds |= kind
   }
 
-  /** Copies the record in a dry run before it changes the columns, so that a rejected record cannot affect them. */
+  /** Validates the record in a dry run before the columns are updated, so that a rejected record cannot affect them. */
   #validate(): void {
     if (this.#isValidated || this.#spool === DISCARD) return
     const own = new Shape()
@@ -231,7 +234,7 @@ export class JsonCopier {
     if (hasExponent || integerDigits + scale > SAFE_DIGITS) {
       const text = this.#bytes.toString('latin1', start, this.#at)
       kind = scale === 0 && !hasExponent ? integerKind(text) : fractionKind(text, hasExponent)
-      // DuckDB reprints a double in its shortest form, which would change the number if the column becomes a DECIMAL.
+      // Quote a double that is not in its shortest form, because DuckDB would reformat it and change its value in a DECIMAL column.
       const isReprinted = kind === KIND.fraction && !isShortest(text)
       if (kind === KIND.decimal || kind === KIND.text || isReprinted) this.#replace(start, `"${text}"`)
     }
@@ -277,7 +280,7 @@ function integerKind(text: string): number {
   return BigInt.asIntN(64, value) === value ? KIND.unsafeInteger : KIND.decimal
 }
 
-/** A number is a double if the nearest double prints with the same significant digits. */
+/** Classifies a non-integer number. It fits in a double if converting it to a double preserves its significant digits. */
 function fractionKind(text: string, hasExponent: boolean): number {
   const value = Number(text)
   const isSame = (digits: string): boolean =>

@@ -1,4 +1,4 @@
-/** Builds Avro and Protobuf values as JSON text from which DuckDB casts each value to its column's type without loss. */
+/** Converts Avro and Protobuf values to JSON text that DuckDB can cast losslessly to the column types. */
 import { decimalText, FormatError, type StoredTime, timeText, type ValueMaker } from '@ottla/schemas'
 import { numberJson } from '@ottla/schemas/display'
 import type { Extremes } from './shape.ts'
@@ -7,7 +7,7 @@ const NEEDS_ESCAPE = /[^ !#-[\]-\ud7ff]/
 const SECONDS_PER_DAY = 86_400
 /** The range of a 64-bit nanosecond timestamp, in seconds before and after the Unix epoch. */
 const NANOS_SECONDS_MAX = 9.2e9
-/** The years 1 to 9999. */
+/** The range of the years 1 to 9999, in seconds since the Unix epoch. */
 const [SECONDS_MIN, SECONDS_MAX] = [-62_135_596_800, 253_402_300_800]
 const NAMES_CACHED_MAX = 10_000
 
@@ -15,7 +15,7 @@ export function stringJson(text: string): string {
   return NEEDS_ESCAPE.test(text) ? JSON.stringify(text.toWellFormed()) : `"${text}"`
 }
 
-/** Returns a builder of JSON text that notes in `extremes` which extreme values it encounters. */
+/** Returns a builder of JSON text. It records any extreme values that it encounters in `extremes`. */
 export function jsonValues(extremes: Extremes): ValueMaker<string> {
   const labels = new Map<string, string>()
   const labelOf = (name: string): string => {
