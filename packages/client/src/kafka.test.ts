@@ -104,7 +104,7 @@ test('an unused Kafka instance can be closed, and an instance that failed to con
 test('requires the brokers option, and rejects other names for it', () => {
   assert.throws(
     () => new Kafka({ bootstrap: 'a:1' } as unknown as KafkaOptions),
-    /name the brokers with brokers: \['HOST:PORT'/,
+    /specify the bootstrap servers as brokers: \['HOST:PORT'/,
   )
   assert.throws(() => new Kafka({ clientId: 'a' } as unknown as KafkaOptions), /brokers: \['HOST:PORT'\]/)
   assert.throws(() => new Kafka({ brokers: [] }), /at least one bootstrap broker/)

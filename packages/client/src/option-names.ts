@@ -138,15 +138,15 @@ const INTERNAL: readonly string[] = ['caller', 'ports']
 /** The names of the broker list option in other libraries, and in `Kafka` and `openClient`. */
 const BROKERS = ['brokers', 'bootstrap', 'bootstrapservers']
 const FROM_BEGINNING = "write from: 'beginning'"
-const IDEMPOTENT = "a producer is idempotent with acks 'all', the default"
+const IDEMPOTENT = "idempotence is always enabled with acks 'all', which is the default"
 
 /** Hints for users who pass another library's option name. The keys are in lower case, without dots. */
 const HABITS: ReadonlyMap<string, string> = new Map([
   ['frombeginning', FROM_BEGINNING],
   ['autooffsetreset', FROM_BEGINNING],
-  ['groupid', 'write group'],
-  ['enableautocommit', 'write autoCommit: false, or leave it out'],
-  ['autocommitinterval', 'write autoCommit: { everyMs }'],
+  ['groupid', 'use the "group" option'],
+  ['enableautocommit', 'set autoCommit: false, or omit the option'],
+  ['autocommitinterval', 'set autoCommit: { everyMs }'],
   ['rejectunauthorized', 'set ca to the CA certificate that signed the certificates of the brokers'],
   ['idempotent', IDEMPOTENT],
   ['enableidempotence', IDEMPOTENT],
@@ -209,8 +209,10 @@ function adviceFor(
   { of, known }: { of: keyof typeof OPTION_NAMES; known: readonly string[] },
 ): string | null {
   const plain = plainName(name)
-  if (BROKERS.includes(plain) && of === 'Kafka') return "name the brokers with brokers: ['HOST:PORT', 'HOST:PORT']"
-  if (BROKERS.includes(plain) && of === 'openClient') return "name the brokers with bootstrap: 'HOST:PORT,HOST:PORT'"
+  if (BROKERS.includes(plain) && of === 'Kafka')
+    return "specify the bootstrap servers as brokers: ['HOST:PORT', 'HOST:PORT']"
+  if (BROKERS.includes(plain) && of === 'openClient')
+    return "specify the bootstrap servers as bootstrap: 'HOST:PORT,HOST:PORT'"
   const habit = HABITS.get(plain)
   if (habit !== undefined) return habit
   // Prefixes are matched separately, because the edit distance of a name without its unit suffix is too large for `nearest`.

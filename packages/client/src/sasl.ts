@@ -76,7 +76,7 @@ async function agree(connection: SaslChannel, mechanism: string): Promise<void> 
   }
   if (code !== 0) {
     throw new AuthenticationError(
-      `Cannot authenticate to ${address} with ${mechanism}: it accepts ${mechanisms.join(', ')}`,
+      `Cannot authenticate to ${address} with ${mechanism}: the enabled mechanisms are ${mechanisms.join(', ')}`,
     )
   }
 }

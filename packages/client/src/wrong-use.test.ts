@@ -28,7 +28,7 @@ import { fakeCluster, metadataResponse, settled } from './testing/fake-broker.ts
 test('a misnamed brokers option does not fall back to localhost', async () => {
   for (const name of ['brokers', 'bootstrapServers', 'bootstrap.servers']) {
     const opening = openClient({ [name]: 'kafka:9092' } as ClientOptions)
-    await assert.rejects(opening, new RegExp(`has no option "${name}": name the brokers with bootstrap`))
+    await assert.rejects(opening, new RegExp(`has no option "${name}": specify the bootstrap servers as bootstrap`))
   }
 })
 
@@ -52,7 +52,7 @@ test('rejects an unknown option and suggests the closest name', async () => {
     [{ 'linger.ms': 5 }, /did you mean "lingerMs"/],
     [{ compression: 'brotli' }, /Unknown compression codec "brotli": choose none, gzip/],
     [{ compression: 'gzip', compressionLevel: 99 }, /Cannot compress with gzip at compressionLevel 99: .*<= 9/],
-    [{ idempotent: true }, /idempotent with acks 'all', the default/],
+    [{ idempotent: true }, /idempotence is always enabled with acks 'all'/],
   ]
   for (const [options, expected] of rows) assert.throws(() => new Producer(client, options), expected)
   assert.throws(
@@ -64,7 +64,7 @@ test('rejects an unknown option and suggests the closest name', async () => {
     joining({ group: 'g', topics: ['t'], fromBeginning: true }),
     /"fromBeginning": write from: 'begin/,
   )
-  await assert.rejects(joining({ groupId: 'g', topic: 't' }), /"groupId": write group/)
+  await assert.rejects(joining({ groupId: 'g', topic: 't' }), /"groupId": use the "group" option/)
   await assert.rejects(openClient({ ssl: { rejectUnauthorized: false } as object }), /ssl has no option "rejectUnauth/)
   await assert.rejects(
     openClient({ sasl: { user: 'a' } as never }),
@@ -111,7 +111,7 @@ test('malformed headers are rejected with an error that shows the expected forma
     const sending = producer.send('t', { value: 'x', headers: headers as never })
     await assert.rejects(
       settled(time, sending),
-      /Cannot send these headers to "t": headers are a list of \{ key: 'NAME'/,
+      /Invalid headers in a record for "t": headers are a list of \{ key: 'NAME'/,
     )
   }
 })

@@ -7,11 +7,11 @@ const OVERRIDES = 'max.connections.per.ip.overrides'
 /** Returns the reason why these settings would lock out all clients, or null if clients can connect. */
 export function lockedOutBecause(config: BrokerConfig): string | null {
   if (config.connectionsMax === 0) {
-    return 'Cannot use max.connections=0: no client could connect; for no limit remove the setting'
+    return 'Cannot use max.connections=0: no client could connect; remove the setting to disable the limit'
   }
   const closed = config.listeners.find(({ name }) => config.listenerConnectionsMax(name) === 0)
   if (closed !== undefined) {
-    return `Cannot use listener.name.${closed.name.toLowerCase()}.max.connections=0: no client could connect there`
+    return `Cannot use listener.name.${closed.name.toLowerCase()}.max.connections=0: no client could connect to this listener`
   }
   if (config.connectionsPerIpMax > 0 || (hasAddress(config) && !isListElsewhere(config))) return null
   return `Cannot use ${PER_ADDRESS}=0 without an address in "${OVERRIDES}", like 10.0.0.1:100: no client could connect`

@@ -40,7 +40,7 @@ function* roles(config: BrokerConfig): Generator<string> {
   if (config.isSet('process.roles') && !named.includes('broker')) {
     yield 'Cannot start with process.roles=controller: the controller always runs inside a broker, so set process.roles=broker,controller'
   } else if (config.isSet('process.roles') && !named.includes('controller')) {
-    yield 'Cannot start with process.roles=broker: every broker can be the controller, set process.roles=broker,controller, and metadata.store=etcd://… on each broker of a cluster'
+    yield 'Cannot start with process.roles=broker: every broker must be able to act as the controller. Set process.roles=broker,controller and, in a cluster, metadata.store=etcd://… on each broker'
   }
   if (config.isSet('zookeeper.connect') && !config.isSet('metadata.store')) {
     yield 'Cannot start with zookeeper.connect alone: set the same metadata.store=etcd://… on all brokers of a cluster, or metadata.store=embedded for a single broker'
@@ -49,7 +49,7 @@ function* roles(config: BrokerConfig): Generator<string> {
   const bootstrap = config.list('controller.quorum.bootstrap.servers').length
   const isOnEtcd = /^etcds?:/.test(config.text('metadata.store')!)
   if (!isOnEtcd && (voters > 1 || bootstrap > 1)) {
-    yield 'Cannot start with several controllers in controller.quorum.voters or controller.quorum.bootstrap.servers: set the same metadata.store=etcd://… on all brokers instead, as each of them would otherwise be its own cluster'
+    yield 'Cannot start with several controllers in controller.quorum.voters or controller.quorum.bootstrap.servers: set the same metadata.store=etcd://… on all brokers instead, otherwise each broker would form a separate cluster'
   }
 }
 
@@ -63,7 +63,7 @@ function* metadataStore(config: BrokerConfig): Generator<string> {
 }
 
 function* directories(config: BrokerConfig): Generator<string> {
-  if (config.logDirs.length === 0) yield 'Cannot start with an empty "log.dirs": name at least one directory'
+  if (config.logDirs.length === 0) yield 'Cannot start with an empty "log.dirs": specify at least one directory'
 }
 
 function* retention(config: BrokerConfig): Generator<string> {
@@ -91,13 +91,13 @@ function* replication(config: BrokerConfig): Generator<string> {
   if (problem !== null) yield problem
   if (chosen !== undefined) return
   const names = config.listeners.map(({ name }) => name).join(', ')
-  yield `Cannot use listener ${listener} between brokers: set "inter.broker.listener.name" to one of ${names}`
+  yield `Cannot use listener ${listener} as the inter-broker listener: set "inter.broker.listener.name" to one of ${names}`
 }
 
 function* replicaSelector(config: BrokerConfig): Generator<string> {
   const named = config.text('replica.selector.class') ?? ''
   if (named === '' || named === RACK_AWARE_SELECTOR) return
-  yield `Cannot use replica.selector.class=${named}: Java classes cannot run here; only ${RACK_AWARE_SELECTOR} is built in`
+  yield `Cannot use replica.selector.class=${named}: Java plugins are not supported; only ${RACK_AWARE_SELECTOR} is built in`
 }
 
 function* connections(config: BrokerConfig): Generator<string> {
@@ -116,7 +116,7 @@ function* connections(config: BrokerConfig): Generator<string> {
   if (lockedOut !== null) yield lockedOut
   for (const { name, securityProtocol } of config.listeners) {
     if (!securityProtocol.startsWith('SASL') || config.saslReceiveBytesMax(name) > 0) continue
-    yield `Cannot use sasl.server.max.receive.size=${config.saslReceiveBytesMax(name)} for listener ${name}: no client could authenticate; for no limit set -1`
+    yield `Cannot use sasl.server.max.receive.size=${config.saslReceiveBytesMax(name)} for listener ${name}: no client could authenticate; set -1 for no limit`
   }
   const idleMs = config.int('connections.max.idle.ms')
   if (idleMs >= 0 && config.int('connection.failed.authentication.delay.ms') >= idleMs) {
@@ -131,13 +131,13 @@ function* connections(config: BrokerConfig): Generator<string> {
 function* authorizer(config: BrokerConfig): Generator<string> {
   const named = config.text('authorizer.class.name')
   if (named !== '' && named !== AUTHORIZER) {
-    yield `Cannot use authorizer.class.name=${named}: Java classes cannot run here; only ${AUTHORIZER} is built in`
+    yield `Cannot use authorizer.class.name=${named}: Java plugins are not supported; only ${AUTHORIZER} is built in`
   }
   const builder = 'principal.builder.class'
   const builders = config.listeners.map(({ name }) => config.listenerText(name, builder)!)
   const own = builders.find((name) => !name.endsWith('.DefaultKafkaPrincipalBuilder'))
   if (config.hasAuthorizer && own !== undefined) {
-    yield `Cannot use ${builder}=${own} with ACLs: Java classes cannot run here, and without the class clients would have different principal names; see ssl.principal.mapping.rules`
+    yield `Cannot use ${builder}=${own} with ACLs: Java plugins are not supported, and ignoring the class would change the principal names of clients; see ssl.principal.mapping.rules`
   }
   for (const principal of config.superUsers) {
     if (!principal.includes(':')) {
@@ -204,5 +204,5 @@ function* inside(config: BrokerConfig, name: string, [least, most]: [string, str
 
 function* atMost(config: BrokerConfig, lower: string, upper: string): Generator<string> {
   if (config.int(lower) <= config.int(upper)) return
-  yield `Cannot use ${lower}=${config.text(lower)}: it is more than ${upper}=${config.text(upper)}`
+  yield `Cannot use ${lower}=${config.text(lower)}: it must not exceed ${upper}=${config.text(upper)}`
 }

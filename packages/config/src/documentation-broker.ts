@@ -13,7 +13,7 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
     'Enables ACLs when set to org.apache.kafka.metadata.authorizer.StandardAuthorizer. Any other class is rejected.',
   'auto.create.topics.enable': 'Whether a missing topic is created when a client requests its metadata.',
   'auto.leader.rebalance.enable': 'Whether the controller moves leadership back to the preferred replicas.',
-  'broker.id': 'The older name of node.id.',
+  'broker.id': 'A legacy alias for node.id.',
   'broker.rack': 'The rack or availability zone of this broker. Replicas are spread across racks.',
   'broker.session.timeout.ms':
     'A broker is fenced when it has not renewed its lease for this time, or earlier if its address refuses connections.',
@@ -30,7 +30,8 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'console.schema.registry.token': 'A bearer token for the schema registry, instead of a user and password.',
   'console.schema.registry.url': 'The schema registry that the console uses to decode Avro and Protobuf records.',
   'console.schema.registry.user.info': 'The credentials for the schema registry: USER:PASSWORD.',
-  'console.shown.fields': 'If not empty, the console masks the values of all other fields.',
+  'console.shown.fields':
+    'The record fields that the console shows unmasked. If the list is not empty, all other fields are masked.',
   'console.token':
     'The password of the console on a cluster without authentication. Required for access from other machines.',
   'controller.listener.names': 'The controller listeners of a Kafka configuration. Ottla does not open them.',
@@ -47,7 +48,7 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'delegation.token.expiry.time.ms': 'How long a delegation token is valid until it must be renewed.',
   'delegation.token.max.lifetime.ms': 'The maximum lifetime of a delegation token, including renewals.',
   'delegation.token.secret.key':
-    'The secret that signs delegation tokens, and enables them. Must be the same on all brokers.',
+    'The secret key that signs delegation tokens. Setting it enables delegation tokens. Must be the same on all brokers.',
   'delete.topic.enable': 'Whether topics can be deleted.',
   'diskless.cache.bytes':
     'The size of the local disk cache for records of diskless topics that the broker has written or read. It saves reads from the object store.',
@@ -89,7 +90,7 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'internal.remote.log.chapter.segments':
     'The number of segments in one page of the manifest of a tiered partition. For tests.',
   'leader.imbalance.check.interval.seconds':
-    'How often the controller checks for partitions that their preferred replica does not lead. With --brokers N and no etcd, the default is 10.',
+    'How often the controller checks for partitions whose leader is not the preferred replica. With --brokers N and no etcd, the default is 10.',
   'leader.replication.throttled.rate':
     'The maximum rate, in bytes per second, at which this broker serves throttled replicas.',
   'listener.security.protocol.map': 'The security protocol of each listener name.',
@@ -166,7 +167,7 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'remote.log.reader.threads': 'The maximum number of concurrent reads from the object store.',
   'remote.log.storage.system.enable': 'Enables tiered storage. Requires object.store.',
   'replica.alter.log.dirs.io.max.bytes.per.second':
-    "Accepted for Kafka's tools. It limits nothing, because replicas do not move between log directories.",
+    "Accepted for compatibility with Kafka's tools. It has no effect, because replicas do not move between log directories.",
   'replica.fetch.backoff.ms': 'How long a follower waits after a failed fetch.',
   'replica.fetch.max.bytes':
     'The maximum size that a follower fetches for one partition. A single larger batch is still returned. If not set, a partition may also use an equal share of replica.fetch.response.max.bytes.',
@@ -175,11 +176,11 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'replica.fetch.response.max.bytes':
     'The maximum size of a response to a follower. A single larger batch is still returned.',
   'replica.fetch.wait.max.ms':
-    'How long the leader may delay the response to a follower. Values above 500 act as 500, because fetches also serve as heartbeats. At most replica.lag.time.max.ms.',
+    'How long the leader may delay the response to a follower. Values are capped at 500, because fetches also serve as heartbeats. Must not exceed replica.lag.time.max.ms.',
   'replica.lag.time.max.ms': 'A follower that has not caught up with the leader for this time is removed from the ISR.',
   'replica.selector.class':
     'Enables fetching from followers when set to org.apache.kafka.common.replica.RackAwareReplicaSelector. Any other class is rejected.',
-  'replica.socket.timeout.ms': "The timeout of a follower's requests. At least replica.fetch.wait.max.ms.",
+  'replica.socket.timeout.ms': "The timeout of a follower's requests. Must be at least replica.fetch.wait.max.ms.",
   'replication.quota.window.num': 'The number of sample windows for replication throttles.',
   'replication.quota.window.size.seconds': 'The duration of a sample window for replication throttles.',
   'sasl.enabled.mechanisms':
@@ -190,7 +191,7 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'sasl.oauthbearer.allow.unverified.audience':
     'Whether tokens for any audience are accepted when sasl.oauthbearer.expected.audience is empty.',
   'sasl.oauthbearer.allow.unverified.issuer':
-    'Suppresses the warning that sasl.oauthbearer.expected.issuer is not set. Tokens of any issuer are then accepted either way.',
+    'Suppresses the warning that sasl.oauthbearer.expected.issuer is not set. Without an expected issuer, tokens from any issuer are accepted regardless of this setting.',
   'sasl.oauthbearer.clock.skew.seconds': 'The tolerated clock skew between the identity provider and the broker.',
   'sasl.oauthbearer.expected.audience': 'The accepted values of the "aud" claim of a token.',
   'sasl.oauthbearer.expected.issuer': 'The required value of the "iss" claim of a token.',
@@ -204,7 +205,7 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
     'The claim that holds the scopes of a token. Blank or duplicate scopes are rejected; scopes grant no permissions.',
   'sasl.oauthbearer.sub.claim.name': 'The claim that holds the name of the principal.',
   'sasl.server.max.receive.size':
-    'The maximum size of a request before SASL authentication completes. -1 and values above 8 MiB act as 8 MiB.',
+    'The maximum size of a request before SASL authentication completes. -1 and values above 8 MiB are treated as 8 MiB.',
   'security.inter.broker.protocol':
     'The security protocol between brokers. Cannot be combined with inter.broker.listener.name.',
   'share.coordinator.cold.partition.snapshot.interval.ms':
@@ -230,7 +231,7 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'ssl.enabled.protocols': 'The enabled TLS versions.',
   'ssl.endpoint.identification.algorithm':
     'With https, a broker verifies the host name in the certificate of another broker. Empty disables the check.',
-  'ssl.key.password': 'Decrypts the private key of the broker.',
+  'ssl.key.password': 'The password of the private key of the broker.',
   'ssl.keystore.certificate.chain': 'The certificate chain of the broker, in PEM format.',
   'ssl.keystore.key': 'The private key of the broker, in PEM format.',
   'ssl.keystore.location': 'The path of the keystore file.',
@@ -239,7 +240,7 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
     'The format of the keystore: PEM or PKCS12. JKS files are rejected, and the error shows the command that converts them.',
   'ssl.principal.mapping.rules':
     'The rules that map the distinguished name of a client certificate to a principal name.',
-  'ssl.trustmanager.algorithm': 'A custom algorithm is rejected where clients present certificates.',
+  'ssl.trustmanager.algorithm': 'A custom algorithm is rejected on listeners that use client certificates.',
   'ssl.truststore.certificates': 'The trusted CA certificates, in PEM format.',
   'ssl.truststore.location': 'The path of the truststore file.',
   'ssl.truststore.password': 'The password of the truststore file.',
@@ -264,6 +265,6 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
     'Whether producers may request two-phase commit (KIP-939), whose transactions have no timeout. Resuming a prepared transaction (keepPreparedTxn) is not supported.',
   'transactional.id.expiration.ms': 'A transactional id expires after this time without activity.',
   'unclean.recovery.timeout.ms':
-    'How long the controller waits for unavailable candidates before it elects the best live replica that had an unclean shutdown.',
+    'How long the controller waits for unavailable candidates before it elects a leader from the live replicas that had an unclean shutdown.',
   'unstable.api.versions.enable': 'Whether API versions that Kafka marks as unstable are served.',
 }

@@ -51,16 +51,16 @@ export const TOPIC_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'mirror.source.id': 'The id of the topic in the source cluster.',
   preallocate: 'Whether the disk space of a new segment is allocated in advance.',
   'remote.copy.lag.bytes':
-    'A closed segment of a tiered topic is uploaded when this many bytes follow it, or earlier by remote.copy.lag.ms; 0 uploads it immediately, and -1 means local.retention.bytes.',
+    'A closed segment of a tiered topic is uploaded when the log has this many newer bytes, or when remote.copy.lag.ms is reached; 0 uploads it immediately, and -1 means local.retention.bytes.',
   'remote.copy.lag.ms':
-    'A closed segment of a tiered topic is uploaded when it reaches this age, or earlier by remote.copy.lag.bytes; 0 uploads it immediately, and -1 means local.retention.ms.',
+    'A closed segment of a tiered topic is uploaded when it reaches this age, or when remote.copy.lag.bytes is reached; 0 uploads it immediately, and -1 means local.retention.ms.',
   'remote.log.copy.disable': 'Whether a tiered topic stops uploading segments to the object store.',
   'remote.log.delete.on.disable':
     'Confirms that the remote segments may be deleted. Without it, remote.storage.enable cannot be changed to false.',
   'remote.storage.enable':
     'Enables tiered storage: closed segments are uploaded to the object store, which retains them beyond the local retention.',
   'retention.bytes':
-    'The oldest segment of a partition is deleted when the others have at least this size; -1 for no limit.',
+    'The oldest segment of a partition is deleted when the remaining segments total at least this size; -1 for no limit.',
   'retention.ms': 'A segment is deleted when its newest record is older than this; -1 for no limit.',
   'segment.bytes': 'The maximum size of a segment. The log rolls to a new segment before it exceeds this.',
   'segment.index.bytes':
@@ -68,7 +68,7 @@ export const TOPIC_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'segment.jitter.ms':
     'The maximum random time that is subtracted from segment.ms, so that segments do not all roll at once.',
   'segment.ms':
-    'The log rolls to a new segment when a batch arrives that is this much newer than the first of the segment, even if the segment is not full.',
+    'The log rolls to a new segment when the timestamp of a new batch exceeds that of the first batch in the segment by this time, even if the segment is not full.',
   'share.delivery.delay.ms':
     'Share groups receive a record when it reaches this age. The record header ottla-deliver-at overrides the time.',
   'unclean.leader.election.enable':

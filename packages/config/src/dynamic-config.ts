@@ -55,7 +55,7 @@ export function dynamicBrokerProblem(
   if (ignored !== null) return `Cannot update ${name}: ${ignored}`
   if (key.updateMode === 'per-broker' && cluster) return `Cannot update per-broker configs for the cluster: ${name}`
   if (!isDynamic(key)) {
-    return `Cannot update ${name} while the broker runs: set it in the broker's file and restart`
+    return `Cannot update ${name} dynamically: set it in the broker's properties file and restart`
   }
   if (value === null) return null
   if (value.length > VALUE_LENGTH_MAX) return `Invalid value for configuration ${name}: longer than ${VALUE_LENGTH_MAX}`
@@ -69,7 +69,7 @@ function unknownProblem(name: string): string {
   if (isKnownBesides(name)) {
     const reason =
       ignoredBecause(name, '') ??
-      "set it in the broker's file and restart; changed certificate files are reloaded automatically"
+      "set it in the broker's properties file and restart; changed certificate files are reloaded automatically"
     return `Cannot update ${name}: ${reason}`
   }
   const meant = nearest(name, BROKER_KEYS.keys())

@@ -44,7 +44,9 @@ export function problemBetweenBrokers(config: BrokerConfig): string | null {
   const chosen = config.listeners.find(({ name }) => name === listener)
   if (chosen?.securityProtocol.startsWith('SASL') !== true) return null
   const credentials = brokerCredentials(config, listener)
-  return 'problem' in credentials ? `Cannot use listener ${listener} between brokers: ${credentials.problem}` : null
+  return 'problem' in credentials
+    ? `Cannot use listener ${listener} as the inter-broker listener: ${credentials.problem}`
+    : null
 }
 
 /** Reads the credentials from the JAAS configuration. Error messages never quote that setting, because it contains passwords. */

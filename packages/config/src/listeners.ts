@@ -66,7 +66,7 @@ export function isLoopback(host: string): boolean {
 export function misleadingAddresses(listeners: readonly Listener[], isAdvertisedGiven: boolean): string[] {
   return listeners.flatMap(({ name, bindHost, bindPort, advertisedHost, advertisedPort }) => {
     if (isEveryAddress(bindHost) && !isAdvertisedGiven && isLoopback(advertisedHost)) {
-      return `Clients on other machines would connect to ${advertisedHost}, which is their own machine: if there are any, set advertised.listeners=${name}://<a name or address of this machine>:${bindPort}`
+      return `Remote clients cannot reach this broker at the advertised host ${advertisedHost}. To allow remote clients, set advertised.listeners=${name}://<a name or address of this machine>:${bindPort}`
     }
     if (!isLoopback(bindHost) || isLoopback(advertisedHost)) return []
     return `Clients will connect to ${advertisedHost}:${advertisedPort}, but this broker listens only on ${bindHost}: if connections are not forwarded to it, set listeners=${name}://:${bindPort}`
@@ -103,7 +103,7 @@ function hostOfOthers(advertised: ReadonlyMap<string, EndPoint> | null, { hostNa
 }
 
 const NO_LISTENER =
-  'Cannot use "listeners": it has only controller listeners, and clients need one, like PLAINTEXT://:9092'
+  'Cannot use "listeners": it has only controller listeners; add a client listener, such as PLAINTEXT://:9092'
 
 function resolve(
   endPoint: EndPoint,
@@ -118,7 +118,7 @@ function resolve(
   const { name, host, port } = endPoint
   const securityProtocol = known.protocols.get(name)
   if (securityProtocol === undefined) {
-    problems.push(`Cannot use listener "${name}": "listener.security.protocol.map" does not name its protocol`)
+    problems.push(`Cannot use listener "${name}": "listener.security.protocol.map" defines no security protocol for it`)
     return null
   }
   const advertisedEndPoint = known.advertised === null ? endPoint : known.advertised.get(name)
@@ -140,7 +140,7 @@ function resolve(
       : advertisedHost
   if (reached === null) {
     problems.push(
-      `Cannot advertise listener "${name}" without a host to other machines of a cluster: ` +
+      `Cannot advertise listener "${name}" without a host in a multi-machine cluster: ` +
         `set advertised.listeners=${name}://<a host name or address that clients and brokers reach>:${port}`,
     )
     return null
@@ -209,7 +209,7 @@ function protocolMap(
     const [name, protocol, ...more] = item.split(':').map((part) => part.trim().toUpperCase())
     if (!name || more.length > 0 || !PROTOCOLS.includes(protocol ?? '')) {
       problems.push(
-        `Cannot read "${item}" in "listener.security.protocol.map": expected NAME:PROTOCOL, the protocol one of ${PROTOCOLS.join(', ')}`,
+        `Cannot read "${item}" in "listener.security.protocol.map": expected NAME:PROTOCOL, where PROTOCOL is one of ${PROTOCOLS.join(', ')}`,
       )
       continue
     }

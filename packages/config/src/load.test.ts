@@ -179,7 +179,7 @@ test('all errors are reported at once, without secret values', () => {
     set({ 'num.partitions': 'many', 'ssl.keystore.type': 'JKS', 'compression.type': 'rar', nonsense: '1' }),
   )
   assert.equal(messages.split('\n').length, 3)
-  assert.match(messages, /Cannot use num\.partitions=many: expected a whole number of 32 bits from 1/)
+  assert.match(messages, /Cannot use num\.partitions=many: expected a 32-bit integer from 1/)
   assert.match(messages, /Cannot use compression\.type=rar: expected one of /)
 })
 
@@ -193,20 +193,20 @@ const BETWEEN_BROKERS = {
 }
 
 const REJECTED: readonly (readonly [settings: { [key: string]: string }, told: RegExp])[] = [
-  [{ listeners: 'SSL://:9093' }, /Cannot use listener PLAINTEXT between brokers: .* to one of SSL/],
-  [BETWEEN_BROKERS, /Cannot use listener IN between brokers: brokers cannot authenticate with GSSAPI/],
+  [{ listeners: 'SSL://:9093' }, /Cannot use listener PLAINTEXT as the inter-broker listener: .* to one of SSL/],
+  [BETWEEN_BROKERS, /Cannot use listener IN as the inter-broker listener: brokers cannot authenticate with GSSAPI/],
   [
     { ...BETWEEN_BROKERS, 'sasl.enabled.mechanisms': 'PLAIN', [MECHANISM]: 'SCRAM-SHA-512' },
-    /between brokers: sasl\.mechanism\.inter\.broker\.protocol=SCRAM-SHA-512 is not in sasl\.enabled\.mechanisms/,
+    /inter-broker listener: sasl\.mechanism\.inter\.broker\.protocol=SCRAM-SHA-512 is not in sasl\.enabled\.mechanisms/,
   ],
   [
     { ...BETWEEN_BROKERS, 'sasl.enabled.mechanisms': 'PLAIN', 'listener.name.in.plain.sasl.jaas.config': ONLY_CLIENTS },
     /listener\.name\.in\.plain\.sasl\.jaas\.config needs the inter-broker credentials, like PlainLoginModule required user/,
   ],
-  [{ listeners: 'FRONT://:9092' }, /"listener.security.protocol.map" does not name its protocol/],
+  [{ listeners: 'FRONT://:9092' }, /"listener.security.protocol.map" defines no security protocol/],
   [{ listeners: 'PLAINTEXT://0.0.0.0:9092' }, /Cannot advertise 0\.0\.0\.0 .*Set advertised\.listeners=PLAINTEXT:/],
   [{ listeners: 'PLAINTEXT://[::]:9092' }, /Cannot advertise ::/],
-  [{ listeners: 'PLAINTEXT://:9092', 'metadata.store': 'etcd://h:2379' }, /without a host to other machines/],
+  [{ listeners: 'PLAINTEXT://:9092', 'metadata.store': 'etcd://h:2379' }, /without a host in a multi-machine cluster/],
   [{ 'advertised.listeners': 'PLAINTEXT://0.0.0.0:9092' }, /Cannot advertise 0\.0\.0\.0 .*"advertised.listeners"/],
   [{ 'advertised.listeners': 'OTHER://a:9092' }, /Cannot advertise listener "OTHER": it is not in "listeners"/],
   [{ listeners: 'PLAINTEXT://:9092,PLAINTEXT://:9093' }, /PLAINTEXT is listed twice/],
@@ -215,13 +215,13 @@ const REJECTED: readonly (readonly [settings: { [key: string]: string }, told: R
   [{ listeners: 'PLAINTEXT://:70000' }, /expected NAME:\/\/host:port/],
   [{ listeners: 'CONTROLLER://:9093', 'controller.listener.names': 'CONTROLLER' }, /has only controller listeners/],
   [{ 'node.id': '1', 'broker.id': '2' }, /they are synonyms/],
-  [{ 'node.id': '-1' }, /expected a whole number of 32 bits from 0/],
+  [{ 'node.id': '-1' }, /expected a 32-bit integer from 0/],
   [{ 'broker.id': '-1' }, /expected a non-negative integer/],
   [{ 'metadata.store': 'zookeeper' }, /Cannot use "metadata.store": expected embedded or etcd:/],
   [{ 'process.roles': 'controller' }, /process\.roles=controller/],
   [{ 'process.roles': 'broker' }, /process\.roles=broker,controller.*metadata\.store=etcd:/],
   [{ 'controller.quorum.voters': '1@a:1,2@b:1' }, /several controllers.*metadata\.store=etcd:/],
-  [{ 'authorizer.class.name': 'com.acme.Guard' }, /com\.acme\.Guard: Java classes cannot run here; only .*Standard/],
+  [{ 'authorizer.class.name': 'com.acme.Guard' }, /com\.acme\.Guard: Java plugins are not supported; only .*Standard/],
   [
     {
       'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
@@ -230,10 +230,10 @@ const REJECTED: readonly (readonly [settings: { [key: string]: string }, told: R
     /principal\.builder\.class=com\.acme\.Names with ACLs/,
   ],
   [{ 'super.users': 'User:a;bob' }, /"bob" of "super.users": expected type:name/],
-  [{ 'create.topic.policy.class.name': 'My' }, /Java class/],
+  [{ 'create.topic.policy.class.name': 'My' }, /Java plugins are not supported/],
   [
     { 'replica.selector.class': 'com.acme.Nearest' },
-    /Java classes cannot run here; only org\.apache\.kafka\..* is built in/,
+    /Java plugins are not supported; only org\.apache\.kafka\..* is built in/,
   ],
   [{ 'log.retention.hours': '0' }, /log\.retention\.hours=0/],
   [{ 'queued.max.request.bytes': '1000' }, /could never be read/],
@@ -244,7 +244,7 @@ const REJECTED: readonly (readonly [settings: { [key: string]: string }, told: R
   [{ 'max.connections.per.ip.overrides': '10.0.0.0/8:5' }, /items like 10\.0\.0\.1:100/],
   [{ 'max.connections.per.ip.overrides': '10.0.0.1:2147483648' }, /items like 10\.0\.0\.1:100/],
   [{ 'group.consumer.session.timeout.ms': '1000' }, /group\.consumer\.min\.session\.timeout\.ms/],
-  [{ 'inter.broker.listener.name': 'BACK' }, /Cannot use listener BACK between brokers/],
+  [{ 'inter.broker.listener.name': 'BACK' }, /Cannot use listener BACK as the inter-broker listener/],
   [{ 'replica.fetch.wait.max.ms': '40000' }, /replica\.lag\.time\.max\.ms/],
 ]
 
@@ -608,7 +608,7 @@ test('warns about token claims that are not verified, and names the settings tha
   const reasons = loadConfig({ overrides: OAUTH }).ignored.map(({ key, reason }) => `${key}: ${reason}`)
   assert.match(
     reasons[0]!,
-    /^sasl.oauthbearer.expected.audience: .*: set it to the "aud" .*allow.unverified.audience=true/,
+    /^sasl.oauthbearer.expected.audience: .*\. Set it to the "aud" .*allow.unverified.audience=true/,
   )
   assert.match(reasons[1]!, /^sasl.oauthbearer.expected.issuer: .*: set it to the "iss" .*allow.unverified.issuer=true/)
 })

@@ -273,7 +273,7 @@ function forbiddenClass(config: BrokerConfig, key: string, className: string): s
     return mechanism !== undefined && mechanismsOf(config, name).includes(mechanism)
   })
   if (!isInForce) return null
-  return `Cannot start with ${key}=${className}: Java classes cannot run here, and ignoring the class would admit clients that it rejects`
+  return `Cannot start with ${key}=${className}: Java plugins are not supported, and ignoring the class would bypass its authentication checks`
 }
 
 /** Whether the names differ by one letter, a transposition, or case. `external` is not a misspelling of `internal`. */

@@ -34,7 +34,7 @@ const PROBLEMS: readonly (readonly [text: string, told: RegExp])[] = [
   ['etcd://h1?compact=yes', /expected compact=true or compact=false/],
   ['etcd://h1?compact=true&compact=true', /"compact" is specified twice/],
   ['etcd://h1?ca=', /"ca" is empty/],
-  ['etcd://h1?ca=/c', /for etcds:/],
+  ['etcd://h1?ca=/c', /require etcds:/],
   ['etcds://h1?cert=/c', /cert and key must be set together/],
   ['etcd://h1/a//b', /is not a valid prefix/],
   ['etcd://h1/~own', /is not a valid prefix/],
@@ -45,7 +45,7 @@ const PROBLEMS: readonly (readonly [text: string, told: RegExp])[] = [
   ['etcd://me:a@b/secret@h1', /as %2F/],
   ['etcd://me:secret?of=mine@h1', /"\?" as %3F/],
   ['etcd://me:1?secret@h1', /%3F/],
-  ['etcd://:secret@h1', /a password without a user/],
+  ['etcd://:secret@h1', /a password is specified without a user/],
   ['etcd://me:secret@h1?user=you', /user is specified twice/],
   ['etcd://me:secret@h1?password-file=/p', /password is specified twice/],
 ]

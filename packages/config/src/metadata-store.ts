@@ -117,7 +117,7 @@ function tlsOf(isSecure: boolean, options: ReadonlyMap<string, string>): EtcdPla
   const [ca = null, cert = null, key = null] = ['ca', 'cert', 'key'].map((name) => options.get(name))
   if (!isSecure) {
     if (ca === null && cert === null && key === null) return null
-    throw new MetadataStoreProblem('ca, cert and key are for etcds://, which is etcd over TLS')
+    throw new MetadataStoreProblem('the options ca, cert and key require etcds:// (etcd over TLS)')
   }
   if ((cert === null) !== (key === null)) throw new MetadataStoreProblem('cert and key must be set together')
   return { ca, cert, key }
@@ -130,7 +130,7 @@ function accountOf(credentials: string | undefined, options: ReadonlyMap<string,
   if (options.has('user') && name !== '') throw new MetadataStoreProblem('the user is specified twice')
   if (file !== undefined && password !== null) throw new MetadataStoreProblem('the password is specified twice')
   if (user === '' && file === undefined && password === null) return null
-  if (user === '') throw new MetadataStoreProblem('there is a password without a user')
+  if (user === '') throw new MetadataStoreProblem('a password is specified without a user')
   if (file !== undefined) return { user, password: { file } }
   if (password === null) throw new MetadataStoreProblem(`user "${user}" has neither password nor password-file`)
   return { user, password: { text: password } }

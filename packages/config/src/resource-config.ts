@@ -26,7 +26,7 @@ export function groupConfigProblem(own: ReadonlyMap<string, string>, broker: Bro
     if (wrong !== null) return `Invalid value ${value} for configuration ${name}: ${wrong}`
   }
   if (own.get('errors.deadletterqueue.topic.name')?.startsWith('__') === true)
-    return 'errors.deadletterqueue.topic.name must not begin with __, as internal topics do'
+    return 'errors.deadletterqueue.topic.name must not begin with __, which is reserved for internal topics'
   const assignor = own.get('streams.assignor.name')
   if (assignor !== undefined && assignor !== STREAMS_ASSIGNOR)
     return `streams.assignor.name must be ${STREAMS_ASSIGNOR}, the only assignor of streams groups`
@@ -90,7 +90,7 @@ export function linkConfigProblem(own: ReadonlyMap<string, string>): string | nu
     const wrong = violation(key, value)
     if (wrong !== null) return `Invalid value${key.sensitive ? '' : ` ${value}`} for configuration ${name}: ${wrong}`
   }
-  if (!own.has('bootstrap.servers')) return 'A link needs bootstrap.servers'
+  if (!own.has('bootstrap.servers')) return 'A cluster link requires bootstrap.servers'
   const isLoggingIn = own.get('security.protocol')?.startsWith('SASL') === true
   const missing = isLoggingIn ? ['sasl.mechanism', 'sasl.jaas.config'].find((name) => !own.has(name)) : undefined
   return missing === undefined ? null : `security.protocol=${own.get('security.protocol')} needs ${missing}`

@@ -33,14 +33,14 @@ const RULES: readonly (readonly [own: Values, told: RegExp | null])[] = [
   [{ 'diskless.enable': 'true' }, null],
   [
     { 'diskless.enable': 'true', 'remote.storage.enable': 'false' },
-    /^diskless\.enable=true needs remote\.storage\.enable/,
+    /^diskless\.enable=true requires remote\.storage\.enable/,
   ],
   [{ 'diskless.enable': 'true', 'cleanup.policy': 'compact' }, /^Remote log storage only supports/],
   [
     { 'diskless.enable': 'true', 'remote.log.copy.disable': 'true' },
     /^remote\.log\.copy\.disable=true is not possible/,
   ],
-  [{ 'diskless.enable': 'true', 'mirror.link': 'l', 'mirror.source.id': 'x' }, /^A mirror cannot be diskless$/],
+  [{ 'diskless.enable': 'true', 'mirror.link': 'l', 'mirror.source.id': 'x' }, /^A mirror topic cannot be diskless$/],
 ]
 for (const [own, expected] of RULES) {
   test(`a tiered topic may ${expected === null ? '' : 'not '}be configured with ${JSON.stringify(own)}`, () => {

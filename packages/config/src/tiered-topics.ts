@@ -20,7 +20,9 @@ const DISKLESS = 'diskless.enable'
 export function tieredProblem(topic: TopicSettings, broker: BrokerConfig): string | null {
   // As in Kafka, nothing is validated unless tiered storage is enabled for the topic.
   if (!topic.boolean(ENABLE)) {
-    return topic.boolean(DISKLESS) ? `${DISKLESS}=true needs ${ENABLE}=true: old records go to tiered storage` : null
+    return topic.boolean(DISKLESS)
+      ? `${DISKLESS}=true requires ${ENABLE}=true, because older records are moved to tiered storage`
+      : null
   }
   if (!broker.hasTieredStorage) {
     return 'Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage: set remote.log.storage.system.enable=true and object.store on all brokers.'
@@ -28,7 +30,7 @@ export function tieredProblem(topic: TopicSettings, broker: BrokerConfig): strin
   if (topic.compacted) {
     return 'Remote log storage only supports topics with cleanup.policy=delete or cleanup.policy being an empty list.'
   }
-  if (topic.boolean(DISKLESS) && topic.text('mirror.link') !== null) return 'A mirror cannot be diskless'
+  if (topic.boolean(DISKLESS) && topic.text('mirror.link') !== null) return 'A mirror topic cannot be diskless'
   return limitProblem(topic, 'bytes') ?? limitProblem(topic, 'ms') ?? copyProblem(topic)
 }
 

@@ -64,7 +64,7 @@ test('a compacted topic rolls its segments early enough to meet max.compaction.l
 const REJECTED: readonly (readonly [own: { [key: string]: string }, told: RegExp])[] = [
   [{ 'retention.msec': '1' }, /Unknown topic config name: retention\.msec \(did you mean retention\.ms\?\)/],
   [{ 'retention.ms': '-2' }, /Invalid value -2 for configuration retention\.ms/],
-  [{ 'min.compaction.lag.ms': '2', 'max.compaction.lag.ms': '1' }, /more than max\.compaction\.lag\.ms/],
+  [{ 'min.compaction.lag.ms': '2', 'max.compaction.lag.ms': '1' }, /must not exceed max\.compaction\.lag\.ms/],
   [{ 'remote.storage.enable': 'true' }, /Tiered Storage functionality is disabled/],
   [{ 'remote.storage.enable': 'True' }, /Tiered Storage functionality is disabled/],
   [{ 'cleanup.policy': 'x'.repeat(40_000) }, /longer than 32767/],
@@ -95,7 +95,7 @@ const DYNAMIC: readonly (readonly [name: string, value: string | null, cluster: 
   ['sasl.kerberos.kinit.cmd', 'x', false, null],
   ['sasl.login.refresh.window.factor', '0.9', false, null],
   ['sasl.login.refresh.window.factor', '0.9', true, /Cannot update per-broker configs/],
-  ['listener.name.client.max.connections', '5', true, /set it in the broker's file and restart/],
+  ['listener.name.client.max.connections', '5', true, /set it in the broker's properties file and restart/],
   ['num.io.threads', '17', true, /more than double/],
   ['num.io.threads', '3', true, /less than half/],
   ['num.io.threads', '16', true, null],

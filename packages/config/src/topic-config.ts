@@ -133,5 +133,5 @@ function topicValueProblem(name: string, value: string): string | null {
 
 function lagProblem(topic: TopicConfig): string | null {
   if (BigInt(topic.text('min.compaction.lag.ms')!) <= BigInt(topic.text('max.compaction.lag.ms')!)) return null
-  return 'Invalid value for configuration min.compaction.lag.ms: it is more than max.compaction.lag.ms'
+  return 'Invalid value for configuration min.compaction.lag.ms: it must not exceed max.compaction.lag.ms'
 }

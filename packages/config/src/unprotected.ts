@@ -84,7 +84,7 @@ function lessThanNamed({ listeners }: BrokerConfig): Found[] {
   })
   return weaker.map(({ name, securityProtocol }) => [
     `listeners=${name}://…`,
-    `the name does not determine the protocol, and listener.security.protocol.map gives this listener ${securityProtocol}`,
+    `despite its name, listener.security.protocol.map maps this listener to ${securityProtocol}`,
   ])
 }
 
@@ -118,7 +118,7 @@ function ofHttpEndpoint(config: BrokerConfig, written: ReadonlyMap<string, strin
   const found = settingsOfListeners(written, [HTTP]).filter(({ listener }) => listener === HTTP)
   const reasonOf = (setting: string): string =>
     OF_TLS.test(setting)
-      ? 'the HTTP endpoint has no TLS; --http https://HOST:PORT opens it with TLS'
+      ? 'the HTTP endpoint does not use TLS; enable TLS with --http https://HOST:PORT'
       : 'the HTTP endpoint supports only TLS settings'
   return found
     .filter(({ setting }) => !hasHttps || !OF_TLS.test(setting))
@@ -130,9 +130,9 @@ function ofHttpEndpoint(config: BrokerConfig, written: ReadonlyMap<string, strin
  * startup, because it is the default of Kafka or of earlier releases.
  */
 const PROTECTS_NOTHING: ReadonlyMap<string, string> = new Map([
-  ['authorizer.class.name', 'it is empty, so every client may do everything'],
-  ['console.masked.fields', 'it is empty, so it hides nothing'],
-  ['console.shown.fields', 'it is empty, so it hides nothing'],
+  ['authorizer.class.name', 'it is empty, so authorization is disabled'],
+  ['console.masked.fields', 'it is empty, so it masks no fields'],
+  ['console.shown.fields', 'it is empty, so it masks no fields'],
 ])
 
 function leftEmpty(written: ReadonlyMap<string, string>): Found[] {
@@ -141,7 +141,7 @@ function leftEmpty(written: ReadonlyMap<string, string>): Found[] {
 
 function withoutAuthorizer(config: BrokerConfig): Found[] {
   if (config.hasAuthorizer) return []
-  const reason = 'authorizer.class.name is not set, so every client may do everything'
+  const reason = 'authorizer.class.name is not set, so authorization is disabled'
   const isStrict = config.isSet('allow.everyone.if.no.acl.found') && !config.boolean('allow.everyone.if.no.acl.found')
   return [
     ...(config.superUsers.length > 0 ? [['super.users', reason] as const] : []),
@@ -185,10 +185,10 @@ function reasonOfMechanism(setting: string, enabled: readonly string[]): string 
   // Kafka also warns about `sasl.jaas.config` without a mechanism prefix. Only OAUTHBEARER, which has no user list, reads the setting in
   // that form.
   if (setting === USERS && !readsTokens) {
-    return 'its users cannot authenticate: put them into listener.name.LISTENER.MECHANISM.sasl.jaas.config'
+    return 'the users that it lists cannot authenticate: define them in listener.name.LISTENER.MECHANISM.sasl.jaas.config'
   }
   if (OF_TOKENS.test(ofMechanism) && !readsTokens)
-    return 'only OAUTHBEARER has this setting, and it is not enabled here'
+    return 'this setting applies only to OAUTHBEARER, which is not enabled here'
   const isOfAll = mechanism !== undefined && OF_ALL_MECHANISMS.test(ofMechanism)
   return isOfAll ? `this setting cannot be set per mechanism: remove "${mechanism}."` : null
 }
@@ -221,7 +221,7 @@ function forNoListener(config: BrokerConfig, written: ReadonlyMap<string, string
     [
       /^delegation\.token\.secret\.key$/,
       mechanisms.has('scram-sha-256') || mechanisms.has('scram-sha-512'),
-      'delegation tokens authenticate with SCRAM, and no listener enables it',
+      'delegation tokens require SCRAM, which no listener enables',
     ],
   ]
   return [...written]
@@ -252,7 +252,7 @@ const CLAIMS = [
   [
     'sasl.oauthbearer.expected.audience',
     'sasl.oauthbearer.allow.unverified.audience',
-    'it is empty, so every token without an audience is accepted, whichever application it was issued for, and every token with one is rejected: set it to the "aud" of the tokens for this cluster, or set sasl.oauthbearer.allow.unverified.audience=true to accept all',
+    'it is empty, so tokens with an audience are rejected, and tokens without an audience are accepted even if issued for another application. Set it to the "aud" of the tokens for this cluster, or set sasl.oauthbearer.allow.unverified.audience=true to accept all',
   ],
   [
     'sasl.oauthbearer.expected.issuer',

@@ -13,10 +13,10 @@ export interface IgnoredKey {
 
 const THREADS = 'a broker runs on a single event loop; to use more cores, run more brokers on the machine'
 const METADATA_LOG = 'cluster metadata is kept in the store that metadata.store names, not in a Raft log'
-const SASL = 'it belongs to a part of SASL that is not supported yet'
+const SASL = 'it configures a SASL feature that is not supported yet'
 const OPENSSL = 'TLS is implemented by OpenSSL, not by Java'
 const REMOTE_METADATA = 'segment metadata is stored in the object store'
-const REMOTE_CLASSES = 'Java classes cannot run here: object.store names the object store'
+const REMOTE_CLASSES = 'Java plugins are not supported: configure the object store with object.store'
 const REMOTE_CACHE = 'reads from the object store are cached in memory'
 const ONE_LOOP = 'remote.log.manager.copier.thread.pool.size limits the number of concurrent tasks'
 const JVM_METRICS = 'metrics are served over HTTP, not by Java reporters'
@@ -66,10 +66,10 @@ const IGNORED_UNLESS_DEFAULT: readonly (readonly [pattern: RegExp, reason: strin
   [/^group\.(consumer|share|streams)\.assignor\.offload\./, AT_ONCE],
   [/^follower\.fetch\.last\.tiered\./, 'a new replica fetches the whole local log of its leader'],
   [/^alter\.log\.dirs\.replication\.quota\.window\./, 'replicas do not move between log directories'],
-  [/^principal\.builder\.class$|^group\.share\.dlq\.manager\.class\.name$/, 'Java classes cannot run here'],
+  [/^principal\.builder\.class$|^group\.share\.dlq\.manager\.class\.name$/, 'Java plugins are not supported'],
   [/^group\.streams\.(num|max)\.warmup\.replicas$/, 'no warm-up tasks are assigned, as in Kafka 4.4'],
-  [/^group\.streams\.(assignors|topology\.description\.plugin\.class)$/, 'Java classes cannot run here'],
-  [/^group\.share\.(assignors|persister\.class\.name)$/, 'Java classes cannot run here'],
+  [/^group\.streams\.(assignors|topology\.description\.plugin\.class)$/, 'Java plugins are not supported'],
+  [/^group\.share\.(assignors|persister\.class\.name)$/, 'Java plugins are not supported'],
   [/^group\.share\.initialize\.retry\.interval\.ms$/, 'initialization is retried at the next heartbeat'],
   [/^share\.coordinator\.append\.linger\.ms$/, 'share group records are written immediately'],
   [/^(replica\.high\.watermark|log\.flush\.start\.offset)\.checkpoint\.interval\.ms$/, CHECKPOINTS],
@@ -157,7 +157,7 @@ export function isKnownBesides(key: string): boolean {
 }
 
 const JAVA_CLASS =
-  'it names a Java class, which cannot run here, and ignoring the class would allow operations that it forbids'
+  'Java plugins are not supported, and ignoring the class would bypass the restrictions that it enforces'
 
 const REJECTED: { readonly [key: string]: string } = {
   'create.topic.policy.class.name': JAVA_CLASS,

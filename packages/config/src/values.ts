@@ -53,9 +53,9 @@ export function expected(key: ConfigKey): string {
 const TYPE_DESCRIPTIONS = {
   boolean: 'true or false',
   string: 'a string',
-  int: 'a whole number of 32 bits',
-  short: 'a whole number of 16 bits',
-  long: 'a whole number of 64 bits',
+  int: 'a 32-bit integer',
+  short: 'a 16-bit integer',
+  long: 'a 64-bit integer',
   double: 'a number',
   list: 'a comma-separated list',
   class: 'the name of a class',
@@ -144,11 +144,11 @@ const FORMS: { readonly [F in ValueForm]: { expected: string; matches: (text: st
     matches: (text) => text.trim() === '*' || items(text).every((item) => /^\d+:\d+$/.test(item)),
   },
   'share offset reset': {
-    expected: 'latest, earliest, or by_duration: and a duration like PT1H that is not negative',
+    expected: 'latest, earliest, or by_duration: followed by a non-negative duration like PT1H',
     matches: (text) => text === 'latest' || text === 'earliest' || isByDuration(text),
   },
   'client metrics match': {
-    expected: `items like client_id=orders.*, the key one of ${CLIENT_MATCH_KEYS.join(', ')}`,
+    expected: `items like client_id=orders.*, where the key is one of ${CLIENT_MATCH_KEYS.join(', ')}`,
     matches: (text) => items(text).every(isClientMatch) && new Set(items(text)).size === items(text).length,
   },
 }

@@ -19,7 +19,7 @@ const HEADERS = list(object({ key: TEXT, value: ref('Bytes') }))
 const PROBLEM = { message: TEXT }
 const CODE = described(TEXT, "Kafka's name of the error, if there is one.")
 const READ_PART = { description: 'Bytes or, with decode=true, any JSON.' }
-const NEW_PART = { description: 'Bytes, or other JSON, which is stored as it was written.' }
+const NEW_PART = { description: 'Bytes, or any other JSON value, which is stored verbatim.' }
 
 const SCHEMAS: Properties = {
   Bytes: {
@@ -43,7 +43,7 @@ const SCHEMAS: Properties = {
   Failure: object(
     {
       ...PROBLEM,
-      outcome: described({ enum: ['rejected', 'unknown'] }, 'A record with an unknown outcome may be stored.'),
+      outcome: described({ enum: ['rejected', 'unknown'] }, 'A record with an unknown outcome may have been written.'),
     },
     { code: CODE },
   ),
@@ -60,7 +60,7 @@ const SCHEMAS: Properties = {
     {
       omittedHeaders: described(
         INTEGER,
-        'The number of headers beyond the limit that applies with decode=true or masks.',
+        'The number of headers omitted because of the header limit, which applies with decode=true or masking.',
       ),
       masked: described({ const: true }, 'Some values are masked.'),
       undecoded: described(TEXT, 'Why the key or the value could not be decoded with its schema.'),
@@ -71,7 +71,7 @@ const SCHEMAS: Properties = {
       object({
         receipt: described(TEXT, 'Identifies this delivery in an acknowledgement.'),
         attempt: described(INTEGER, 'Starts at 1.'),
-        lockMs: described(INTEGER, 'After this time without a renewal, another worker gets the job.'),
+        lockMs: described(INTEGER, 'The lock duration. Unless the lock is renewed in time, the job is redelivered.'),
         record: ref('Record'),
       }),
     ),
@@ -80,13 +80,16 @@ const SCHEMAS: Properties = {
   Acknowledged: object({ acknowledged: list(TEXT) }),
   Error: object(PROBLEM, {
     code: CODE,
-    outcome: described({ enum: ['rejected', 'unknown'] }, 'For a single record that was sent to a broker.'),
+    outcome: described({ enum: ['rejected', 'unknown'] }, 'The outcome of a single record that was sent to a broker.'),
     records: described(
       list({ oneOf: [ref('Position'), ref('Failure')] }),
-      'For JSON lines that were sent to the brokers.',
+      'The result for each JSON line that was sent to the brokers.',
     ),
     acknowledged: described(list(TEXT), 'The receipts whose acknowledgement succeeded.'),
-    failed: described(list(object({ receipt: TEXT, ...PROBLEM }, { code: CODE })), 'The other receipts.'),
+    failed: described(
+      list(object({ receipt: TEXT, ...PROBLEM }, { code: CODE })),
+      'The receipts whose acknowledgement failed.',
+    ),
     cursor: described(TEXT, 'With status 410: the position after the missing records.'),
   }),
 }

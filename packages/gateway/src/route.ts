@@ -63,7 +63,9 @@ function parametersOf(url: string): URLSearchParams {
   const query = at < 0 ? '' : url.slice(at)
   for (const [escaped] of query.matchAll(/(?:%[\da-f]{2})+/gi)) {
     if (!isUtf8(Buffer.from(escaped.replaceAll('%', ''), 'hex')))
-      throw invalid('The query is not UTF-8. For a key or header in other bytes, send JSON lines with {"base64": "…"}')
+      throw invalid(
+        'The query string is not valid UTF-8. For a binary key or header, send JSON lines with {"base64": "…"}',
+      )
   }
   return new URLSearchParams(query)
 }
@@ -82,7 +84,7 @@ export class Query {
     const unknown = given.keys().find((name) => name !== TOKEN && !known.includes(name))
     if (unknown === undefined) return
     const meant = nearest(unknown, known)
-    const advice = meant === null ? `this route has ${known.join(', ') || 'none'}` : `did you mean "${meant}"?`
+    const advice = meant === null ? `supported parameters: ${known.join(', ') || 'none'}` : `did you mean "${meant}"?`
     throw invalid(`Unknown query parameter ${JSON.stringify(unknown)}: ${advice}`)
   }
 

@@ -39,7 +39,7 @@ export const WRITE_RECORDS: RouteDefinition = {
     tombstone: { description: 'Writes a single record with a null value. The body must be empty.', schema: FLAG },
     encode: {
       description:
-        'The parts that are JSON, and that are encoded with the latest schema of the subject NAME-key or NAME-value.',
+        'Whether the key, the value or both are JSON to be encoded with the latest schema of the subject NAME-key or NAME-value.',
       schema: { type: 'string', enum: ['value', 'key', 'both'] },
     },
   },
@@ -83,7 +83,7 @@ export const TAKE_JOBS: RouteDefinition = {
   method: 'POST',
   path: '/queues/{name}/take',
   operationId: 'takeJobs',
-  summary: 'Takes jobs from a queue, and locks them. Creates the queue if it does not exist.',
+  summary: 'Acquires and locks jobs from a queue. Creates the queue if it does not exist.',
   query: {
     limit: {
       description: 'The maximum number of jobs. Default: 1.',

@@ -41,7 +41,9 @@ function addRoutes(
       checkAccess(route, env)
       const name = req.param('name')!
       if (!NAME.test(name))
-        throw invalid(`Invalid name ${JSON.stringify(name)}: use up to 249 of a-z, A-Z, 0-9, ".", "_" and "-"`)
+        throw invalid(
+          `Invalid name ${JSON.stringify(name)}: use at most 249 characters from a-z, A-Z, 0-9, ".", "_" and "-"`,
+        )
       const query = new Query(req.url, route.query)
       const client = await env.client()
       const { user, body, signal, retainClient, isHttp10 = false } = env
@@ -81,7 +83,10 @@ function accessCheck(settings: ServiceSettings): (route: RouteDefinition, caller
   const lacksToken = settings.text('console.token') !== null && !isOpened
   return ({ method }, { user }) => {
     if (lacksToken && user === null)
-      throw new HttpError(403, 'The gateway is closed because console.token is set: set gateway.token to open it')
+      throw new HttpError(
+        403,
+        'The gateway is disabled because console.token is set: set gateway.token to enable the gateway',
+      )
     if (isReadOnly && method !== 'GET')
       throw new HttpError(403, 'The gateway is read-only: set gateway.read.only=false to allow this request')
   }

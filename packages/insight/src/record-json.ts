@@ -188,7 +188,7 @@ function pairOf(item: unknown, lineNumber: number): [string, unknown] {
 function partitionOf(value: unknown, lineNumber: number): number | null {
   if (value === undefined || value === null) return null
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0) return value
-  throw new InputError(lineNumber, 'partition is not a whole number of at least 0')
+  throw new InputError(lineNumber, 'partition is not a non-negative integer')
 }
 
 function transactionOf(value: unknown, lineNumber: number): LeftOut['transaction'] | null {
@@ -202,7 +202,7 @@ function timestampOf(value: unknown, lineNumber: number): number | null {
   if (value === undefined || value === null) return null
   const timeMs = typeof value === 'string' ? parseIsoTime(value) : value
   if (typeof timeMs === 'number' && Number.isSafeInteger(timeMs)) return timeMs
-  throw new InputError(lineNumber, 'timestamp is not a whole number of milliseconds or an ISO time')
+  throw new InputError(lineNumber, 'timestamp is not an integer number of milliseconds or an ISO 8601 time')
 }
 
 function isObject(value: unknown): value is JsonObject {

@@ -303,5 +303,5 @@ function isFinal(error: unknown): boolean {
 }
 
 function notConnected(): never {
-  throw new Error('The consumer is not connected: it is used before its server listens, or after shutdown')
+  throw new Error('The consumer is not connected: the server is not listening yet, or has shut down')
 }

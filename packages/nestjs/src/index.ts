@@ -151,6 +151,6 @@ function newConsumer(
 }
 
 function unwrapped(connection: Connection | null): Kafka {
-  if (connection === null) throw new Error('There is no client yet: connect or listen first')
+  if (connection === null) throw new Error('The client is not initialized: call connect() or listen() first')
   return connection.kafka
 }

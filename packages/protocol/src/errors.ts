@@ -138,7 +138,7 @@ const rows = {
   INCONSISTENT_VOTER_SET: row(
     94,
     false,
-    'The sender, or the recipient, is not among the voters that the other side expects.',
+    'The sender or the recipient of the request is not one of the expected voters.',
   ),
   INVALID_UPDATE_VERSION: row(95, false, 'The update carries an invalid version.'),
   FEATURE_UPDATE_FAILED: row(96, false, 'The features could not be updated.'),

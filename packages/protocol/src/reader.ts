@@ -221,12 +221,13 @@ export class Reader {
 
   /** Throws if the bytes read do not match the tagged field's declared size. */
   endTag(end: number): void {
-    if (this.at !== end) throw new DecodeError(`Cannot read tagged field: it ends at ${this.at}, its size says ${end}`)
+    if (this.at !== end)
+      throw new DecodeError(`Cannot read tagged field: it ends at ${this.at}, but its declared end is ${end}`)
   }
 
   /** Throws if bytes are left over. */
   finish(): void {
-    if (this.at !== this.end) throw new DecodeError(`Cannot read message: ${this.remaining} bytes are left over`)
+    if (this.at !== this.end) throw new DecodeError(`Cannot read message: it has ${this.remaining} trailing bytes`)
   }
 
   #admit(count: number, elementBytesMin: number): number {

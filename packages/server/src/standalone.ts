@@ -61,7 +61,7 @@ function checkSettings(entry: ServiceEntry, settings: StandaloneOptions['setting
   const unknown = Object.keys(settings).find((name) => !known.includes(name))
   if (unknown !== undefined) {
     const meant = nearest(unknown, known)
-    const advice = meant === null ? `it has ${known.join(', ')}` : `did you mean "${meant}"?`
+    const advice = meant === null ? `valid settings are ${known.join(', ')}` : `did you mean "${meant}"?`
     throw new ServiceError(`The ${entry.name} has no setting "${unknown}": ${advice}`)
   }
   const token = `${entry.name}.token`

@@ -33,7 +33,7 @@ export const START_OPTIONS = {
   brokers: {
     type: 'string',
     value: 'N',
-    help: 'start a cluster of N brokers, each in its own process and on the next port.\n"auto" starts one for each CPU core',
+    help: 'start a cluster of N brokers, in separate processes on consecutive ports.\n"auto" starts one for each CPU core',
   },
   'in-process': { type: 'boolean', help: 'with --brokers: run all brokers in this process, for tests' },
   http: {

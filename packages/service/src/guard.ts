@@ -173,7 +173,7 @@ function rejectHiddenProxy({ headers, url }: ServiceRequest, service: string): v
 function rejectForeignHost(host: string, service: string): void {
   const name = host.replace(/:\d+$/, '')
   if (LOCAL_NAME.test(name)) return
-  const advice = `open it by its address or as localhost; for a proxy set ${service}.token`
+  const advice = `use an IP address or localhost, or set ${service}.token if it is behind a proxy`
   throw new HttpError(403, `The ${service} does not accept the host name ${name}: ${advice}`)
 }
 

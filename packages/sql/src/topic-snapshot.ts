@@ -106,9 +106,9 @@ export class TopicSnapshot implements Disposable {
     const remarks = (isDecoded ? this.#columns : []).flatMap((column) => [
       ...(column.name === column.field
         ? []
-        : [`The field "${column.field}" of ${name} is the column "${column.name}"`]),
+        : [`The field "${column.field}" of ${name} is mapped to the column "${column.name}"`]),
       ...(column.isMixed
-        ? [`No single type holds all values of "${column.name}" in ${name}: it is ${column.type}`]
+        ? [`The column "${column.name}" of ${name} has values of mixed types, so its type is ${column.type}`]
         : []),
     ])
     if (undecodedKeys !== null) remarks.push(`_key of ${name} is not decoded in ${rejectionText(undecodedKeys)}`)
@@ -119,7 +119,7 @@ export class TopicSnapshot implements Disposable {
     const name = identifier(this.#topic)
     const { rejectedCount, rejections } = this.#writer
     return [
-      `The table ${name} omits ${records(rejectedCount)} that did not fit:`,
+      `The table ${name} omits ${records(rejectedCount)} that could not be converted to rows:`,
       ...rejections.map((rejection) => `  ${rejectionText(rejection)}`),
       `  rejected.${name} has these records, and raw.${name} has all records undecoded`,
     ].join('\n')

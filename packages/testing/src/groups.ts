@@ -78,7 +78,7 @@ async function progressOf(client: Client, group: GroupDescription): Promise<Prog
       obstacles.push(`group "${groupId}" has no start offset in ${name}`)
     } else if (start > end) {
       obstacles.push(
-        `group "${groupId}" has committed offset ${start} in ${name}, beyond its end: is it from before a reset?`,
+        `group "${groupId}" has committed offset ${start} in ${name}, beyond the log end offset; the commit may predate a reset`,
       )
     } else if (start < end && stable[index]!.offset < end) {
       obstacles.push(`${name} has an open transaction at offset ${stable[index]!.offset}`)

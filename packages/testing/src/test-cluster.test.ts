@@ -298,7 +298,7 @@ test('a group is not considered caught up if its committed offset is beyond the 
   await using kafka = clientOf(cluster)
   await (await kafka.producer()).send('orders', { value: 'a' })
   await (await kafka.admin()).alterGroupOffsets('stale', { offsets: [{ topic: 'orders', partition: 0, offset: 7 }] })
-  await assert.rejects(cluster.caughtUp('stale', { timeoutMs: 0 }), /offset 7 in "orders-0", beyond its end/)
+  await assert.rejects(cluster.caughtUp('stale', { timeoutMs: 0 }), /offset 7 in "orders-0", beyond the log end offset/)
 })
 
 test('resetting the cluster sends any delayed responses immediately', async () => {

@@ -13,7 +13,7 @@ import { TcpProxy } from './tcp-proxy.ts'
 
 const options = { ...(await needs('etcd-server')), timeout: 60_000 }
 const { signal } = new AbortController()
-const WENT_BACK = { name: StoreBroken.name, message: /went back in time/ }
+const WENT_BACK = { name: StoreBroken.name, message: /was rolled back/ }
 
 /** An accelerated clock for the store, so that the test does not have to wait for the maximum duration of an etcd election. */
 const QUICK_CLOCK: Clock = { ...systemClock, monotonicMs: () => 8 * systemClock.monotonicMs() }

@@ -137,9 +137,9 @@ test('JSON schema inference handles fields that only later records have, mixed t
     '{ }',
   ])
   assert.deepEqual(await jsonl(`select ${VALUES} from loose limit 2`), [
-    'ottla: No single type holds all values of "v" in "loose": it is VARCHAR',
-    'ottla: The field "V" of "loose" is the column "V_1"',
-    'ottla: The field "_key" of "loose" is the column "_key_1"',
+    'ottla: The column "v" of "loose" has values of mixed types, so its type is VARCHAR',
+    'ottla: The field "V" of "loose" is mapped to the column "V_1"',
+    'ottla: The field "_key" of "loose" is mapped to the column "_key_1"',
     '{"big":9007199254740993,"huge":18446744073709551617,"fine":1.10000000000000000000000,"v":"1","o":{"a":[1],"b":null},"__proto__":1,"V_1":null,"_key_1":null}',
     '{"big":null,"huge":null,"fine":0.12345678901234567890123,"v":"x","o":{"a":null,"b":"é"},"__proto__":null,"V_1":2,"_key_1":3}',
   ])
@@ -216,7 +216,10 @@ test('undecodable records are omitted from the table with a warning, and can be 
   const unknownId = Buffer.from([0, 0, 0, 9, 9, 1])
   await fill('dirty', ['{"a":1}', '{"a":"x","b":', 'text', unknownId, { value: null }, '{"a":2}'])
   const lines = await csv(`select ${VALUES} from dirty where a > 0`)
-  assert.match(lines.join('\n'), /omits 3 records that did not fit:\n.*offset 1: the value is not valid JSON/)
+  assert.match(
+    lines.join('\n'),
+    /omits 3 records that could not be converted to rows:\n.*offset 1: the value is not valid JSON/,
+  )
   assert.deepEqual(lines.slice(-3), ['a', '1', '2'])
   assert.deepEqual(await csv('select _value from rejected.dirty where _offset > 1'), [
     '_value',

@@ -24,7 +24,7 @@ test('a listener can have its own connection limit', () => {
   assert.match(limits.admit('client', config, 'PLAINTEXT')!, /listener\.name\.plaintext\.max\.connections=1 reached/)
   for (let i = 0; i < 3; i++) assert.equal(limits.admit('broker', config, 'BROKERS'), null)
   const closed = { ...TWO_LISTENERS, 'listener.name.plaintext.max.connections': '0' }
-  assert.throws(() => brokerConfig(closed), /no client could connect there/)
+  assert.throws(() => brokerConfig(closed), /no client could connect to this listener/)
 })
 
 test('a per-IP connection limit applies to all textual representations of the address', () => {

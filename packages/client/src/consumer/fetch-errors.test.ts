@@ -90,7 +90,7 @@ test('valid records before a corrupt batch are delivered before the error', asyn
   it.batches[2]![it.batches[2]!.length - 2]! ^= 1
   const { values, error } = await readUntilError(it)
   assert.deepEqual(values, ['0', '1'])
-  assert.match(error, /offset 2 of "t-0": its checksum is wrong/)
+  assert.match(error, /offset 2 of "t-0": its checksum is invalid/)
 })
 
 test('a retained record does not keep its fetch response in memory', async () => {

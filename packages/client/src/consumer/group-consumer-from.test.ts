@@ -53,7 +53,10 @@ for (const [name, open] of [
     for (const partition of [0, 2]) it.committed.set(partition, 4)
     const consumer = await it.join({ from: 'error' })
     await it.time.run(1000)
-    await assert.rejects(consumer.records().next(), /Group "g" has no committed offset of "t-1": commit one.*from/)
+    await assert.rejects(
+      consumer.records().next(),
+      /Group "g" has no committed offset for "t-1": commit an offset.*from/,
+    )
     assert.ok(it.happened().includes(farewell))
     assert.deepEqual(
       [...it.committed],

@@ -111,7 +111,7 @@ test('classic: the consumer rediscovers a moved coordinator, and fails with a de
   await it.time.run(10_000)
   await assert.rejects(
     consumer.records().next(),
-    /Cannot stay in group "g": another member has taken over.*FENCED_INSTANCE_ID/,
+    /Cannot send a heartbeat to group "g": another member has taken over.*FENCED_INSTANCE_ID/,
   )
 })
 

@@ -70,7 +70,7 @@ export class GroupConsumer {
     const { group, topics, pattern } = options
     if ((topics !== undefined) === (pattern !== undefined)) throw new RangeError('Specify either topics or a pattern')
     if (typeof group !== 'string' || !Array.isArray(topics ?? []))
-      throw new TypeError("Cannot join a group: it needs group: 'NAME' and topics: ['NAME', …]")
+      throw new TypeError("Cannot join a group: the options group: 'NAME' and topics: ['NAME', …] are required")
     const coordinator = new Coordinator(client, options.group)
     const protocol = await groupProtocol(client, coordinator, { requested: options.protocol ?? 'auto', ...abort })
     const isFromEnd = (options.from ?? 'end') === 'end'

@@ -77,7 +77,7 @@ test('the context of a failed handler call does not commit the failed record', a
   await settled(it.time, context.commit(), 1000)
   assert.deepEqual([...it.committed], [[0, 2]])
   const sending = it.producer.transaction((transaction) => transaction.sendOffsets(context))
-  await assert.rejects(settled(it.time, sending, 1000), /handler that has failed/)
+  await assert.rejects(settled(it.time, sending, 1000), /after the handler has failed/)
   await settled(it.time, it.consumer.leave(), 1000)
 })
 

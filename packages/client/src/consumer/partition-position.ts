@@ -117,7 +117,7 @@ export class PartitionPosition {
 
   /** Seeks to an offset specified by the application. */
   moveTo(offset: number): void {
-    assert(offset >= 0, 'A position must move to a non-negative offset')
+    assert(offset >= 0, 'The new position must be a non-negative offset')
     this.moves++
     this.offset = offset
     this.lastEpoch = -1
@@ -211,7 +211,7 @@ export class PartitionPosition {
         'formats before Kafka 0.11 are not supported',
       )
     }
-    return new CorruptBatchError(where, isBatch ? 'its checksum is wrong' : 'it is not a v2 record batch')
+    return new CorruptBatchError(where, isBatch ? 'its checksum is invalid' : 'it is not a v2 record batch')
   }
 }
 

@@ -82,7 +82,7 @@ export class ShareConsumer {
     checkOptions('ShareConsumer.join', options)
     const { group, topics, recordsMax = RECORDS_MAX } = options
     if (typeof group !== 'string' || !Array.isArray(topics) || topics.length === 0)
-      throw new TypeError("Cannot join a share group: it needs group: 'NAME' and topics: ['NAME', …]")
+      throw new TypeError("Cannot join a share group: the options group: 'NAME' and topics: ['NAME', …] are required")
     if (!Number.isSafeInteger(recordsMax) || recordsMax < 1)
       throw new RangeError(`Invalid recordsMax ${recordsMax}: it must be a positive integer`)
     return new ShareConsumer(client, options, { isWorker: false })

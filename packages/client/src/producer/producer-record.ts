@@ -59,7 +59,7 @@ export function notAnArray(topic: string): TypeError {
 function checkHeaders(topic: string, headers: readonly NewRecordHeader[]): void {
   if (Array.isArray(headers) && headers.every(isHeader)) return
   const advice = "headers are a list of { key: 'NAME', value }, where the value is text, bytes or null"
-  throw new TypeError(`Cannot send these headers to "${topic}": ${advice}`)
+  throw new TypeError(`Invalid headers in a record for "${topic}": ${advice}`)
 }
 
 function isHeader(header: unknown): boolean {

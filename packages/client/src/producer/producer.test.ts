@@ -420,7 +420,7 @@ test('a custom partitioner can choose a partition or fall back to the default pa
   assert.equal((await send('last', { partition: 1 })).partition, 1)
   assert.equal((await send('a')).partition, partitionForKey(Buffer.from('a'), 3))
   await assert.rejects(send('bad'), /no idea/)
-  await assert.rejects(send('far'), /partition 7 of "t": it has 3/)
+  await assert.rejects(send('far'), /partition 7 of "t": the partition must be from 0 to 2/)
   assert.equal(logs.flatMap((log) => log.values).length, 3)
 })
 

@@ -296,6 +296,6 @@ export class Producer {
 }
 
 function outsideOfTransaction(topic: string): RangeError {
-  const advice = 'a producer with a transactionalId sends within producer.transaction(…) only'
+  const advice = 'a producer with a transactionalId can send only inside producer.transaction(…)'
   return new UsageError(`Cannot send to "${topic}" outside of a transaction: ${advice}`)
 }

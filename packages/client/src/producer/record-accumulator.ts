@@ -201,7 +201,9 @@ export class RecordAccumulator {
         `Cannot send to "${topic}": the partition must be a number, but its type is ${typeof partition}`,
       )
     if (!Number.isInteger(partition) || partition < 0 || partition >= count) {
-      return new RangeError(`Cannot send to partition ${partition} of "${topic}": it has ${count}, numbered from 0`)
+      return new RangeError(
+        `Cannot send to partition ${partition} of "${topic}": the partition must be from 0 to ${count - 1}`,
+      )
     }
     const timestampMs = record.timestampMs ?? NO_TIMESTAMP_MS
     if (!Number.isSafeInteger(timestampMs) || timestampMs < NO_TIMESTAMP_MS) {

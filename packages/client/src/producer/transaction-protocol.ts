@@ -227,7 +227,7 @@ export class TransactionProtocol {
       if (!isRetriable(error)) throw error
       const { transactionalId, timeoutMs } = this.#options
       const reason = error instanceof Error ? error.message : String(error)
-      const text = `Cannot determine whether the transaction of "${transactionalId}" was committed, after ${timeoutMs} ms: ${reason}`
+      const text = `Cannot determine within ${timeoutMs} ms whether the transaction of "${transactionalId}" was committed: ${reason}`
       throw new DeliveryTimeoutError(text, { cause: error })
     }
   }

@@ -42,7 +42,9 @@ export class Transactions {
     }
     const { waitingMax } = this.#options
     if (this.#waitingCount >= waitingMax) {
-      throw new OverloadError(`Cannot begin a transaction: ${waitingMax} are already queued, await earlier ones`)
+      throw new OverloadError(
+        `Cannot begin a transaction: ${waitingMax} transactions are already queued; wait for them to complete`,
+      )
     }
     this.#waitingCount++
     const mine = this.#turn.then(async () => {

@@ -54,7 +54,10 @@ test('a send to a nonexistent partition fails after a metadata refresh, without 
   const { time, producer, logs } = await fixture()
   await settled(time, producer.send('t', { value: 'a' }))
   const records = [{ value: 'b' }, { value: 'x', partition: 1 }, { value: 'c' }]
-  const rejected = assert.rejects(producer.sendBatch('t', records), /partition 1 of "t": it has 1, numbered from 0/)
+  const rejected = assert.rejects(
+    producer.sendBatch('t', records),
+    /partition 1 of "t": the partition must be from 0 to 0/,
+  )
   await settled(time, Promise.all([rejected, producer.send('t', { value: 'd' })]), 200)
   assert.deepEqual(logs[0]!.values, ['a', 'b', 'c', 'd'])
 })

@@ -15,7 +15,7 @@ import type { RecordAccumulator, SendCall } from './record-accumulator.ts'
 
 /** The default reasons that are included in the error message when a send times out. */
 const NO_METADATA = 'no broker has returned metadata for the topic'
-const BUFFER_FULL = 'the buffer is full (bufferBytesMax) with earlier records'
+const BUFFER_FULL = 'the producer buffer is full (bufferBytesMax)'
 
 interface WaitingCall extends SendCall {
   readonly sinceMs: number

@@ -71,7 +71,7 @@ export async function referencedSchemas(
     for (const { name, subject: given, version } of some) {
       if (requested.has(name)) continue
       if (requested.size >= REFERENCES_MAX)
-        throw new SchemaRegistryError(`The schema refers to more than ${REFERENCES_MAX} others`, 'invalid')
+        throw new SchemaRegistryError(`The schema has more than ${REFERENCES_MAX} references`, 'invalid')
       requested.add(name)
       const subject = referencedSubject(given, from)
       const path = `/subjects/${subjectSegment(subject)}/versions/${version}?deleted=true`

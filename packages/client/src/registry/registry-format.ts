@@ -266,7 +266,7 @@ export class RegistryFormat implements AsyncFormat<unknown> {
     if (subject === 'topic') return `${of.topic}-${of.part}`
     if (of.recordName !== null) return subject === 'record' ? of.recordName : `${of.topic}-${of.recordName}`
     throw new FormatError(
-      `the subject "${subject}" needs a schema with a name: pass the schema, or a function as subject`,
+      `the subject name strategy "${subject}" requires a named schema: pass the schema, or set "subject" to a function`,
     )
   }
 }

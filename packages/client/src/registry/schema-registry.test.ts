@@ -170,7 +170,7 @@ test('supports topic, record, topic-record and custom subject name strategies', 
   await new TypedTopic('t', { key: registry.avro('"int"'), value: registry.avro('"int"') }).encode({ key: 1, value: 2 })
   assert.deepEqual(fake.requests.slice(-2).sort(), ['POST /subjects/t-key/versions', 'POST /subjects/t-value/versions'])
   const unnamed = orders(registry.avro('latest', { subject: 'record' }))
-  await assert.rejects(unnamed.encode({ value: EMMA }), /needs a schema with a name/)
+  await assert.rejects(unnamed.encode({ value: EMMA }), /requires a named schema/)
 })
 
 test("supports using the subject's latest schema, a schema id, or a preregistered schema", async () => {
@@ -436,7 +436,7 @@ test('a registry with TLS is trusted only if its CA is configured', async () => 
 test('a misnamed option is rejected with an error that suggests the correct name', () => {
   const wrong = (options: object) => () => new SchemaRegistry(options as SchemaRegistryOptions)
   assert.throws(wrong({ host: 'http://a' }), /no option "host": did you mean "url"\?/)
-  assert.throws(wrong({}), /needs an address/)
+  assert.throws(wrong({}), /requires a URL/)
   assert.throws(wrong({ url: 'registry:8081' }), /"registry:8081" is not a URL like http/)
   assert.throws(wrong({ url: 'http://a', ssl: { cert: 'x', kei: 'y' } }), /ssl has no option/)
 })

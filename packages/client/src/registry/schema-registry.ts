@@ -132,6 +132,6 @@ function checkNames(options: SchemaRegistryOptions): void {
   }
   if (options.url === undefined)
     throw new TypeError(
-      "SchemaRegistry needs an address: url: 'http://registry:8081'. For Ottla's own, use kafka.registry()",
+      "SchemaRegistry requires a URL, such as url: 'http://registry:8081'. For the built-in registry, use kafka.registry()",
     )
 }

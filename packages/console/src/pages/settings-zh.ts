@@ -39,7 +39,7 @@ export const CHINESE_SETTINGS: Readonly<Partial<Record<string, string>>> = {
   'The minimum size of the ISR. Writes with acks=all are rejected while fewer replicas are in sync. A value above the replication factor acts as the replication factor.':
     '同步副本少于这个数目时，拒绝以 acks=all 方式的写入。大于副本数的值按副本数处理。',
   'Whether the disk space of a new segment is allocated in advance.': '新的日志段是否立即占用其全部磁盘空间。',
-  'The oldest segment of a partition is deleted when the others have at least this size; -1 for no limit.':
+  'The oldest segment of a partition is deleted when the remaining segments total at least this size; -1 for no limit.':
     '分区的其余日志段至少达到这个大小时，删除最旧的日志段；-1 表示不限制。',
   'A segment is deleted when its newest record is older than this; -1 for no limit.':
     '日志段中最新的消息早于这段时间时，删除该日志段；-1 表示从不删除。',
@@ -49,7 +49,7 @@ export const CHINESE_SETTINGS: Readonly<Partial<Record<string, string>>> = {
     '单个日志段的位移索引和时间索引各自的最大大小。索引写满时滚动日志段。',
   'The maximum random time that is subtracted from segment.ms, so that segments do not all roll at once.':
     '将 segment.ms 随机缩短，最多缩短这段时间，以免所有日志段同时滚动。',
-  'The log rolls to a new segment when a batch arrives that is this much newer than the first of the segment, even if the segment is not full.':
+  'The log rolls to a new segment when the timestamp of a new batch exceeds that of the first batch in the segment by this time, even if the segment is not full.':
     '新批次比日志段的第一个批次晚这么久时，即使日志段未满也会滚动。',
   'Whether an out-of-sync replica may become leader when no other is available. The one with the most complete log is elected. Records may be lost.':
     '没有其他副本可用时，是否允许未同步的副本成为 leader（选择数据最多的副本）。可能丢失消息。',

@@ -157,7 +157,7 @@ export const english = {
     'Retention deletes whole segments, and not the active segment, so some records outlive the retention period.',
   deleteOldRecords: 'Delete old records',
   deleteOldExplained:
-    'Frees space in a topic that has grown too large. In each partition, all records before the first one at or after this time are deleted.',
+    'Frees space in a topic that has grown too large. In each partition, the records before the offset for this timestamp are deleted.',
   olderThan: 'Older than',
   willDelete: (count: string) => `Records to delete: ${count}`,
   deletesAll: 'This deletes every record in the topic.',
@@ -258,7 +258,7 @@ export const english = {
   headersStay: (count: number) => `${many(count, 'header is', 'headers are')} sent unchanged.`,
   sendTheseAgain: 'Resend records',
   sendAllExplained:
-    'Keys, values and headers are preserved, and so are partitions if the target topic has the same number. Records are sent oldest first. The command reads a JSON Lines download.',
+    'Keys, values and headers are preserved. Partitions are preserved if the target topic has the same partition count. Records are sent oldest first. The command reads a JSON Lines download.',
   sendShown: (count: string) => `The ${count} shown`,
   sendFound: 'All search results',
   skipSent: (count: number, time: string) =>

@@ -37,7 +37,7 @@ export class ReadRoutes {
   constructor(metrics: ServiceContext['metrics']) {
     this.#fetches = metrics.counter('fetches_total', 'Fetch requests that the gateway has sent for its readers.')
     metrics.gauge('followers', 'Open streams of server-sent events.', () => this.#followerCount)
-    metrics.gauge('cache_bytes', 'The approximate size of the records that readers share.', () => this.#cache.length)
+    metrics.gauge('cache_bytes', 'The approximate size of the shared record cache.', () => this.#cache.length)
   }
 
   async read(call: Call): Promise<Response> {
@@ -71,9 +71,13 @@ export class ReadRoutes {
 
   async #follow(call: Call, cursor: Cursor | null): Promise<Response> {
     const { query, signal } = call
-    if (query.text('limit') !== null) throw invalid('The query parameter limit is for JSON lines, not for events')
+    if (query.text('limit') !== null)
+      throw invalid('The query parameter limit applies only to JSON lines, not to server-sent events')
     if (this.#followerCount >= FOLLOWERS_MAX)
-      throw new HttpError(503, `The gateway has reached its limit of ${FOLLOWERS_MAX} followers: try another broker`)
+      throw new HttpError(
+        503,
+        `The gateway has reached its limit of ${FOLLOWERS_MAX} event streams: try another broker`,
+      )
     signal.throwIfAborted()
     this.#followerCount++
     signal.addEventListener('abort', () => this.#followerCount--, { once: true })

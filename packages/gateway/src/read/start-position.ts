@@ -52,7 +52,9 @@ export async function startFrom(selection: Selection, from: string): Promise<Sta
   if (from === 'beginning' || from === 'end') return { topicId, offsets: await offsetsAt(selection, from), gaps: [] }
   if (/^\d{1,15}$/.test(from)) {
     if (selection.partition === null && partitions.length > 1)
-      throw invalid(`An offset belongs to one partition, and the topic has ${partitions.length}: add partition=N`)
+      throw invalid(
+        `A start offset requires a single partition, but the topic has ${partitions.length} partitions: add partition=N`,
+      )
     const [partition, offset] = [selection.partition ?? 0, Number(from)]
     const end = (await offsetsAt(selection, 'end', 'read_uncommitted'))[partition]!
     if (offset > end) throw invalid(`Invalid from=${from}: partition ${partition} ends at offset ${end}`)

@@ -51,7 +51,7 @@ function singleRecord(body: Buffer, query: Call['query']): RequestRecord {
 function linesOf(body: Buffer, { query, parts }: { query: Call['query']; parts: readonly Part[] }): RequestRecord[] {
   const single = ['key', 'timestamp', 'tombstone'].find((name) => query.text(name) !== null)
   if (single !== undefined)
-    throw invalid(`The query parameter ${single} is for a single record: use the fields of each line`)
+    throw invalid(`The query parameter ${single} applies only to a single record: use the fields of each JSON line`)
   const parse = jsonLines({
     headers: headersOf(query),
     partition: query.integer('partition'),

@@ -108,7 +108,10 @@ test('writes nothing if any part of the request is invalid', async () => {
     (await gateway.request(`${URL}?key=k`, { body: 'v', headers: { 'content-encoding': 'gzip' } })).status,
     415,
   )
-  assert.match((await gateway.request(`${URL}?key=M%FCller`, { body: 'v' })).json.message, /^The query is not UTF-8/)
+  assert.match(
+    (await gateway.request(`${URL}?key=M%FCller`, { body: 'v' })).json.message,
+    /^The query string is not valid UTF-8/,
+  )
   const large = await gateway.request(`${URL}?key=k`, { body: 'v'.repeat(2000) })
   assert.deepEqual([large.status, large.json.outcome], [413, 'rejected'])
   assert.equal((await gateway.request(URL)).text, '')

@@ -88,10 +88,7 @@ export class WriteRoute {
     if (records.length > 0) await validate(records, { call, writer })
     const producer = records.length === 1 ? writer.forSingle : writer.forMany
     if (!producer.hasCapacity)
-      throw new HttpError(
-        503,
-        'Too many records of this caller are waiting for the brokers. Nothing was written: try again',
-      )
+      throw new HttpError(503, 'This caller has too many unacknowledged records. Nothing was written: try again')
     let outcomes = await send(records, { call, producer })
     // The request is retried only if none of its records were stored, because a partial retry could reorder them.
     if (outcomes.length > 0 && outcomes.every(mayBeCausedByOthers))

@@ -64,7 +64,7 @@ function* leaderless({ topics }: Found): Generator<Problem> {
     const partitions = found.reduce((sum, [, one]) => sum + one, 0)
     yield {
       severity: 'error',
-      message: `${partitions} partitions of ${found.length} topics have no leader: clients cannot produce or consume there.`,
+      message: `${partitions} partitions of ${found.length} topics have no leader: produce and fetch requests fail.`,
       advice: 'Start the brokers that host their replicas.',
       page: '/topics',
       code: 'topics-without-leader',
@@ -75,7 +75,7 @@ function* leaderless({ topics }: Found): Generator<Problem> {
   for (const [topic, count] of found) {
     yield {
       severity: 'error',
-      message: `${partitionsOf(topic, count)} ${count === 1 ? 'has' : 'have'} no leader: clients cannot produce or consume there.`,
+      message: `${partitionsOf(topic, count)} ${count === 1 ? 'has' : 'have'} no leader: produce and fetch requests fail.`,
       advice: 'Start the brokers that host its replicas.',
       page: `/topics/${encodeURIComponent(topic)}?tab=partitions`,
       code: 'no-leader',

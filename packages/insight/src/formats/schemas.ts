@@ -222,7 +222,7 @@ function keyOf(path: string, subject: string): string {
 
 function withoutRegistry(path: string): Unreadable {
   const advice = 'set console.schema.registry.url to decode it'
-  return unreadable('no-registry', `This may be encoded with registry schema ${schemaName(path)}: ${advice}`)
+  return unreadable('no-registry', `The data may be encoded with registry schema ${schemaName(path)}: ${advice}`)
 }
 
 /** Returns the schema's id, such as `17`, or its GUID. */

@@ -97,7 +97,7 @@ function fieldOf(text: string): Field {
 export function pathOf(text: string): string[] {
   const names = text.split('.')
   if (names.length <= PATH_NAMES_MAX) return names
-  throw new RangeError(`A field path can have at most ${PATH_NAMES_MAX} names, not ${names.length}`)
+  throw new RangeError(`A field path can have at most ${PATH_NAMES_MAX} components, not ${names.length}`)
 }
 
 function inHeaders(record: FilteredRecord, text: SoughtText): boolean {

@@ -9,7 +9,7 @@ export function topicNameProblem(name: string): string | null {
   if (name === '.' || name === '..') return `Topic name is invalid: '${name}' is not allowed`
   if (name.length > NAME_LENGTH_MAX) return `Topic name is invalid: it is longer than ${NAME_LENGTH_MAX} characters`
   if (!LEGAL.test(name)) {
-    return `Topic name "${name}" is invalid: it may hold ASCII letters and digits, '.', '_' and '-' only`
+    return `Topic name "${name}" is invalid: it may contain only ASCII letters, digits, '.', '_' and '-'`
   }
   return null
 }

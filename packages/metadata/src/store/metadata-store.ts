@@ -128,7 +128,7 @@ export function assertCommittable(request: CommitRequest): void {
   assert(new Set(written).size === written.length, 'A commit writes a key twice')
   assert(
     written.every((key) => key !== '' && key < KEY_END),
-    `A commit writes a key that is empty or not before "${KEY_END}"`,
+    `The keys of a commit must be non-empty and sort before "${KEY_END}"`,
   )
 }
 

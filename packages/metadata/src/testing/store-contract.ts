@@ -229,8 +229,8 @@ export function storeContract(name: string, fixture: StoreFixture): void {
         [{ ifRevision: [], puts, deletes: ['more'] }, /too many operations/],
         [{ ifRevision: [], puts: [], deletes: puts.map(({ key }) => key) }, /too many operations/],
         [{ ...put('a', '1'), deletes: ['a'] }, /a key twice/],
-        [put('~own', '1'), /not before "~"/],
-        [put('', '1'), /a key that is empty/],
+        [put('~own', '1'), /sort before "~"/],
+        [put('', '1'), /must be non-empty/],
         [put('a', 'x'.repeat(1024 * 1024)), /too many bytes/],
       ]
       for (const [changes, expected] of rejected) await assert.rejects(store.commit(changes), expected)

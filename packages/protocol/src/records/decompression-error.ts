@@ -24,5 +24,7 @@ export class DecompressionError extends Error {
 /** Throws if the decompressed size exceeds `maxBytes`. */
 export function checkSizeLimit(codec: string, bytes: number, maxBytes: number): void {
   if (bytes <= maxBytes) return
-  throw new DecompressionError(codec, 'too-large', { reason: `${bytes} bytes or more, ${maxBytes} allowed` })
+  throw new DecompressionError(codec, 'too-large', {
+    reason: `at least ${bytes} bytes, which exceeds the limit of ${maxBytes}`,
+  })
 }

@@ -191,7 +191,7 @@ function readFrameHeader(input: Buffer): FrameHeader {
 
 function checkFlags(flags: number): void {
   if (flags >>> VERSION_SHIFT !== 1) throw corrupt('its version is not 1')
-  if ((flags & INDEPENDENT_FLAG) === 0) throw corrupt('its blocks depend on each other')
+  if ((flags & INDEPENDENT_FLAG) === 0) throw corrupt('dependent blocks are not supported')
   if ((flags & RESERVED_OR_DICTIONARY) !== 0) throw corrupt('it needs a dictionary, or a reserved bit is set')
 }
 

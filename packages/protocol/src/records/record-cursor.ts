@@ -9,10 +9,10 @@ export type RecordFault = keyof typeof FAULTS
 
 const FAULTS = {
   'records-missing': 'the section ends before the last record',
-  'bytes-left': 'bytes follow the last record',
+  'bytes-left': 'there are trailing bytes after the last record',
   'varint-overflow': 'a variable-length integer is too long or truncated',
   'record-length': 'its length is invalid or extends past the end of the records',
-  'length-mismatch': 'its fields do not fill its length exactly',
+  'length-mismatch': 'its declared length does not match the size of its fields',
   'offset-delta': 'its offset does not follow that of the previous record',
   'key-length': 'its key length is invalid',
   'value-length': 'its value length is invalid',

@@ -66,6 +66,6 @@ test('trailing bytes after the last record are rejected, even if they are in a s
   for (const more of [1, 100, BLOCK_BYTES]) {
     const longer = Buffer.concat([batch, Buffer.alloc(more)])
     longer.writeInt32BE(longer.length - LOG_OVERHEAD, BATCH_LENGTH_AT)
-    assert.throws(() => readRecords(withLz4(longer)), /bytes follow the last record/)
+    assert.throws(() => readRecords(withLz4(longer)), /trailing bytes after the last record/)
   }
 })

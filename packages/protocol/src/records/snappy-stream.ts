@@ -138,7 +138,7 @@ function decompressedSize(block: Buffer): number {
 /** Rejects a block that declares a larger decompressed size than its data can produce, before any memory is allocated. */
 function checkExpansion(block: Buffer): void {
   if (decompressedSize(block) > block.length * EXPANSION_MAX)
-    throw corrupt('a block declares a larger size than its bytes can expand to')
+    throw corrupt('the declared uncompressed size of a block is too large for its compressed size')
 }
 
 function uncompressBlock(block: Buffer): Buffer {

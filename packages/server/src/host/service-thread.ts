@@ -39,7 +39,7 @@ export const HOST_METRICS = {
     help: 'HTTP requests to the service.',
     labels: { status: 'HTTP status code' },
   },
-  thread_failures_total: { type: 'counter', help: 'Failures of the thread of the service.' },
+  thread_failures_total: { type: 'counter', help: 'Failures of the service thread.' },
 } as const satisfies Record<string, MetricDefinition>
 
 export interface ServiceThreadOptions {

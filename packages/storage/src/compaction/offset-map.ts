@@ -37,7 +37,7 @@ export class OffsetMap {
   #count = 0
 
   constructor({ bytesMax, loadFactor, keysMax }: OffsetMapOptions) {
-    assert(loadFactor > 0 && loadFactor <= 1, 'A load factor is above 0 and at most 1')
+    assert(loadFactor > 0 && loadFactor <= 1, 'The load factor must be greater than 0 and at most 1')
     const affordable = Math.floor(Math.min(bytesMax, BYTES_MAX) / SLOT_BYTES)
     // One slot stays empty, so that the search for a missing key ends.
     const needed = Math.ceil(keysMax / loadFactor) + 1

@@ -208,7 +208,7 @@ class RetainedRecords {
     for (const start of this.#starts) {
       cursor.moveTo(start)
       const isRecord = cursor.next()
-      assert(isRecord, 'A record that was parsed once can be parsed again')
+      assert(isRecord, 'A previously parsed record must still be valid')
       const deltaAt = afterVarint(this.#section, start) + 1
       const bytes = writeVarlong64(delta, newDelta(readVarlong64(this.#section, deltaAt)), 0)
       at = writeRecord(into, at, { cursor, deltaAt, delta: delta.subarray(0, bytes) })

@@ -74,7 +74,9 @@ export function parseOffsets(bytes: Buffer, path: string): PartitionOffset[] {
   return parseCheckpoint(bytes.toString(), path).map(([topic, partition, offset, ...rest]) => {
     const value = Number(offset)
     if (offset === undefined || rest.length > 0 || !Number.isSafeInteger(value) || value < 0) {
-      throw new CheckpointError(`Cannot read "${path}": "${topic} ${partition} ${offset}" is not a partition's offset`)
+      throw new CheckpointError(
+        `Cannot read "${path}": "${topic} ${partition} ${offset}" is not a valid checkpoint entry`,
+      )
     }
     return { topic: topic!, partition: partition!, offset: value }
   })

@@ -23,7 +23,7 @@ export function readPartitionMetadata(disk: Disk, directory: string): string | n
   const bytes = disk.readFile(path)
   if (bytes.every((byte) => byte === 0)) return null
   const match = FORM.exec(bytes.toString())
-  if (match === null) throw new PartitionMetadataError(`Cannot read "${path}": it is not version 0 with a topic id`)
+  if (match === null) throw new PartitionMetadataError(`Cannot read "${path}": expected version 0 and a topic id`)
   return match[1]!
 }
 

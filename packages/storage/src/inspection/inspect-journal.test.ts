@@ -48,13 +48,13 @@ test('verify reports both corruption in the journal and the resulting loss of re
   corruptGroup(middle, 1)
   corruptGroup(last, 2)
   assert.deepEqual(await damageIn(middle), [
-    'groups that were durable are missing before this one',
-    `it ends here, and the journal continues it at ${3 * testBatch().length}`,
-    'it says 4 of t-0, whose log ends at 2',
+    'fsynced journal groups are missing before this group',
+    `the segment ends here, but its journal entries begin at position ${3 * testBatch().length}`,
+    'the checkpoint has offset 4 for t-0, whose log ends at 2',
   ])
   assert.deepEqual(await damageIn(last), [
-    'the bytes after the last group are not a valid group',
-    'it says 4 of t-0, whose log ends at 3',
+    'the journal has invalid bytes after its last valid group',
+    'the checkpoint has offset 4 for t-0, whose log ends at 3',
   ])
 })
 

@@ -10,8 +10,8 @@ import { batchLines } from './dump-segment.ts'
 import type { DumpedLine, DumpOptions } from './dumped-line.ts'
 import type { Finding, VerifyOptions } from './verify-segment.ts'
 
-const LOST_GROUPS = 'groups that were durable are missing before this one'
-const INVALID_END = 'the bytes after the last group are not a valid group'
+const LOST_GROUPS = 'fsynced journal groups are missing before this group'
+const INVALID_END = 'the journal has invalid bytes after its last valid group'
 const PIECE_BYTES = 1024 * 1024
 
 /** A contiguous byte range that a journal replay writes to a segment. */
@@ -40,7 +40,7 @@ export async function verifyJournal(
   const files = journalFilesIn(disk, directory).filter(({ path }) => (disk.stat(path)?.size ?? 0) > 0)
   for (const { path: file } of files) {
     const meaning = 'the next startup replays it into the segments, and a clean shutdown removes it'
-    report({ file, position: null, problem: 'it is a journal', meaning, severity: 'note' })
+    report({ file, position: null, problem: 'journal file', meaning, severity: 'note' })
   }
   const byKey = new Map<string, JournaledExtent[]>()
   const stamps = new Map(files.map(({ path }) => [path, disk.stat(path)?.modifiedNs]))

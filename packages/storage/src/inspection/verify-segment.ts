@@ -154,7 +154,7 @@ class SegmentCheck {
     const bytes = to - from
     const what = `${bytes} bytes are not a valid continuation of the log`
     if (isFollowed) return this.#damage(from, `${what}; the next valid batch begins at ${to}`)
-    const meaning = `a torn write, unless it was fsynced; recovery truncates it if it is after the recovery point${bytes < BATCH_OVERHEAD ? '' : ', and sets aside what may have been acknowledged'}`
+    const meaning = `a torn write, or corruption if the bytes were fsynced; recovery truncates them if they are after the recovery point${bytes < BATCH_OVERHEAD ? '' : ', and preserves any data that may have been acknowledged'}`
     this.#options.report({ file: this.#file.path, position: from, problem: what, meaning, severity: 'damage' })
   }
 
@@ -170,7 +170,8 @@ function transactionsProblem(bytes: Buffer, path: string, offsets: { from: numbe
       ({ firstOffset, lastOffset }) =>
         firstOffset > lastOffset || lastOffset < offsets.from || lastOffset >= offsets.to,
     )
-    if (strange !== undefined) return `an entry has its marker at ${strange.lastOffset}, which is not in the segment`
+    if (strange !== undefined)
+      return `an entry refers to an abort marker at offset ${strange.lastOffset}, outside the segment`
     return bytes.length % TRANSACTION_ENTRY_BYTES === 0 ? null : 'the file ends inside an entry'
   } catch (error) {
     if (error instanceof CorruptLogError) return error.message

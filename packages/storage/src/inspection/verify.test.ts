@@ -101,7 +101,7 @@ test('verify reports a missing index, a missing segment and a checkpoint beyond 
     found.map(({ severity }) => severity),
     ['rebuilt', 'damage'],
   )
-  assert.match(found[1]!.problem, /says 11 of t-0, whose log ends at 10/)
+  assert.match(found[1]!.problem, /has offset 11 for t-0, whose log ends at 10/)
 })
 
 test('verify reports out-of-range transaction index entries and a lagging recovery point as informational', async () => {
@@ -116,8 +116,8 @@ test('verify reports out-of-range transaction index entries and a lagging recove
   fixture.disk.replaceFile(path, formatAbortedTransactions([{ ...entry, lastOffset: 5 }]))
   fixture.disk.replaceFile('/data/recovery-point-offset-checkpoint', Buffer.from('0\n1\nt 0 0\n'))
   assert.deepEqual(await problems(), [
-    ['note', 'an entry has its marker at 5, which is not in the segment'],
-    ['note', 'it says 0 of t-0, and 2 segments lie after that'],
+    ['note', 'an entry refers to an abort marker at offset 5, outside the segment'],
+    ['note', 'the checkpoint has offset 0 for t-0, and 2 segments begin at or after that offset'],
   ])
   fixture.disk.replaceFile(path, Buffer.alloc(34, 1))
   assert.match((await problems())[0]![1]!, /its version is 257/)

@@ -36,7 +36,7 @@ export interface Verified {
   bytes: number
 }
 
-const LOST_END = 'the log has lost its end, or was replaced by a different log'
+const LOST_END = 'the log was truncated, or replaced by a different log'
 const IN_JOURNAL = 'the journal has these bytes, and the next start restores them'
 const JOURNAL_GAP = 'the records between the segment end and the journal entries are lost on this broker'
 const LAGGING = 'recovery after an unclean shutdown scans all of these segments, which delays startup'
@@ -50,10 +50,7 @@ const LEFTOVERS = new Map([
   [SWAP_SUFFIX, 'from a compaction that was swapping in its result; the next startup completes the swap'],
   [FAILED_SYNC_SUFFIX, 'a write or fsync failed from this offset on; the next startup rewrites those bytes'],
   ['.tmp', 'from an interrupted file replacement; the next startup removes it'],
-  [
-    DAMAGED_SUFFIX,
-    'data that an earlier recovery truncated from a corrupt log and preserved; no broker reads it again',
-  ],
+  [DAMAGED_SUFFIX, 'data that an earlier recovery truncated from a corrupt log and preserved; the broker ignores it'],
 ])
 
 /** Rejects with DiskError if the path cannot be read, or is not a log directory, partition directory or segment file. */
@@ -104,7 +101,7 @@ async function addSegment(
   verified.bytes += bytes
   for (const extent of extents) {
     if (extent.from > bytes) {
-      const problem = `it ends here, and the journal continues it at ${extent.from}`
+      const problem = `the segment ends here, but its journal entries begin at position ${extent.from}`
       options.report({ file: path, position: bytes, problem, meaning: JOURNAL_GAP, severity: 'damage' })
       break
     }
@@ -119,8 +116,8 @@ async function verifyLogDirectory(path: string, verified: Verified, options: Ver
   const entries = options.disk.list(path)
   const journal = await verifyJournal(path, options)
   for (const { name } of entries.filter((entry) => entry.name.endsWith(DAMAGED_SUFFIX) && journalFileAt(entry.name))) {
-    const meaning = 'a journal file that was corrupt or stale; no broker reads it again, but `ottla log dump` does'
-    options.report({ file: `${path}/${name}`, position: null, problem: 'it is a leftover', meaning, severity: 'note' })
+    const meaning = 'a journal file that was corrupt or stale; the broker ignores it, but `ottla log dump` can read it'
+    options.report({ file: `${path}/${name}`, position: null, problem: 'leftover file', meaning, severity: 'note' })
   }
   for (const { name, isDirectory } of entries) {
     if (!isDirectory || !PARTITION_DIRECTORY.test(name)) continue
@@ -146,14 +143,14 @@ function verifyCheckpoint(file: string, logs: ReadonlyMap<string, Extent>, { dis
   try {
     for (const { topic, partition, offset } of parseOffsets(disk.readFile(file), file)) {
       const log = logs.get(`${topic}-${partition}`)
-      const prefix = `it says ${offset} of ${topic}-${partition}, `
+      const prefix = `the checkpoint has offset ${offset} for ${topic}-${partition}, `
       const add = (rest: string, meaning: string, severity: Finding['severity']) =>
         report({ file, position: null, problem: prefix + rest, meaning, severity })
       if (log === undefined) continue
       if (offset > log.endOffset) add(`whose log ends at ${log.endOffset}`, LOST_END, 'damage')
       const laterSegments = log.baseOffsets.filter((base) => base >= offset).length
       if (file.endsWith(RECOVERY_POINT_NAME) && laterSegments >= LAGGING_SEGMENTS_MIN)
-        add(`and ${laterSegments} segments lie after that`, LAGGING, 'note')
+        add(`and ${laterSegments} segments begin at or after that offset`, LAGGING, 'note')
     }
   } catch (error) {
     if (!(error instanceof CheckpointError)) throw error
@@ -173,7 +170,7 @@ async function verifyPartition(path: string, counting: Counting): Promise<Extent
     const file = `${path}/${name}`
     const baseOffset = offsetInName(name, LOG_SUFFIX)!
     if (endOffset !== null && baseOffset !== endOffset) {
-      const problem = `it begins at ${baseOffset}, where its predecessor ends at ${endOffset}`
+      const problem = `the segment begins at offset ${baseOffset}, but the previous segment ends at ${endOffset}`
       const meaning = 'normal in a compacted log; in any other log a segment is missing'
       report({ file, position: null, problem, meaning, severity: baseOffset < endOffset ? 'damage' : 'note' })
     }
@@ -188,9 +185,9 @@ function verifySmallFile(path: string, name: string, { disk, report }: VerifyOpt
   const file = `${path}/${name}`
   const add = (problem: string, meaning: string, severity: Finding['severity'] = 'rebuilt') =>
     report({ file, position: null, problem, meaning, severity })
-  for (const [suffix, meaning] of LEFTOVERS) if (name.endsWith(suffix)) add('it is a leftover', meaning, 'note')
+  for (const [suffix, meaning] of LEFTOVERS) if (name.endsWith(suffix)) add('leftover file', meaning, 'note')
   if (name === RECORDS_LOST_NAME)
-    add('a journal replay found a gap', 'the log lacks records that were durable', 'damage')
+    add('a journal replay found a gap', 'fsynced records are missing from the log', 'damage')
   if (name === LEADER_EPOCHS_NAME && parseLeaderEpochs(disk.readFile(file), file) === null) {
     add('it is not a valid leader epoch checkpoint', 'the next startup rebuilds it from the batches')
   }

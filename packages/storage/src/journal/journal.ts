@@ -140,7 +140,7 @@ export class Journal {
     for (const file of this.#files.all) file.isDamaged = file.bytes > 0
     if (this.bytes > 0) {
       logger.error(
-        'An older release has used the log directory since its journal was written. The journal is not replayed, and is kept as .damaged files. Without other replicas, records that only the journal had are lost',
+        'An older release has used the log directory since its journal was written. The journal is not replayed, and is kept as .damaged files. Records that were only in the journal are lost unless another replica has them',
         { event: 'journal.stale', directory },
       )
     }

@@ -110,7 +110,7 @@ export class DamagedFiles {
     const { logger, recoveryPoint } = this.#options
     if (fields.logEndOffset < recoveryPoint) {
       logger.error(
-        'A log is corrupt and was truncated at the corruption. Other replicas have the later records. If there are none, use ottla log dump on the .damaged file that preserves them',
+        'Truncated a log at its first corrupt batch. The truncated records are preserved in a .damaged file. If no other replica has them, read them with ottla log dump',
         { event: 'log.corruption-truncated', ...fields },
       )
     } else

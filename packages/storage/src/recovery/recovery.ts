@@ -421,7 +421,7 @@ class Recovery {
     const segment = this.#segments[index]!
     const fields = { ...this.#fields(), segment: segment.baseOffset, logEndOffset }
     this.#options.logger.warn(
-      'Removed the segments after a gap in the log. Any that may be needed are preserved as .damaged files, which are logged next',
+      'Removed the segments after a gap in the log. Segments that may still be needed are preserved as .damaged files; see the following messages',
       { event: 'log.truncated-at-gap', ...fields },
     )
     while (this.#segments.length > index) await this.#removeLast(logEndOffset)

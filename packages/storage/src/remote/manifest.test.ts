@@ -29,7 +29,7 @@ for (const [lines, message] of [
     ['{"version":2,"write":"x","leaderEpoch":1,"startOffset":0,"chapters":2,"segments":0}', '["a",5]'],
     /a manifest page entry/,
   ],
-  [['{"version":1,"write":"x","leaderEpoch":-1,"segments":0}'], /lacks a field/],
+  [['{"version":1,"write":"x","leaderEpoch":-1,"segments":0}'], /a required field is missing/],
   [[HEAD], /has 0 of 1/],
   [[HEAD, '["a",0,0,0,[],0,0,[1,1,1,1,1]]'], /segment 0/],
   [[HEAD, '["a",0,0,9,[],0,0,[1,1,1,1,1]]', '["b",5,5,9,[],0,0,[1,1,1,1,1]]'], /segment 1/],

@@ -138,7 +138,8 @@ export async function parseManifest(bytes: Buffer, key: string, turn: Turn): Pro
   if (!isKnown) throw new ManifestError(`Cannot read "${key}": it is not a manifest that this version supports`)
   const { write, leaderEpoch, startOffset = 0, chapters: pageCount = 0, segments: count } = head
   const areWhole = isWhole(leaderEpoch) && isWhole(startOffset) && isWhole(pageCount) && isWhole(count)
-  if (typeof write !== 'string' || !areWhole) throw new ManifestError(`Cannot read "${key}": it lacks a field`)
+  if (typeof write !== 'string' || !areWhole)
+    throw new ManifestError(`Cannot read "${key}": a required field is missing`)
   const chapters = Array.from({ length: Math.min(pageCount, bytes.length) }, () => {
     const line = lines.next()
     const [name, endOffset] = Array.isArray(line) ? (line as unknown[]) : []

@@ -68,7 +68,8 @@ export class ObjectChunks {
       const isShort = part.length === 0
       chunk.readers--
       if (chunk.isForgotten && chunk.readers === 0) freeBuffer(content)
-      if (isShort) throw new ObjectStoreError(`Object "${object.key}" is shorter than its manifest says`, 'absent')
+      if (isShort)
+        throw new ObjectStoreError(`Object "${object.key}" is shorter than the size in its manifest`, 'absent')
     }
   }
 

@@ -67,7 +67,7 @@ export async function readSegment(
     position += found.at
     const isSameRead = found.at === 0 && found.bytes <= into.length
     if (isSameRead || (position < end && position + found.bytes > end)) {
-      throw corrupt({ segment, position }, 'the file ends inside it')
+      throw corrupt({ segment, position }, 'the batch is truncated')
     }
     wantedBytes = Math.max(found.bytes, Math.min(request.maxBytes, LARGE_BLOCK_BYTES))
   }
@@ -153,7 +153,7 @@ function checkedSize(buffer: Buffer, at: number, { segment, position }: ReadPlac
 function headerProblem(buffer: Buffer, at: number, { baseOffset }: ReadableSegment): string | null {
   if (batchSize(buffer, at) < BATCH_OVERHEAD) return `its size is ${batchSize(buffer, at)}`
   if (batchMagic(buffer, at) !== MAGIC_V2) return `its version is ${batchMagic(buffer, at)}`
-  if (batchLastOffsetDelta(buffer, at) < 0) return 'it ends before it begins'
+  if (batchLastOffsetDelta(buffer, at) < 0) return 'its last offset delta is negative'
   // Read the offset as two halves, because a corrupt value may exceed the safe integer range.
   const isOffset = buffer.readUInt32BE(at) <= OFFSET_HIGH_MAX && batchBaseOffset(buffer, at) >= baseOffset
   return isOffset ? null : 'its offset is outside its segment'

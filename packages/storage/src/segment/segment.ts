@@ -185,7 +185,7 @@ export class Segment {
 
   /** Called when the files of the compacted segment have received their final names. */
   named(): void {
-    assert(this.#stage === 'swap', 'Only a segment in the swap stage can get its final names')
+    assert(this.#stage === 'swap', 'Only a segment in the swap stage may have its files renamed')
     this.#stage = 'named'
   }
 

@@ -216,7 +216,10 @@ export class TailBudget {
     let pooledBytes = 0
     for (const [size, chunks] of this.#pool) pooledBytes += size * chunks.count
     assert(pooledBytes === this.#pooledBytes, 'The pooled byte count must match the size of the free chunks')
-    assert(this.#lentBytes <= this.#liveBytes, 'The lent bytes must not exceed the live bytes')
+    assert(
+      this.#lentBytes <= this.#liveBytes,
+      'The size of the leased chunks must not exceed the size of the live chunks',
+    )
   }
 
   /** Evicts chunks until a new chunk of `bytes` fits. All tails in the list have chunks, so the oldest tail can usually evict one. */

@@ -233,7 +233,7 @@ export class ClassicMember {
         failures = 0
         const error = errorName(response.errorCode)
         if (error === 'REBALANCE_IN_PROGRESS') this.rejoin()
-        else if (error !== 'NONE') return await this.#onError('stay in', error)
+        else if (error !== 'NONE') return await this.#onError('send a heartbeat to', error)
         else if (!signal.aborted) this.#confirmedMs = sentMs
       } catch (error) {
         if (!isRetriable(error)) throw error

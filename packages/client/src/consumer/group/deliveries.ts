@@ -134,7 +134,7 @@ export class Deliveries {
 
   /** Aborts all deliveries. Each delivery ends after its records in progress. */
   abort(): void {
-    for (const delivery of this.#current) delivery.abort('the consumer stops reading')
+    for (const delivery of this.#current) delivery.abort('the consumer is stopping')
   }
 
   /** Waits for the next batch of a partition that the application is not processing. Rejects with the fetcher's errors. */

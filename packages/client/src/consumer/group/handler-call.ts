@@ -104,7 +104,9 @@ export class HandlerCall implements HandlerContext, OffsetSource {
 
   async commitInTransaction(sending: SendOffsets): Promise<PendingCommit> {
     if (!this.#isRunning && !this.#isProcessed)
-      throw new UsageError('Cannot send the offset of a handler that has failed: await the transaction in the handler')
+      throw new UsageError(
+        'Cannot send offsets to a transaction after the handler has failed: await the transaction in the handler',
+      )
     return await this.#settings.host.sendOffsetsOfCall(this, sending)
   }
 

@@ -290,7 +290,7 @@ export class OwnedPartitions {
     const { from, coordinator } = this.#options
     if (from === 'error') {
       const where = `"${open[0]!.topic}-${open[0]!.partition}"`
-      const text = `Group "${coordinator.key}" has no committed offset of ${where}: commit one, or set the option from`
+      const text = `Group "${coordinator.key}" has no committed offset for ${where}: commit an offset, or set the "from" option`
       throw new ProtocolError('OFFSET_OUT_OF_RANGE', text)
     }
     const leaders = await this.#leadersOf(open)

@@ -176,7 +176,7 @@ export class PartitionProgress {
 
   /** Ends the lease. Returns whether the batch has to be redelivered, from the first record that is not processed. */
   end(lease: Lease, { isExhausted }: { readonly isExhausted: boolean }): boolean {
-    assert(lease === this.#lease, 'A lease must not end twice')
+    assert(lease === this.#lease, 'A lease must be released only once')
     const isVoid = lease.state === 'void'
     lease.state = 'void'
     this.#lease = null

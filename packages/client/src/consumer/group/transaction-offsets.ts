@@ -184,7 +184,7 @@ export class TransactionOffsets {
     return groupError(
       what,
       'ILLEGAL_GENERATION',
-      `the position in "${topic}-${partition}" was reset before they were sent`,
+      `the position in "${topic}-${partition}" was reset before the offsets were sent`,
     )
   }
 

@@ -20,7 +20,7 @@ export const GROUP_ROUTES: readonly Route[] = [
     method: 'GET',
     path: '/groups-behind',
     summary:
-      'Count the lagging groups, and list those with the highest lag. With many groups, each call checks a further batch',
+      'Count the lagging groups, and list those with the highest lag. With many groups, each call checks the next batch of groups',
     gives: 'GroupsBehind',
     handle: async (_, { client, memory }) =>
       await memory.shared('groups-behind', () => memory.groups.laggingGroups({ client, memory })),

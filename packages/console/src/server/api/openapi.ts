@@ -12,7 +12,7 @@ export function openApi(routes: readonly Route[]): Json {
     info: {
       title: 'Ottla',
       version: VERSION,
-      description: 'Scripts can do everything that the console does, with the permissions of the authenticated user.',
+      description: 'The HTTP API of the web console. Requests run with the permissions of the authenticated user.',
     },
     // The URL is relative to this document, so that it is also correct behind a proxy.
     servers: [{ url: './' }],

@@ -65,7 +65,8 @@ async function withSubject<T>(
   if (isFiltered(context)) {
     const topic = topicOf(name)
     const [described] = topic === null ? [] : await describeTopics(context.client, [topic])
-    if (described?.error !== null) throw new HttpError(403, 'This subject belongs to no topic that you may describe')
+    if (described?.error !== null)
+      throw new HttpError(403, 'Not authorized to describe any topic that this subject belongs to')
   }
   try {
     return await read(context.registry, subjectSegment(name))

@@ -86,7 +86,7 @@ export const TOPIC_ROUTES: readonly Route[] = [
   {
     method: 'POST',
     path: '/topics/{name}/partitions',
-    summary: 'Add partitions, up to a total',
+    summary: 'Increase the partition count of a topic',
     takes: 'PartitionTotal',
     handle: async ({ part, body }, { client }) => {
       const total = wholeIn(objectOf(body), 'total')

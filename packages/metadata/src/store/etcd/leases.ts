@@ -159,7 +159,7 @@ export class Leases implements AsyncDisposable {
     // A renewal failure is logged once per lease. If the lease is lost later, its owner logs the loss.
     if (!held.isFailing)
       this.#options.logger.warn(
-        "Cannot renew this broker's etcd lease. If this persists, other brokers take over its work. Check etcd and the network connection to it",
+        "Cannot renew this broker's etcd lease. If this persists, this broker will be fenced. Check etcd and the network connection to it",
         { event: 'etcd.lease-renewal-failed', epoch: held.epoch, reason: event.reason },
       )
     held.isFailing = true

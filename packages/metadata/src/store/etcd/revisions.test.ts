@@ -46,7 +46,7 @@ function fixture() {
 }
 
 const passing = (error: unknown) => error instanceof EtcdError && error.isTransient
-const wentBack = (error: unknown) => error instanceof StoreBroken && /went back in time/.test(error.message)
+const wentBack = (error: unknown) => error instanceof StoreBroken && /was rolled back/.test(error.message)
 
 test('discards a single stale response without concluding that etcd was rolled back', () => {
   const { time, revisions, show } = fixture()

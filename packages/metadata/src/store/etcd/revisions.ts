@@ -169,14 +169,14 @@ export class Revisions {
       this.#stalePeriod = { sinceMs: nowMs, latestMs: nowMs }
     }
     this.#stalePeriod.latestMs = nowMs
-    if (nowMs - this.#stalePeriod.sinceMs >= STALE_MS_MAX) return this.#wentBack(`is at ${revision}`, known)
+    if (nowMs - this.#stalePeriod.sinceMs >= STALE_MS_MAX) return this.#wentBack(`is at revision ${revision}`, known)
     const details = `it returned revision ${revision} after revision ${known}`
     return new EtcdError(endpoints, { code: GRPC_CODE.unavailable, details })
   }
 
   #wentBack(found: string, known: number): StoreBroken {
     return new StoreBroken(
-      `Cannot continue: etcd at ${this.#options.endpoints} went back in time: this broker has seen revision ${known}, but etcd ${found}. ` +
+      `Cannot continue: etcd at ${this.#options.endpoints} was rolled back: this broker has seen revision ${known}, but etcd ${found}. ` +
         'Was it restored from a backup? See docs/operate/etcd.md before restarting brokers',
     )
   }
