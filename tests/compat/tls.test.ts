@@ -86,14 +86,14 @@ test('Ottla and third-party clients produce and consume over mutual TLS, and fai
     const before = broker.logLines.length
     // Occasionally, Node's server closes the connection before it has sent the TLS alert.
     const isRejected = (error: Error) =>
-      error instanceof AuthenticationError || error.message.includes('Do both sides agree on TLS and certificates?')
+      error instanceof AuthenticationError || error.message.includes('Check that the TLS settings')
     await assert.rejects(openClient({ bootstrap, ssl: { ca: pem(issuer.cert) } }), isRejected)
     await assert.rejects(openClient({ bootstrap, ssl: { ...ssl, ca: pem(strangers.cert) } }), isRejected)
     const stranger = kcatOptions(issuer.cert, await strangers.certify('stranger'))
     const { exitCode } = await run('kcat', ['-b', bootstrap, '-L', '-m', '2', ...stranger])
     assert.notEqual(exitCode, 0)
     const plain = await run(OTTLA, ['topic', 'list', '-b', bootstrap])
-    assert.match(plain.errors, /Do both sides agree on TLS/)
+    assert.match(plain.errors, /Check that the TLS settings/)
     const logged = (await broker.logLinesFrom(before, 3)).join('\n')
     for (const pattern of [/127\.0\.0\.1.*has no certificate/, /127\.0\.0\.1.*not trusted/, /does not use TLS/]) {
       assert.match(logged, pattern)

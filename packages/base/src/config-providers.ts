@@ -48,9 +48,9 @@ export class ConfigProviders {
       try {
         const value = find(path ?? '', key)
         if (value !== null) return value
-        problems.push(`Cannot find the value ${variable} of ${setting}`)
+        problems.push(`Cannot resolve ${variable} in ${setting}`)
       } catch (error) {
-        problems.push(`Cannot find the value ${variable} of ${setting}: ${(error as Error).message}`)
+        problems.push(`Cannot resolve ${variable} in ${setting}: ${(error as Error).message}`)
       }
       return ''
     })

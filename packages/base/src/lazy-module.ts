@@ -37,7 +37,9 @@ export class LazyModule<T> {
   #attempt() {
     if (!this.#runsHere()) {
       return {
-        error: new MissingModuleError(`Cannot load the module "${this.#name}": this processor is too old for it`),
+        error: new MissingModuleError(
+          `Cannot load the module "${this.#name}": this CPU lacks the required instructions`,
+        ),
       }
     }
     try {

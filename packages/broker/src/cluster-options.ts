@@ -47,7 +47,7 @@ export function checkClusterOptions(options: LocalClusterOptions): void {
     throw new ConfigError([`Cannot start several brokers in "${dataDirectory}": ${reason}`])
   }
   for (const name of [...OF_ONE_BROKER, ...(isOnEtcd(options) ? [] : IDS)]) {
-    if (name in settings) throw new ConfigError([`Cannot set "${name}" for several brokers that start together`])
+    if (name in settings) throw new ConfigError([`Cannot set "${name}" when starting multiple brokers together`])
   }
   if (port + brokers - 1 > PORT_MAX)
     throw new ConfigError([`Cannot listen on consecutive ports from ${port}: the last port would be out of range`])

@@ -60,7 +60,7 @@ export function parsePartitions(text: string): number[] {
 /** Splits `name=value` at the first `=`. The value may be empty, and may contain `=`. */
 export function parsePair(text: string): readonly [name: string, value: string] {
   const at = text.indexOf('=')
-  if (at <= 0) throw new UsageError(`"${text}" is not a pair: expected NAME=VALUE`)
+  if (at <= 0) throw new UsageError(`"${text}" is not a key-value pair: expected NAME=VALUE`)
   return [text.slice(0, at), text.slice(at + 1)]
 }
 

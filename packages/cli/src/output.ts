@@ -8,7 +8,7 @@ import type { Clock } from '@ottla/base/time'
 import { padded, widthOf } from './text-width.ts'
 
 /** The last line that a delete command prints with --dry-run. */
-export const NOTHING_DELETED = 'Nothing was deleted, because of --dry-run.\n'
+export const NOTHING_DELETED = 'Nothing was deleted (--dry-run).\n'
 
 export type Cell = string | number | null
 

@@ -85,7 +85,7 @@ function selecting(command: Command): Command {
 }
 
 function creating(command: Command): Command {
-  return addSetOption(command, 'setting of the new topics, which overrides the stored one')
+  return addSetOption(command, 'override a stored setting of the new topics')
     .option('--replication-factor <count>', 'replicas of each partition', wholeUpTo(REPLICAS_MAX, 1))
     .option('--skip-lost', 'accept the loss of offsets that are missing from the object store; consumers skip them')
     .option('--dry-run', 'only check, and show what would be copied')

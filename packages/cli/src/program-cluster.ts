@@ -14,7 +14,7 @@ import {
 import { LISTS } from './top/readings.ts'
 
 export function addTop(program: Command, run: Runner): void {
-  brokerCommand(program, 'top', 'show the throughput, problems and consumer lag of the cluster, live on a terminal')
+  brokerCommand(program, 'top', 'show a live view of cluster throughput, problems and consumer lag')
     .addArgument(new Argument('[page]', 'the page to show first').choices(LISTS).default('overview'))
     .option('--once', 'print the page as a table and exit; this is the default without a terminal')
     .option('--json', 'print the page as JSON and exit')

@@ -14,7 +14,7 @@ export function addQuota(program: Command, run: Runner): void {
   entity(brokerCommand(quota, 'list', 'show quotas'))
     .option('--json', 'print JSON')
     .action((options) => run(async (context) => (await load()).list(context, options)))
-  entity(brokerCommand(quota, 'set', 'change the quotas of a user, of a client id, of both together, or of an address'))
+  entity(brokerCommand(quota, 'set', 'set the quotas of a user, client id, user and client id pair, or address'))
     .option('--produce <rate>', 'maximum produce rate')
     .option('--fetch <rate>', 'maximum fetch rate')
     .option('--json', 'print JSON')

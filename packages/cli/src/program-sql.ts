@@ -19,7 +19,7 @@ export function addSql(program: Command, run: Runner): void {
     .option('-f, --file <file>', 'read the statements from this file')
     .addOption(format.choices(['table', 'csv', 'jsonl', 'parquet']))
     .option('-o, --output <file>', 'write the result of the last statement to this file')
-    .option('--keep-formulas', "in CSV, do not put ' before text that a spreadsheet would evaluate")
+    .option('--keep-formulas', "do not escape spreadsheet formulas in CSV output with a leading '")
     .addOption(registryOption())
     .option('--strict', 'fail if records cannot be decoded as rows, or are deleted during the scan')
     .option('--full-scan', 'scan whole topics, so that the columns inferred from JSON do not depend on WHERE and LIMIT')

@@ -10,7 +10,7 @@ export function addStreams(program: Command, run: Runner): void {
     'reset <application>',
     'delete the state, internal topics and offsets of a stopped application',
   )
-    .option('--state <name>', 'delete only this state, and keep the offsets')
+    .option('--state <name>', 'delete only this state store, and keep the offsets')
     .option('--dry-run', 'show what would be deleted, and delete nothing')
     .action((id, options) => run(async (context) => (await load()).reset(context, id, options)))
 }

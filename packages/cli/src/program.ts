@@ -121,7 +121,7 @@ function addServe(program: Command, run: Runner): void {
   const serve = (name: string, options: ServeOptions) =>
     run(async (context) => (await import('./commands/serve.ts')).serve(context, name, options))
   const listen = ['--listen <host:port>', 'the HTTP address; port 0 selects a free port'] as const
-  const about = 'without a broker and against any Kafka'
+  const about = 'as a standalone process for any Kafka cluster'
   serving(brokerCommand(program, 'serve <service>', `run a service, such as the console, ${about}`), 'console')
     .option(...listen, '127.0.0.1:8080')
     .action(serve)
@@ -147,11 +147,11 @@ function addTopic(program: Command, run: Runner): void {
     )
     .option(
       '--like <host:port>',
-      'copy the partition count and the settings from the topics with the same names in that cluster',
+      'copy the partition count and settings from topics of the same name in another cluster',
     )
     .option(
       '--like-config <file>',
-      'client properties file for that cluster, like --command-config (default: no TLS and no authentication)',
+      'client properties file for the --like cluster (default: no TLS and no authentication)',
     )
     .option('--if-not-exists', 'do not fail if the topic already exists')
     .option('--json', 'print JSON')
@@ -333,11 +333,7 @@ function addGroup(program: Command, run: Runner): void {
     .option('--json', 'print JSON')
     .action((name, options) => run(async (context) => (await load()).members(context, name, options)))
   addGroupSettings(group, run)
-  brokerCommand(
-    group,
-    'reset-offsets <group>',
-    'show new committed offsets for a group without members; --execute sets them',
-  )
+  brokerCommand(group, 'reset-offsets <group>', 'preview an offset reset for an inactive group; --execute applies it')
     .option(
       '-t, --topic <topic[:partitions]>',
       'topic, or some of its partitions: orders or orders:0,2-4; may be repeated',
@@ -372,10 +368,7 @@ function addGroup(program: Command, run: Runner): void {
     'export-offsets <group>',
     'print committed offsets in the format that reset-offsets --from-file reads',
   )
-    .option(
-      '--times',
-      'add the timestamps of the next records, which reset-offsets uses to translate offsets for a cluster where they differ',
-    )
+    .option('--times', 'include record timestamps, so that reset-offsets can translate the offsets for another cluster')
     .action((name, options) =>
       run(async (context) => (await import('./commands/group-offsets.ts')).exportOffsets(context, name, options)),
     )
@@ -418,7 +411,7 @@ function addTransaction(program: Command, run: Runner): void {
   brokerCommand(transaction, 'list', 'list transactional ids and the states of their transactions')
     .option('-s, --state <state>', 'only transactions in this state, for example Ongoing; may be repeated', collect)
     .option('-m, --match <pattern>', 'only ids that match this regular expression as a whole')
-    .option('--older-than <duration>', 'only open transactions that began longer ago than this, for example PT5M')
+    .option('--older-than <duration>', 'only open transactions older than this duration, for example PT5M')
     .option('--json', 'print JSON')
     .action((options) => run(async (context) => (await load()).list(context, options)))
   brokerCommand(transaction, 'describe <id...>', 'show the state, producer and partitions of transactional ids')

@@ -17,7 +17,7 @@ export function parseReassignment(bytes: Buffer, path: string): PlannedReplicas[
   if (version !== undefined && version !== VERSION)
     throw new UsageError(`Cannot read ${path}: version ${JSON.stringify(version)} is unknown, expected ${VERSION}`)
   if (!Array.isArray(partitions) || partitions.length === 0)
-    throw new UsageError(`Cannot read ${path}: it has no "partitions"`)
+    throw new UsageError(`Cannot read ${path}: the "partitions" field is missing or empty`)
   const rows = partitions.map((row: unknown, index) => {
     if (isPlanned(row)) return { topic: row.topic, partition: row.partition, replicas: row.replicas }
     const form = '{"topic": "orders", "partition": 0, "replicas": [1, 2]}'

@@ -64,7 +64,7 @@ test('exits with code 2 and prints the reason for invalid arguments', async () =
     [['quota', 'set', '--address', '::1', '--every-address', '--connections', '5'], /either --address or/],
     [['group', 'reset-offsets', 'g', '--all-topics'], /one of --to, --shift-by/],
     [['group', 'reset-offsets', 'g', '--all-topics', '--to', '1', '--shift-by', '2'], /one of --to, --shift-by/],
-    [['group', 'reset-offsets', 'g', '--to', 'latest'], /--topic or --all-topics/],
+    [['group', 'reset-offsets', 'g', '--to', 'latest'], /one of --topic, --all-topics/],
     [['group', 'reset-offsets', 'g', '--topic', 't:x', '--to', 'latest'], /not a list of partitions/],
     [['group', 'reset-offsets', 'g', '--all-topics', '--by-duration', '1h'], /not a duration/],
     [['log', 'dump', 'x.log', '--limit', '0'], /whole number from 1/],

@@ -227,7 +227,7 @@ function messageOf(data: ClientEventData): string {
     }
     case 'record-released': {
       const { group, topic, partition, offset, error } = data
-      return `Group "${group}": the handler of "${topic}-${partition}" offset ${offset} has failed, and the record is released: ${error.message}`
+      return `Group "${group}": the handler failed at offset ${offset} of "${topic}-${partition}", and the record was released: ${error.message}`
     }
     case 'job-dead': {
       const { queue, partition, offset, error } = data

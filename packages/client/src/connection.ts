@@ -87,7 +87,7 @@ export class BrokerConnection {
       connection.#close(error instanceof Error ? error : new Error(String(error)))
       if (!(error instanceof ConnectionClosedError) || connection.receivedBytes > 0) throw error
       if (error.cause instanceof HandshakeError) rethrowTlsError(error.cause)
-      const hint = 'Do both sides agree on TLS and certificates?'
+      const hint = 'Check that the TLS settings of the client and the broker match'
       throw new ConnectionClosedError(`${error.message}, before its first response. ${hint}`, { cause: error })
     }
   }
@@ -267,7 +267,7 @@ export class BrokerConnection {
     this.#logInIfDue()
     if (pending.isLogin || (!this.#isFull && this.#pending.waitingCount === 0)) this.#transmit(pending)
     else if (!this.#pending.wait(pending)) {
-      const reason = `${this.#pending.waitingCount} requests are already queued: await some of them first`
+      const reason = `${this.#pending.waitingCount} requests are already queued: wait for some to complete`
       pending.response.reject(new OverloadError(`Cannot send ${pending.api.name} to ${this.address}: ${reason}`))
     }
     if (this.#closeReason === null) this.#pending.watch(pending.deadlineMs)
@@ -335,8 +335,7 @@ export class BrokerConnection {
     let response: unknown
     try {
       const correlationId = correlationIdOf(frame)
-      if (correlationId !== pending.correlationId)
-        throw new BrokenProtocolError('its responses are not in the order of the requests')
+      if (correlationId !== pending.correlationId) throw new BrokenProtocolError('it sent responses out of order')
       response = decodeResponse(pending.api, responseVersion(pending, frame), frame)
     } catch (error) {
       pending.response.reject(error)

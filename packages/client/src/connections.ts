@@ -187,7 +187,7 @@ export class Connections {
       if (!key.startsWith(`${lane} `)) continue
       this.#endpoints.delete(key)
       endpoint.isUnneeded = true
-      endpoint.giveUp('it is not needed any more')
+      endpoint.giveUp('the connection is no longer needed')
     }
     this.#frameMemory.delete(lane)
   }
@@ -319,6 +319,6 @@ export function isUnknownHost(error: unknown): boolean {
 function withOrigin(error: unknown): unknown {
   if (!(error instanceof NetworkError) || !(isUnknownHost(error) || error.code === 'EAI_AGAIN')) return error
   const problem = isUnknownHost(error) ? 'cannot resolve it' : 'cannot look it up'
-  const text = `${error.message}. The broker has this name in advertised.listeners, and this machine ${problem}`
+  const text = `${error.message}. The broker advertises this host name (advertised.listeners), and this machine ${problem}`
   return new NetworkError(text, error.code, { cause: error })
 }

@@ -102,7 +102,7 @@ test('closing a connection lane while it is connecting does not leak the connect
   const client = await open()
   const before = network.openEnds
   network.cut('client', 'broker')
-  const connecting = assert.rejects(client.connections.to(1, 'member x'), /it is not needed any more/)
+  const connecting = assert.rejects(client.connections.to(1, 'member x'), /the connection is no longer needed/)
   await time.run(1000)
   client.connections.closeLane('member x')
   await time.settle()

@@ -60,14 +60,11 @@ test('environment variable names may be restricted by a Java regular expression'
 
 test('a variable that cannot be resolved fails startup', () => {
   const wrong: [text: string, why: RegExp][] = [
-    [
-      'console.token=@{env:GONE}',
-      /Cannot find the value \$\{env:GONE\} of console.token \(server.properties, line 5\)$/,
-    ],
-    ['console.token=@{file:/secrets/users.properties:carol}', /Cannot find/],
+    ['console.token=@{env:GONE}', /Cannot resolve \$\{env:GONE\} in console.token \(server.properties, line 5\)$/],
+    ['console.token=@{file:/secrets/users.properties:carol}', /Cannot resolve/],
     ['console.token=@{file:/gone:carol}', /There is no \/gone/],
     ['console.token=@{directory:/secrets:../secrets/token}', /must not contain a directory/],
-    ['config.providers.env.param.allowlist.pattern=KAFKA_.*\nconsole.token=@{env:TOKEN}', /Cannot find/],
+    ['config.providers.env.param.allowlist.pattern=KAFKA_.*\nconsole.token=@{env:TOKEN}', /Cannot resolve/],
     [
       'config.providers.env.param.allowlist.pattern=(\nconsole.token=@{env:TOKEN}',
       /allowlist.pattern: the pattern \( is invalid/,

@@ -19,7 +19,7 @@ const DAY_MS = 24 * HOUR_MS
 function beginsAnew(cluster: SimulatedCluster, id: number): boolean {
   return cluster
     .logger(id)
-    .lines.some(({ message }) => message.startsWith('A replica is fetching its partition from the start'))
+    .lines.some(({ message }) => message.startsWith('A replica is refetching its partition from the start'))
 }
 
 for (const [name, offlineDays] of [

@@ -130,7 +130,7 @@ test(
     await etcd.restart()
     await using client = await connect(broker)
     await createTopic(client, { name: TOPIC })
-    assert.doesNotMatch(broker.logLines.join('\n'), /session of this broker has ended/)
+    assert.doesNotMatch(broker.logLines.join('\n'), /This broker lost its session/)
   },
 )
 

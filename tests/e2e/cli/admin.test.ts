@@ -47,7 +47,7 @@ test('per-broker and cluster-wide configs can be described, altered and reset', 
     ['disks', '1', '7'],
   ]) {
     const printed = await ottla(['broker', ...command], { code: 4 })
-    assert.equal(printed, 'ottla: Broker 7 is not in the cluster: ottla cluster lists the brokers\n')
+    assert.equal(printed, 'ottla: Broker 7 is not in the cluster: run "ottla cluster" to list the brokers\n')
   }
 })
 
@@ -230,7 +230,7 @@ test('with --dry-run, delete commands show what they would delete, and delete no
   for (const [args, shown] of deletions) {
     const text = await ottla([...args, '--dry-run'])
     assert.match(text, shown)
-    assert.match(text, /\nNothing was deleted, because of --dry-run\.\n$/)
+    assert.match(text, /\nNothing was deleted \(--dry-run\)\.\n$/)
   }
   assert.match(await ottla(['group', 'describe', 'kept']), /kept +0 +7 +10 +3/)
 })
@@ -264,7 +264,7 @@ test('while a broker is down, commands show partial results and report which ope
     partitions: [0, 1].map((partition) => ({ topic: 'parted', partition, replicas: [1] })),
   })
   const started = await ottla(['cluster', 'reassign', 'plan.json', '--execute'], { file })
-  assert.match(started, /^These partitions have no leader, and their moves wait for one: parted-1\.\n.*\nTOPIC/)
+  assert.match(started, /^These partitions cannot be moved until they have a leader: parted-1\.\n.*\nTOPIC/)
   const deletion = ['topic', 'delete-records', 'parted', '--before', 'end']
   assert.match(await ottla(deletion, { code: 1, isHasty: true }), /^PARTITION.*\n +0 +0 +0 +0\nottla: .*parted-1/)
 })

@@ -69,7 +69,7 @@ test('a share group can be reset to the earliest offset, consumed from, and dele
   assert.match(records[0]!, /"value":/)
 
   const [parted] = await deleteGroupOffsets(it.client, 'work', { partitions: [{ topic: 't', partition: 0 }] })
-  assert.match(parted!.error!.message, /deletes offsets of whole topics only/)
+  assert.match(parted!.error!.message, /deleting offsets only for whole topics/)
   const forgotten = await it.run('group', 'delete-offsets', 'work', '--topic', 't')
   assert.deepEqual([forgotten.code, forgotten.error], [0, ''])
   assert.deepEqual(await it.offsets(), [])

@@ -156,7 +156,7 @@ export class CrashableBytes {
       this.#store.write(this.#version(sector, versionOf(sector)), sector * SECTOR_BYTES)
     }
     this.#store.truncate(size)
-    assert(this.size === size, 'The size after a crash differs from the chosen size')
+    assert(this.size === size, 'Unexpected file size after a simulated crash')
   }
 
   /** The sizes of the file at the start of each generation, and the current size. */

@@ -86,10 +86,10 @@ export class MemoryDevice {
   }
 
   crashAtOperation(operation: number, onCrash?: () => void): void {
-    assert(this.#random !== null, 'A disk without a random source cannot crash')
+    assert(this.#random !== null, 'Simulating a disk crash requires a random source')
     assert(
       operation > this.operations,
-      `Cannot crash at past operation ${operation}: ${this.operations} have already run`,
+      `Cannot schedule a crash at operation ${operation}: ${this.operations} operations have already run`,
     )
     this.#crashAt = operation
     this.#onCrash = onCrash ?? null

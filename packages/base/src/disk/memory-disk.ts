@@ -147,7 +147,7 @@ export class MemoryDisk implements BlockingDisk {
   lockDirectory(path: string): DirectoryLock {
     this.open(`${path}/.lock`, { create: true }).close()
     return this.#device.perform('lock', path, () => {
-      if (this.#locks.has(path)) throw new DiskError(`Cannot lock "${path}": it is locked already`, 'ELOCKED')
+      if (this.#locks.has(path)) throw new DiskError(`Cannot lock "${path}": it is already locked`, 'ELOCKED')
       const lock = { release: () => void (this.#locks.get(path) === lock && this.#locks.delete(path)) }
       this.#locks.set(path, lock)
       return lock
@@ -158,7 +158,7 @@ export class MemoryDisk implements BlockingDisk {
 
   /** Crashes and restarts the machine. Files that were open become stale. */
   crash(): void {
-    assert(this.#random !== null, 'A disk without a random source cannot crash')
+    assert(this.#random !== null, 'Simulating a disk crash requires a random source')
     this.#names.crash(this.#random)
     for (const file of this.#names.files()) file.crash()
     this.#beginProcess()

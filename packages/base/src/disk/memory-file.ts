@@ -66,7 +66,7 @@ export class MemoryFile {
   }
 
   crash(): void {
-    assert(this.#bytes instanceof CrashableBytes, 'A disk without a random source cannot crash')
+    assert(this.#bytes instanceof CrashableBytes, 'Simulating a disk crash requires a random source')
     this.#bytes.crash()
   }
 

@@ -114,7 +114,7 @@ export class SyncQueue {
     }
     const next = deferred<void>()
     const task = { key: Symbol(directory), run, lane, running: false, next }
-    assert(lane.background.push(task), `More than ${WAITING_MAX} directories wait for a sync`)
+    assert(lane.background.push(task), `More than ${WAITING_MAX} directories are queued for fsync`)
     this.#startNext(lane)
     return next.promise
   }
@@ -204,7 +204,7 @@ export class SyncQueue {
   }
 
   #enqueue(task: Task): void {
-    assert(task.lane.waiting.push(task), `More than ${WAITING_MAX} files wait for a sync`)
+    assert(task.lane.waiting.push(task), `More than ${WAITING_MAX} files are queued for fsync`)
   }
 
   #startNext(lane: Lane): void {

@@ -15,7 +15,8 @@ export function providerUrl(text: string): URL {
     throw new ProviderUrlError('a file URL must have the form file:///PATH')
   if (url.protocol === 'https:' || url.protocol === 'file:') return url
   if (url.protocol === 'http:' && isLoopback(url.hostname)) return url
-  if (url.protocol !== 'http:') throw new ProviderUrlError(`${url.protocol} is neither https: nor file:`)
+  if (url.protocol !== 'http:')
+    throw new ProviderUrlError(`unsupported URL scheme "${url.protocol}", expected https: or file:`)
   throw new ProviderUrlError(`plaintext http to ${url.hostname} is insecure: use https`)
 }
 

@@ -90,7 +90,7 @@ export class MemoryConnection implements Connection {
   }
 
   write(parts: readonly Uint8Array[], written?: () => void): void {
-    assert(parts.length > 0, 'A write needs at least one part')
+    assert(parts.length > 0, 'A write requires at least one buffer')
     if (this.#isEnded || this.#isClosed) {
       if (written !== undefined) this.#pair.timers.endOfTurn(written)
       return
@@ -277,7 +277,7 @@ export class MemoryConnection implements Connection {
 }
 
 const UNOWNED: ConnectionHandlers = {
-  onData: () => assert(false, 'A connection has received bytes before its owner set handlers'),
+  onData: () => assert(false, 'Received data before the connection handlers were set'),
   onClose: () => {},
 }
 

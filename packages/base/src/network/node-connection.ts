@@ -118,7 +118,7 @@ export class ConnectionOnSocket implements Connection {
       return
     }
     const last = parts.length - 1
-    assert(last >= 0, 'A write needs at least one part')
+    assert(last >= 0, 'A write requires at least one buffer')
     if (last === 0) {
       socket.write(parts[0]!, written)
       return
@@ -197,7 +197,7 @@ function connectionError(what: string, error: NodeJS.ErrnoException): NetworkErr
 }
 
 const UNOWNED: ConnectionHandlers = {
-  onData: () => assert(false, 'A connection has received bytes before its owner set handlers'),
+  onData: () => assert(false, 'Received data before the connection handlers were set'),
   onClose: () => {},
 }
 

@@ -28,7 +28,7 @@ export class EventLoopThreads implements Threads {
     input: Input,
     options: RunOptions<Report>,
   ): Promise<Result> {
-    assert(!this.#disposed, 'Cannot run a job: the threads are disposed')
+    assert(!this.#disposed, 'Cannot run a job: the thread pool is closed')
     const result = this.#last.then(() => {
       const { clock, disk } = this.#options
       const running: Running<Report, Result> = {

@@ -57,7 +57,7 @@ export class NodeThreads implements Threads {
     input: Input,
     options: RunOptions<Report>,
   ): Promise<Result> {
-    assert(!this.#disposed, 'Cannot run a job: the threads are disposed')
+    assert(!this.#disposed, 'Cannot run a job: the thread pool is closed')
     const result = this.#last.then(() => this.#run(job, input, options)) as Promise<Result>
     this.#last = result.catch(() => {})
     return result

@@ -56,7 +56,7 @@ function endpointProblem(endpointType: number): ProtocolError | null {
   if (endpointType !== ENDPOINT_CONTROLLERS) return new ProtocolError('UNSUPPORTED_ENDPOINT_TYPE')
   return new ProtocolError(
     'MISMATCHED_ENDPOINT_TYPE',
-    'The request was sent to an endpoint of brokers, not of controllers.',
+    'The request was sent to a broker endpoint, but a controller endpoint was expected.',
   )
 }
 

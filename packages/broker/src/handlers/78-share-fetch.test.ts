@@ -366,7 +366,7 @@ test('a record is not archived while the write to the dead-letter topic fails, a
   assert.equal(await a.acknowledge([0, 0, REJECT]), 'NONE')
   await fixture.time.run(60_000)
   assert.deepEqual([fixture.states.of(ID)!.startOffset, (await a.fetch()).acquired], [0, []])
-  assert.match(fixture.source.parts.logger.lines.at(-1)!.message, /Cannot write dead letters/)
+  assert.match(fixture.source.parts.logger.lines.at(-1)!.message, /Cannot write to the dead-letter topic/)
   await fixture.addLetters({ 'errors.deadletterqueue.group.enable': 'true' })
   await fixture.time.run(3_000)
   assert.deepEqual([fixture.states.of(ID)!.startOffset, fixture.letters!.partition.logEndOffset], [1, 1])

@@ -269,7 +269,7 @@ test('the tiered storage copy quota is charged for the size of the records, not 
 
 test('a broker logs the cause if its startup check of the object store fails', async () => {
   const opened = await open()
-  const error = new ObjectStoreError('its store ignores If-Match', 'denied')
+  const error = new ObjectStoreError('the object store ignores If-Match', 'denied')
   opened.fixture.objects.probe = () => Promise.reject(error)
   await using fixture = await opened.fixture.restart()
   const errors = fixture.logger.lines.filter(({ level }) => level === 'error')
@@ -300,7 +300,7 @@ test('a topic cannot be switched to or from diskless after it is created', async
     await using opened = await open({ 'diskless.enable': first })
     const { client, fixture } = opened
     const rejection =
-      /^diskless\.enable is fixed when the topic is created: create another topic, and copy the records$/
+      /^diskless\.enable cannot be changed after topic creation: create another topic, and copy the records$/
     assert.match(await fixture.time.until(alterTopic(client, { 'diskless.enable': other })), rejection)
     const removed = await fixture.time.until(alterTopic(client, { 'diskless.enable': null }))
     if (first === 'true') assert.match(removed, rejection)

@@ -56,6 +56,6 @@ test('for brokers of an earlier version, the security settings check compares on
   const own = { ...users('User:a'), controlsAccess: true }
   assert.deepEqual(loggedAfter(imageOf([own, { controlsAccess: true }])), [])
   assert.deepEqual(loggedAfter(imageOf([own, {}])), [
-    { brokers: '2', settings: 'authorizer.class.name is set only here' },
+    { brokers: '2', settings: 'authorizer.class.name is set only on this broker' },
   ])
 })

@@ -161,7 +161,7 @@ function difference(image: MetadataImage, here: number, there: number): string {
   if (own === undefined || other === undefined) {
     // Earlier versions publish only whether they have an authorizer.
     const [isHere, isThere] = [controlsAccess(image, here), controlsAccess(image, there)]
-    return isHere === isThere ? '' : `${AUTHORIZER} is set only ${isHere ? 'here' : 'there'}`
+    return isHere === isThere ? '' : `${AUTHORIZER} is set only ${isHere ? 'on this broker' : 'on the other broker'}`
   }
   const names = [...new Set([...own.keys(), ...other.keys()])].filter((name) => own.get(name) !== other.get(name))
   return names.map((name) => `${name}: here ${shown(own.get(name))}, there ${shown(other.get(name))}`).join('; ')

@@ -176,12 +176,12 @@ function logReturnedData({ missing, outdated, intactLogs }: ReturnedData, logger
     )
   if (outdated.length > 0)
     logger.warn(
-      'This broker\'s data is stale, as after a restore from a backup. It fetches the missing records from other brokers, and leads those partitions only after catching up. A partition without a leader waits for a broker that has all its records: start that broker, or see "ottla cluster elect-leaders --unclean"',
+      'This broker\'s data is stale, possibly because it was restored from a backup. The broker fetches the missing records from other brokers, and leads those partitions only after catching up. A partition without a leader waits for a broker that has all its records: start that broker, or see "ottla cluster elect-leaders --unclean"',
       { event: 'log-directory.stale', directories: outdated, intactLogs },
     )
   if (intactLogs === INTACT_LOGS_MAX)
     logger.warn(
-      'This broker has more intact logs than its registration can list. The remaining logs are treated as lost, and catch up from other replicas. If a partition stays without a leader, see "ottla cluster elect-leaders --unclean"',
+      'Too many intact logs to list in the broker registration. The unlisted logs are treated as lost and must catch up from other replicas. If a partition stays without a leader, see "ottla cluster elect-leaders --unclean"',
       { event: 'registration.intact-logs-exceeded', intactLogs },
     )
 }

@@ -102,9 +102,7 @@ export async function claimNodeId({ store, random }: { store: MetadataStore; ran
     const outcome = await store.commit({ ifRevision: [{ key, revision: 0 }], puts, deletes: [] })
     if (outcome.type === 'committed') return id
   }
-  throw new StoreUnavailable(
-    'Cannot claim an id for this broker: too many conflicts with other brokers that are claiming ids. Set node.id',
-  )
+  throw new StoreUnavailable('Cannot allocate a broker id: too many conflicts with concurrent allocations. Set node.id')
 }
 
 /** Returns an id that is at least 1, and higher than the id of every registered broker and every replica. */

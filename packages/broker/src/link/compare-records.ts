@@ -68,7 +68,7 @@ async function noteOpenTransactions({ own, bounds, differences }: ComparedCluste
   const queries = logs.map(({ topic, partition }) => ({ topic, partition, at: 'end' as const }))
   const stable = await listOffsets(own, queries, { ...bounds, isolation: 'read_committed' })
   for (const { topic, partition } of logs.filter(({ ours }, i) => stable[i]!.offset < ours.end)) {
-    const reason = `${topic}-${partition} has an open transaction, which a promotion will abort in this cluster`
+    const reason = `${topic}-${partition} has an open transaction, which will be aborted in this cluster on promotion`
     const remedy = 'Make sure that the producer has stopped and does not commit the transaction in the source'
     differences.add(`records:${topic}`, { status: 'note', reason, remedy })
   }
@@ -138,7 +138,7 @@ async function ofWritable(clusters: ComparedClusters, log: ComparedLog, topic: S
   }
   // A promoted log is longer than the source's, because the control record that ends mirroring takes one offset.
   if (ours.end > theirs.end && !(await haveDiverged(clusters, log))) return null
-  const reason = `The source has records of ${log.topic}-${log.partition} that are missing in this cluster, where the topic is not a mirror`
+  const reason = `The source has records of ${log.topic}-${log.partition} that are missing in this cluster, and the local topic is not a mirror`
   const remedy = `If it was promoted, stop its source producers and resend their last records. Otherwise, ${COPY_AGAIN.toLowerCase()}`
   return { status: 'different', reason, remedy }
 }

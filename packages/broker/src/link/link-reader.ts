@@ -380,7 +380,7 @@ export class LinkReader implements AsyncDisposable {
     this.#pause(mirror)
     const rejection = endMirror(mirror.partition, this.#options.client.ports.clock.wallMs())
     if (rejection === null) mirror.state = 'ending'
-    else mirror.fail(`Cannot end this mirror: ${rejection.error}`, RETRY_MS)
+    else mirror.fail(`Cannot stop mirroring this partition: ${rejection.error}`, RETRY_MS)
   }
 }
 

@@ -28,7 +28,7 @@ const REQUESTS = {
     help: 'Time from the last byte of a request to its response, as quantiles since the start.',
     labels: { ...API, ...QUANTILE },
   },
-  ottla_throttled_requests_total: counter('Requests after which a quota throttled the client (throttle-time).', API),
+  ottla_throttled_requests_total: counter('Requests that were throttled by a quota (throttle-time).', API),
   ottla_connections: gauge('Open client connections.'),
   ottla_refused_connections_total: counter('Connections that were refused because of a connection limit.'),
   ottla_authentications_total: {
@@ -43,7 +43,7 @@ const REQUESTS = {
 const REPLICATION = {
   ottla_partitions: gauge('Partitions with a replica on this broker.'),
   ottla_offline_partitions: gauge('Partitions whose log has failed on this broker.'),
-  ottla_under_replicated_partitions: gauge('Partitions that this broker leads and whose ISR lacks a replica.'),
+  ottla_under_replicated_partitions: gauge('Under-replicated partitions that this broker leads.'),
   ottla_under_min_isr_partitions: gauge(
     'Partitions that this broker leads and whose ISR is below min.insync.replicas. They reject acks=all.',
   ),
@@ -76,10 +76,10 @@ const STORAGE = {
     '1 if the log directory accepts no new partitions (LogDirectoryCordoned).',
     DIRECTORY,
   ),
-  ottla_truncated_records_bytes: gauge(
-    'Size of the saved copies of records that replicas truncated although the records may have been committed.',
-    { ...DIRECTORY, reason: 'committed, possibly-committed, unclean-election' },
-  ),
+  ottla_truncated_records_bytes: gauge('Size of the backups of possibly committed records that replicas truncated.', {
+    ...DIRECTORY,
+    reason: 'committed, possibly-committed, unclean-election',
+  }),
   ottla_journal_bytes: gauge('Size of the journal.', DIRECTORY),
   ottla_journal_capacity_bytes: gauge(
     'Maximum size of the journal, excluding the files that offline partitions retain.',
@@ -146,13 +146,10 @@ const TOPICS_AND_GROUPS = {
 
 const SHARE_GROUPS = {
   ottla_share_sessions: gauge('Open share sessions (ShareSessionsCount).'),
-  ottla_share_records: gauge(
-    'Records that are acquired, wait for redelivery, or are not due yet (InFlightMessageCount).',
-    {
-      ...SHARE_PARTITION,
-      state: 'locked, waiting, delayed',
-    },
-  ),
+  ottla_share_records: gauge('Records that are acquired, awaiting redelivery, or delayed (InFlightMessageCount).', {
+    ...SHARE_PARTITION,
+    state: 'locked, waiting, delayed',
+  }),
   ottla_share_batches: gauge(
     'Number of ranges of consecutive offsets among the locked and waiting records (InFlightBatchCount).',
     SHARE_PARTITION,
@@ -165,7 +162,7 @@ const SHARE_GROUPS = {
     'Records that retention or DeleteRecords removed before their delivery was complete.',
   ),
   ottla_share_stalls_total: counter(
-    'Number of times that a share-partition reached its limit on unfinished records at non-consecutive offsets.',
+    'Number of times that a share-partition reached its limit on unacknowledged records at non-consecutive offsets.',
   ),
   ottla_share_lock_limits_total: counter(
     'Number of times that a share-partition reached share.partition.max.record.locks.',
@@ -178,7 +175,7 @@ const SHARE_GROUPS = {
     { outcome: 'written, failed' },
   ),
   ottla_share_load_seconds: histogram('Time to load the state of a share-partition (PartitionLoadTimeMs).'),
-  ottla_share_read_seconds: histogram('Time for which a fetch holds the lock of a share-partition (FetchLockTimeMs).'),
+  ottla_share_read_seconds: histogram('Time that a fetch holds the share-partition lock (FetchLockTimeMs).'),
   ottla_share_read_ratio: histogram('Fraction of time for which the fetch lock is held (FetchLockRatio).'),
   ottla_share_acquire_seconds: histogram(
     'Time from the start of a fetch until it acquires records (TopicPartitionsAcquireTimeMs).',
@@ -190,7 +187,7 @@ const SHARE_GROUPS = {
 }
 
 const OBJECT_STORE = {
-  ottla_remote_lease_held: gauge('1 if this broker may upload to the object store and delete from it.'),
+  ottla_remote_lease_held: gauge('1 if this broker holds the lease for object store uploads and deletions.'),
   ottla_remote_bytes_total: counter('Bytes uploaded and fetched (RemoteCopyBytesPerSec, RemoteFetchBytesPerSec).', {
     ...TOPIC,
     operation: 'copy, fetch',
@@ -223,10 +220,10 @@ const OBJECT_STORE = {
   ottla_diskless_bytes_total: counter('Bytes uploaded for diskless topics.'),
   ottla_diskless_waiting_bytes: gauge('Size of the records of diskless topics that await upload.'),
   ottla_diskless_quarantined_objects: gauge(
-    'Objects that other broker processes uploaded and that are waiting to be deleted.',
+    'Quarantined objects from other broker processes that are pending deletion.',
   ),
   ottla_diskless_quarantined_bytes: gauge(
-    'Size of the objects that other broker processes uploaded and that are waiting to be deleted.',
+    'Size of the quarantined objects from other broker processes that are pending deletion.',
   ),
   ottla_diskless_sweep_blocking_partitions: gauge(
     'Partitions whose overdue merge blocks the deletion of shared objects.',
@@ -241,7 +238,7 @@ const LINKS = {
 
 const TELEMETRY = {
   ottla_client_metrics_instances: gauge('Client instances that have requested their subscriptions (instance-count).'),
-  ottla_client_metrics_series: gauge('Series that clients have pushed and that the broker retains.'),
+  ottla_client_metrics_series: gauge('Client metric series that the broker retains.'),
   ottla_client_metrics_dropped_total: {
     ...counter('Pushed values that were dropped because a limit on series was reached.'),
     deprecatedName: 'ottla_client_metrics_left_out_total',
@@ -255,7 +252,7 @@ const PROCESS = {
   ottla_background_task_failures: gauge('Current failures of a background task.', { task: '' }),
   ottla_budget_used_bytes: gauge('Memory in use in a pool.', POOL),
   ottla_budget_peak_bytes: gauge('Peak memory use of a pool.', POOL),
-  ottla_tail_bytes: gauge('Memory that caches the newest records of logs.'),
+  ottla_tail_bytes: gauge('Memory used by the log tail cache.'),
   ottla_event_loop_delay_milliseconds: histogram('Delay of timers caused by a busy event loop.'),
   ottla_event_loop_delay_since_start_milliseconds: gauge('Event loop delay, as quantiles since the start.', QUANTILE),
   ottla_event_loop_turn_max_milliseconds: gauge('Longest event loop iteration since the previous scrape.'),

@@ -141,7 +141,7 @@ export class FrameAssembler {
   allow({ frameBytesMax, share }: Pick<FrameAssemblerOptions, 'frameBytesMax' | 'share'>): void {
     assert(
       this.#buffered === null && this.#withdraw === null,
-      'When the budget changes, only the current frame may be charged to the old budget',
+      'Only the current frame may hold memory when the memory budget is replaced',
     )
     this.#frameBytesMax = frameBytesMax
     this.#share = share
@@ -287,7 +287,7 @@ export class FrameAssembler {
 
   #fillBody(bytes: Buffer, at: number): number {
     const body = this.#body
-    assert(body !== null, 'A frame must be admitted before its body is filled')
+    assert(body !== null, 'The frame buffer must be allocated before the body is read')
     const copied = bytes.copy(body, this.#bodyFilled, at, at + this.#bodySize - this.#bodyFilled)
     this.#bodyFilled += copied
     if (this.#bodyFilled === this.#bodySize) {

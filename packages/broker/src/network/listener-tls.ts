@@ -192,7 +192,7 @@ export class ListenerTls implements Disposable {
 }
 
 const APART =
-  'This broker and brokers with the old certificates no longer trust each other. Replace their certificates now. In future rotations, make all brokers trust both CAs first'
+  'This broker and brokers with the old certificates no longer trust each other. Replace the old certificates now. In future rotations, make all brokers trust both CAs first'
 
 /** Whether a broker with the old settings and a broker with the new settings trust each other. */
 function isAccepted(before: ServerTls, after: ServerTls): boolean {

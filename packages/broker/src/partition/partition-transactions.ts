@@ -18,7 +18,7 @@ import { unlessFailing } from './storage/unless-failing.ts'
 export const MARKER_TIMEOUT_MS = 30_000
 
 export const LOST_MARKER =
-  'Aborted a transaction whose marker is missing in this partition, as after an unclean election. If it was committed, its records here are lost: check the data of this producer'
+  'Aborted a transaction whose marker is missing in this partition, possibly due to an unclean election. If the transaction was committed, its records in this partition are lost: check the data of this producer'
 
 interface TransactionalPartition {
   readonly topicName: string

@@ -321,7 +321,7 @@ test('opens the most recently used copy of a partition that exists in two log di
   const older = await twoDirectories({ one: 7, two: 9 })
   assert.deepEqual([older.names('/one'), older.names('/two')], [['t-0.#-stray'], ['t-0']])
   assert.equal(older.find('T').logEndOffset, 2)
-  assert.ok(older.logger.lines.some(({ message }) => /older of two directories/.test(message)))
+  assert.ok(older.logger.lines.some(({ message }) => /two directories for one partition/.test(message)))
   const newer = await twoDirectories({ one: 9, two: 7 })
   assert.equal(newer.find('T').logEndOffset, 5)
 })

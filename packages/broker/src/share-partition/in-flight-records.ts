@@ -401,7 +401,7 @@ export class InFlightRecords {
 
   /** Returns the unsaved state changes. The caller writes them and calls `endWrite`. */
   beginWrite(): RecordChanges {
-    assert(this.#write === null, 'Only one write is in progress at a time')
+    assert(this.#write === null, 'Only one write may be in progress at a time')
     const finishing = this.#spans.all.filter(isFinishing)
     let startOffset = this.startOffset
     for (const { first, last } of finishing)
@@ -446,7 +446,7 @@ export class InFlightRecords {
   verify(): void {
     this.#spans.verify()
     for (const span of this.#spans.all) {
-      assert(span.next !== null || span.lockEndMs >= this.#firstLockEndMs, 'No lock expires before `expiryMs`')
+      assert(span.next !== null || span.lockEndMs >= this.#firstLockEndMs, 'No lock may expire before `expiryMs`')
       const isUnfinished = this.#finished.unfinishedCount(span) === sizeOf([span])
       assert(span.state === 'idle' || isUnfinished, 'An in-flight record must not be finished')
     }
@@ -480,6 +480,6 @@ function asNotStored(span: RecordSpan): Delivery {
 
 function stateBatch({ first, last, state, next, deliveryCount }: RecordSpan): StateBatch {
   const stored = next ?? state
-  assert(stored !== 'acquired' && stored !== 'idle', 'The acquired and idle states are never stored')
+  assert(stored !== 'acquired' && stored !== 'idle', 'The acquired and idle states must not be persisted')
   return { firstOffset: first, lastOffset: last, deliveryState: STORED_STATES[stored], deliveryCount }
 }

@@ -74,7 +74,7 @@ export class RecordSpans {
   }
 
   append(last: number, delivery: Delivery): void {
-    assert(last >= this.#end, 'Spans are appended at the end')
+    assert(last >= this.#end, 'A new span must extend the end offset')
     const span = { ...delivery, first: this.#end, last }
     this.#end = last + 1
     this.version++
@@ -83,7 +83,7 @@ export class RecordSpans {
 
   /** Changes the records from `first` to `last`. `change` may be called for parts of a span. */
   change(first: number, last: number, change: (span: RecordSpan) => Delivery): void {
-    assert(first <= last && first >= this.start && last < this.#end, 'The changed records are within the spans')
+    assert(first <= last && first >= this.start && last < this.#end, 'The offset range to update is out of bounds')
     this.version++
     const from = this.#indexOf(first)
     const to = last <= this.#spans[from]!.last ? from : this.#indexOf(last)
@@ -128,9 +128,9 @@ export class RecordSpans {
     for (const [i, span] of this.#spans.entries()) {
       const next = this.#spans[i + 1]
       assert(span.first <= span.last, 'A span must not be empty')
-      assert((next?.first ?? this.#end) === span.last + 1, 'There is no gap between spans')
-      assert(next === undefined || !isSame(span, next), 'Adjacent spans in the same state are merged')
-      assert(span.state === 'available' || span.dueMs === -Infinity, 'Only available records have a due time')
+      assert((next?.first ?? this.#end) === span.last + 1, 'Spans must be contiguous')
+      assert(next === undefined || !isSame(span, next), 'Adjacent spans in the same state must be merged')
+      assert(span.state === 'available' || span.dueMs === -Infinity, 'Only available records may have a due time')
       assert(
         (span.state === 'acquired') === (span.memberId !== null),
         'A record must have a member id if and only if it is acquired',

@@ -270,7 +270,8 @@ test('respects the free space of brokers, and rejects an impossible drain before
   assert.equal(moves.filter(({ bytes }) => bytes > 0).length, 40)
   assert.throws(
     () => planBalance(stateWith(1500), { drain: 3 }),
-    (error) => error instanceof TooFewBrokersError && /broker [12].*lacks.*free up space/.test(error.message),
+    (error) =>
+      error instanceof TooFewBrokersError && /free space \([12]\) is short by.*free up space/.test(error.message),
   )
 })
 

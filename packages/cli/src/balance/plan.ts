@@ -102,7 +102,7 @@ function drain(placement: Placement, { partitions }: ClusterState, drained: numb
     const reason =
       shortfall === null
         ? `has ${replicas.length} replicas, and no other broker can take the drained replica: ${help}`
-        : `has ${bytesText(partitions[index]!.bytes)}, and broker ${shortfall.broker}, which has the most free space for it, lacks ` +
+        : `needs ${bytesText(partitions[index]!.bytes)}, and the broker with the most free space (${shortfall.broker}) is short by ` +
           `${bytesText(shortfall.bytes)} (a tenth of each disk is reserved): free up space there, or start another broker`
     throw new TooFewBrokersError(`Cannot drain broker ${drained}: "${topic}-${partition}" ${reason}`)
   }

@@ -38,7 +38,8 @@ export async function runMoves(
     progress.clear()
     throwFirst(
       errors.map(
-        (error) => new CommandError(`${error.message}\nFor the remaining moves run again: ${again}`, { cause: error }),
+        (error) =>
+          new CommandError(`${error.message}\nTo complete the remaining moves, run: ${again}`, { cause: error }),
       ),
     )
   } catch (error) {

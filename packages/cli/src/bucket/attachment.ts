@@ -97,7 +97,7 @@ async function assertSameStore({ target, clusterId }: AttachmentOptions): Promis
   for (let attempt = 1; !(await isUsedBy(target, clusterId)); attempt++) {
     if (attempt === LEASE_POLLS_MAX) {
       throw new CommandError(
-        `Cluster ${clusterId} has never written to this object store. Pass the value of its object.store, and specify the store of the lost cluster with --from. Nothing was changed`,
+        `Cluster ${clusterId} has never written to this object store. Pass the object.store value of this cluster, and specify the store of the lost cluster with --from. Nothing was changed`,
       )
     }
     await target.timers.sleep(POLL_MS, { signal: target.signal })

@@ -20,7 +20,7 @@ async function openClient(
   const missing = brokers.find((broker) => broker !== undefined && !client.connections.brokers.has(broker))
   if (missing === undefined) return client
   await client[Symbol.asyncDispose]()
-  throw new NotFoundError(`Broker ${missing} is not in the cluster: ottla cluster lists the brokers`)
+  throw new NotFoundError(`Broker ${missing} is not in the cluster: run "ottla cluster" to list the brokers`)
 }
 
 /** In Kafka's protocol the cluster-wide broker settings have an empty resource name. */

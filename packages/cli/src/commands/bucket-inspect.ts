@@ -28,11 +28,12 @@ const REMEDIES: Readonly<Record<BucketFinding['kind'], string>> = {
   corrupt: `Restore the object. If there is no intact copy, move it out of the folder; then ${SKIP}`,
   gap: `Restore the objects and the manifest. If they are lost, ${SKIP}`,
   manifest: 'Run "ottla bucket rebuild"',
-  unreadable: 'Check the object store and the credentials, and retry. Nothing is known to be lost',
+  unreadable: 'Check the object store and the credentials, and retry. No data loss was detected',
   quarantined:
     'No action is needed unless records are missing. If they are, run "ottla bucket rebuild" or "ottla bucket restore"',
 }
-const DESCRIPTOR_REMEDY = 'A running controller rewrites it within an hour. Otherwise attach the topic by its id'
+const DESCRIPTOR_REMEDY =
+  'A running controller rewrites the descriptor within an hour. Otherwise attach the topic by its id'
 
 export async function list(context: CommandContext, store: string, options: SelectionOptions): Promise<void> {
   await using access = await openBucket(context, store)

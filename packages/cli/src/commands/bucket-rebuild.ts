@@ -38,7 +38,7 @@ export async function rebuild(context: CommandContext, store: string, options: R
     } catch (error) {
       context.signal.throwIfAborted()
       const reason = hasFailed(error, 'precondition-failed')
-        ? 'its leader has just written the manifest. Retry'
+        ? 'the leader modified the manifest concurrently. Retry'
         : (error as Error).message
       errors.push(new CommandError(`Cannot rebuild ${partitionText(place)}: ${reason}`, { cause: error }))
     }

@@ -121,7 +121,7 @@ async function moveAll(
     }
     if (isDone || rounds === ROUNDS_MAX) return { rounds, moves, last: work }
     await report(
-      `Round ${rounds + 1} of at most ${ROUNDS_MAX}, because the cluster has changed: ${sumText(work.plan.moves)}.\n`,
+      `The cluster has changed. Starting round ${rounds + 1} of at most ${ROUNDS_MAX}: ${sumText(work.plan.moves)}.\n`,
     )
   }
 }
@@ -131,7 +131,7 @@ function planOf({ state }: Snapshot, drained: number | null): BalancePlan {
   const isKnown =
     state.brokers.some(({ id }) => id === drained) ||
     state.partitions.some(({ replicas }) => replicas.includes(drained))
-  if (!isKnown) throw new NotFoundError(`There is no broker ${drained}: ottla cluster lists the brokers`)
+  if (!isKnown) throw new NotFoundError(`There is no broker ${drained}: run "ottla cluster" to list the brokers`)
   try {
     return planBalance(state, { drain: drained })
   } catch (error) {
@@ -169,7 +169,7 @@ async function show(
   if (plan.kept > 0)
     await print(
       context,
-      `${plan.kept} replicas of internal topics stay on broker ${drained}: no other broker can take them, and other replicas have all their records.\n`,
+      `${plan.kept} replicas of internal topics stay on broker ${drained}: no other broker can host them. Their records are fully replicated elsewhere.\n`,
     )
   if (plan.leaderless.length > 0)
     await print(

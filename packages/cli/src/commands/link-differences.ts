@@ -23,7 +23,7 @@ export async function compare(client: Client, link: string, options: VerifyOptio
     return await verifyLink(client, link, options)
   } catch (error) {
     options.signal?.throwIfAborted()
-    const remedy = 'Check that all brokers here are available and upgraded, and retry'
+    const remedy = 'Check that all brokers of this cluster are available and upgraded, and retry'
     const difference = { name: 'source', status: 'unknown', reason: errorText(error), remedy, lag: 0 } as const
     return { topics: [], groupCount: 0, differences: [difference] }
   }

@@ -75,7 +75,7 @@ async function untilEqual(promotion: Promotion): Promise<readonly LinkDifference
 }
 
 async function promotionError(promotion: Promotion, open: readonly LinkDifference[]): Promise<Error> {
-  const advice = 'To promote despite a difference, name it: --accept NAME. If the source is gone, use --now'
+  const advice = 'To ignore a difference, use --accept NAME. If the source is gone, use --now'
   const text = `Nothing was promoted, because this cluster differs from the source:\n${differencesText(open)}${advice}`
   const failed = (await statesOf(promotion)).find(({ state }) => state === 'failed')
   if (failed === undefined) return new CommandError(text)

@@ -65,7 +65,7 @@ export async function create(context: CommandContext, name: string, options: Cre
   const { topics: found, denied, uncertain } = await surveySource(source, patterns, { signal })
   const missing = unaccepted([...denied, ...(await deniedRequests(source, found, { ...options, signal }))], options)
   if (missing.length > 0) {
-    const advice = 'To create the link despite a missing permission, name what it will not mirror: --accept NAME'
+    const advice = 'To create the link without mirroring a denied resource, use --accept NAME'
     throw new DeniedError(`The link was not created:\n${differencesText(missing)}${advice}`)
   }
   await using client = await context.openClient(options.bootstrap)
@@ -86,7 +86,7 @@ export async function create(context: CommandContext, name: string, options: Cre
   )
   for (const pattern of patterns.topics) {
     if (found.some((topic) => matchesWildcards(pattern, topic.name))) continue
-    await print(context, `No topic of the source matches ${pattern}. The only wildcard is *, for any text.\n`)
+    await print(context, `No topic of the source matches ${pattern}. The only supported wildcard is *.\n`)
   }
   await print(context, differencesText(uncertain))
 }

@@ -97,11 +97,13 @@ async function checkedSteps(
   throwFirst([
     ...topics.map(({ error }) => error),
     ...missing.map(({ topic, partition }) => new NotFoundError(`Topic "${topic}" has no partition ${partition}`)),
-    ...unknown.map((id) => new NotFoundError(`Broker ${id} is not in the cluster: ottla cluster lists the brokers`)),
+    ...unknown.map(
+      (id) => new NotFoundError(`Broker ${id} is not in the cluster: run "ottla cluster" to list the brokers`),
+    ),
   ])
   const stopped = [...added].filter((id) => brokers.get(id) === 'stopped')
   if (stopped.length > 0)
-    streams.writeError(`These brokers are not running, and their moves wait for them: ${stopped.join(', ')}.\n`)
+    streams.writeError(`Some moves are blocked until these brokers are running: ${stopped.join(', ')}.\n`)
   const led = new Set(
     topics.flatMap(({ name: topic, partitions }) =>
       partitions.filter(({ leader }) => leader >= 0).map(({ partition }) => keyOf({ topic, partition })),
@@ -110,7 +112,7 @@ async function checkedSteps(
   const leaderless = steps.map(keyOf).filter((key) => !led.has(key))
   if (leaderless.length > 0)
     streams.writeError(
-      `These partitions have no leader, and their moves wait for one: ${leaderless.join(', ')}.\n` +
+      `These partitions cannot be moved until they have a leader: ${leaderless.join(', ')}.\n` +
         'Start a broker that hosts one of their replicas.\n',
     )
   return steps

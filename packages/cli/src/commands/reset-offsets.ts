@@ -82,8 +82,7 @@ function checkSelection(options: ResetOptions): void {
   const ways = [options.to, options.shiftBy, options.byDuration, options.fromFile].filter((way) => way !== undefined)
   if (ways.length !== 1) throw new UsageError('Specify one of --to, --shift-by, --by-duration, --from-file')
   const selections = [options.topic, options.allTopics, options.fromFile].filter((one) => one !== undefined)
-  if (selections.length !== 1)
-    throw new UsageError('Specify either --topic or --all-topics, or neither with --from-file')
+  if (selections.length !== 1) throw new UsageError('Specify exactly one of --topic, --all-topics, --from-file')
 }
 
 /** Returns the reset target, or null with --from-file, where the file contains the offsets. */

@@ -88,7 +88,7 @@ function chosen({ topic, partition, replicas: existing, bytes }: BalancedPartiti
     .map(({ broker }) => broker.id)
   const replicas = take(retained, others, choice)
   if (replicas.length === count) return replicas
-  const reason = `only ${replicas.length} brokers host a replica, or are running and have disk space for one`
+  const reason = `only ${replicas.length} brokers are eligible (current replicas, or running brokers with enough disk space)`
   throw new TooFewBrokersError(`Cannot assign ${count} replicas to "${topic}-${partition}": ${reason}`)
 }
 

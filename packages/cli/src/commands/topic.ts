@@ -131,7 +131,7 @@ class TopicExistsError extends CommandError {
   readonly error = 'TOPIC_ALREADY_EXISTS'
 
   constructor(name: string) {
-    super(`Cannot create topic "${name}": it exists already (TOPIC_ALREADY_EXISTS)`)
+    super(`Cannot create topic "${name}": it already exists (TOPIC_ALREADY_EXISTS)`)
   }
 }
 

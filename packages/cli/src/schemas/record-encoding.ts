@@ -40,7 +40,7 @@ export async function recordEncoder(
       : registry.ask({ path: versionPath(parseSubjectVersion(schema === 'latest' ? topicSubject : schema)) })
     const { id, schemaType: type, subject = '' } = await response.catch(throwWithExitCode)
     if (message !== undefined && type !== 'PROTOBUF')
-      throw new UsageError(`The ${part} schema is not Protobuf, so it has no messages`)
+      throw new UsageError(`The ${part} schema is not Protobuf, so a message type cannot be selected`)
     const formats = new SchemaRegistry({ url: [], address: () => inContextOf(registry.address, String(subject)) })
     encoders.set(part, jsonEncoder(formats, { id: Number(isId ? schema : id), type, message }))
   }

@@ -23,13 +23,13 @@ export function subjectPath(subject: string): string {
 
 export function versionPath({ subject, version }: SubjectVersion): string {
   if (!/^([1-9]\d{0,9}|latest)$/.test(version))
-    throw new UsageError(`"${version}" is not a version: expected a number from 1, or latest`)
+    throw new UsageError(`"${version}" is not a version: expected a positive integer, or latest`)
   return `${subjectPath(subject)}/versions/${version}`
 }
 
 /** Returns the URL path for a schema id, relative to `/schemas`, as `fetchSchema` expects it. */
 export function idPath(id: string): string {
-  if (!/^[1-9]\d{0,9}$/.test(id)) throw new UsageError(`"${id}" is not a schema id: expected a number from 1`)
+  if (!/^[1-9]\d{0,9}$/.test(id)) throw new UsageError(`"${id}" is not a schema id: expected a positive integer`)
   return `ids/${id}`
 }
 

@@ -46,7 +46,7 @@ test('reports a healthy cluster only if the state of every group is known', () =
     return pageOf({ page: 'overview', ...cluster, groups }, { nowMs: 0, rows: 24 }).sentences[0]!.text
   }
   assert.equal(summaryOf([{ ...lagging, verdict: 'fine' }]), 'All systems healthy.')
-  assert.equal(summaryOf(null), 'The cluster is healthy. Its groups cannot be described.')
+  assert.equal(summaryOf(null), 'The cluster is healthy. Consumer group status is unavailable.')
   const unknownGroup = { ...lagging, name: 'silent', members: null, lag: null, verdict: null }
   assert.equal(
     summaryOf([{ ...lagging, verdict: 'fine' }, unknownGroup]),

@@ -91,7 +91,7 @@ function overviewPage(cluster: ClusterStats, groups: readonly GroupSummary[] | n
     unhealthyCount > 0
       ? `${plural(unhealthyCount, 'group')} ${isOrAre(unhealthyCount)} behind.`
       : groups === null
-        ? 'Its groups cannot be described.'
+        ? 'Consumer group status is unavailable.'
         : `Of ${plural(groups.length, 'group')}, ${countText(judged)} ${isOrAre(judged)} confirmed to be keeping up.`
   const well = isKnown && unhealthyCount === 0 ? 'All systems healthy.' : `The cluster is healthy. ${ofGroups}`
   const health: Span[] =

@@ -123,7 +123,7 @@ export async function deleteShareOffsets(
     }
   }
   return partitions.map(({ topic, partition }) => {
-    const text = `Cannot delete the offset of "${topic}-${partition}": share group "${groupId}" deletes offsets of whole topics only, so name all partitions`
+    const text = `Cannot delete the offset of "${topic}-${partition}": share group "${groupId}" supports deleting offsets only for whole topics. Specify all partitions`
     const error = parted.has(topic) ? new ProtocolError('INVALID_REQUEST', text) : (errors.get(topic) ?? null)
     return { topic, partition, error }
   })

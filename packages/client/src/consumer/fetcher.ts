@@ -137,7 +137,7 @@ export class Fetcher {
       const batch = this.poll()
       if (batch !== undefined) return batch
       if (options.ends && this.#positions.every((position) => position.isFinished)) {
-        assert(this.#buffer.bytes === 0, 'The reader must have released every batch that it took')
+        assert(this.#buffer.bytes === 0, 'All fetched batches must have been released')
         // The connections are closed here, because an application that reads many ranges without disposing its readers would otherwise leak
         // them.
         this.#disconnect()

@@ -27,7 +27,7 @@ function extentAt(bytes: Buffer, at: number): { start: number; end: number } {
   const start = at + 2 + sizeBytes
   if (first === 0x80 || sizeBytes > 4 || start > bytes.length) throw new DerError('Invalid DER length')
   const end = start + (sizeBytes === 0 ? first : bytes.readUIntBE(at + 2, sizeBytes))
-  if (end > bytes.length) throw new DerError('A DER value exceeds its container')
+  if (end > bytes.length) throw new DerError('The length of a DER value exceeds the enclosing structure')
   return { start, end }
 }
 

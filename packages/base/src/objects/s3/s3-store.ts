@@ -267,7 +267,7 @@ async function probeWrites({ place, put }: WriteProbeOptions): Promise<MatchForm
     }
   }
   const ignored = (header: string): ObjectStoreError =>
-    unusable(`its store ignores ${header}, which brokers need so that they do not overwrite each other's objects`)
+    unusable(`the object store ignores ${header}, which is required to prevent concurrent overwrites`)
   try {
     const version = await put({})
     for (const format of [AS_RETURNED, UNQUOTED]) {
@@ -276,7 +276,7 @@ async function probeWrites({ place, put }: WriteProbeOptions): Promise<MatchForm
       if (await accepts({ onlyIfAbsent: true })) throw ignored('If-None-Match')
       return format
     }
-    throw unusable('its store rejects If-Match with the current ETag, both with and without quotes')
+    throw unusable('the object store rejects If-Match with the current ETag, both with and without quotes')
   } catch (error) {
     if (error instanceof ObjectStoreError || failureOf(error) !== 'denied') throw error
     throw unusable(`a test upload was rejected: ${reasonOf(error)}. ${adviceFor(place)}`, error)
@@ -287,5 +287,5 @@ function adviceFor({ encryption }: WriteProbeOptions['place']): string {
   const check = 'Check the credentials and the bucket policy'
   return encryption === null
     ? `${check}; if it requires an encryption header, add the option "encryption" to object.store`
-    : `${check}, and that they allow encryption=${encryption.algorithm}`
+    : `${check}, which must allow encryption=${encryption.algorithm}`
 }

@@ -85,7 +85,7 @@ function callerOf(value: unknown): Caller {
   if (typeof principal !== 'string' || typeof address !== 'string') {
     throw new ProtocolError(
       'INVALID_REQUEST',
-      'Malformed forwarded command: the caller needs a principal and an address',
+      'Malformed forwarded command: the principal or address of the caller is missing',
     )
   }
   return { principal, address }

@@ -156,7 +156,7 @@ function checkMirror(before: Values, after: Values): void {
   const setting = ['mirror.link', 'mirror.source.id'].find((name) => before.get(name) !== after.get(name))
   if (setting === undefined || (!after.has(setting) && before.has('mirror.promote'))) return
   const reason = before.has('mirror.link')
-    ? 'the topic is promoted with ottla link promote'
+    ? 'use ottla link promote to stop mirroring the topic'
     : 'only a link can create mirror topics (ottla link create)'
   throw new ProtocolError('INVALID_CONFIG', `Cannot change ${setting}: ${reason}`)
 }
@@ -164,7 +164,7 @@ function checkMirror(before: Values, after: Values): void {
 function checkDiskless(before: Values, after: Values): void {
   if (isDiskless(before) === isDiskless(after)) return
   const advice = 'create another topic, and copy the records'
-  throw new ProtocolError('INVALID_CONFIG', `diskless.enable is fixed when the topic is created: ${advice}`)
+  throw new ProtocolError('INVALID_CONFIG', `diskless.enable cannot be changed after topic creation: ${advice}`)
 }
 
 function checkResource(

@@ -134,7 +134,7 @@ export class ElectionScheduler implements AsyncDisposable {
 
   #logWaiting(waiting: readonly DueElection[], timeoutMs: number): void {
     this.#options.logger.warn(
-      'Partitions have no leader because their live replicas had an unclean shutdown and other candidates are unavailable. Start these brokers. If they stay unavailable, the live replica with the most complete log is elected after unclean.recovery.timeout.ms',
+      'Partitions have no leader because their live replicas had an unclean shutdown and other candidates are unavailable. Start the unavailable brokers. If they stay unavailable, the live replica with the most complete log is elected after unclean.recovery.timeout.ms',
       {
         event: 'election.awaiting-candidates',
         brokers: [...new Set(waiting.flatMap(({ awaited }) => awaited))],

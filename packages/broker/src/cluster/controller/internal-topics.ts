@@ -39,7 +39,7 @@ export function wantedReplicas(name: string, config: BrokerConfig, brokerCount: 
 export function checkInternalGrowth({ name, partitions }: Pick<TopicImage, 'name' | 'partitions'>): void {
   const contents = INTERNAL[name]?.contents
   if (contents === undefined) return
-  const reason = `with a different partition count, most of the ${contents} stored in it could no longer be found`
+  const reason = `changing the partition count would make most of the stored ${contents} unreachable`
   throw new ProtocolError('INVALID_PARTITIONS', `${name} must keep its ${partitions.length} partitions: ${reason}`)
 }
 

@@ -287,7 +287,7 @@ function place(image: MetadataImage, request: Omit<PlacementRequest, 'start'>, c
   if (request.replicationFactor > brokers.length) {
     throw new ProtocolError(
       'INVALID_REPLICATION_FACTOR',
-      `The target replication factor of ${request.replicationFactor} cannot be reached because only ${brokers.length} broker(s) ${brokers.length < image.brokers.size ? 'take new partitions' : 'are registered'}.`,
+      `The target replication factor of ${request.replicationFactor} cannot be reached because only ${brokers.length} broker(s) ${brokers.length < image.brokers.size ? 'accept new partitions' : 'are registered'}.`,
     )
   }
   return placeReplicas(brokers, { ...request, start: context.random(brokers.length * TURNS) })

@@ -225,7 +225,7 @@ class OpeningRequests implements Disposable {
   /** Creates the error that `connect` rejects with. */
   rejection(reason: string): NetworkError {
     const { host, port } = this.#options
-    return new NetworkError(`Broker ${host}:${port} did not accept this broker: ${reason}`, 'EACCES')
+    return new NetworkError(`Broker ${host}:${port} did not authenticate this broker: ${reason}`, 'EACCES')
   }
 
   /** Sends a request and returns its response. Rejects with NetworkError. */

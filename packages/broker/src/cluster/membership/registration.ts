@@ -189,7 +189,7 @@ export class Registration implements AsyncDisposable {
         if (this.#stop.signal.aborted) return
         this.session.ended()
         this.#options.logger.warn(
-          'The session of this broker has ended, and other brokers took over its partitions. It rejoins automatically. If this recurs, check its load and its network',
+          'This broker lost its session, and its partitions failed over to other brokers. The broker will rejoin automatically. If this recurs, check its load and network',
           {
             event: 'session.ended',
             brokerId: this.#options.broker.id,
@@ -312,7 +312,7 @@ async function untilAddressIsFree(options: RegistrationOptions): Promise<void> {
   const { watcher, logger } = options
   const holder = holderOfAddress(watcher.image, options)
   if (holder === null) return
-  logger.info('Another broker with a session advertises this address; waiting for the session to end', {
+  logger.info('Another broker advertises the same address; waiting for its session to end', {
     event: 'registration.address-in-use',
     brokerId: holder.id,
   })

@@ -114,14 +114,11 @@ export class UnresponsiveLeaders {
     try {
       return (await store.commit(request)).type === 'committed'
     } catch (error) {
-      logger.warn(
-        'Cannot write the report of an unresponsive leader to the metadata store; retrying while it is unresponsive',
-        {
-          event: 'leader.report-failed',
-          brokerId: leaderId,
-          error,
-        },
-      )
+      logger.warn('Failed to report an unresponsive leader to the metadata store; retrying until the leader responds', {
+        event: 'leader.report-failed',
+        brokerId: leaderId,
+        error,
+      })
       return false
     }
   }

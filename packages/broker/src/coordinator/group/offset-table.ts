@@ -91,7 +91,7 @@ export class OffsetTable {
 
   #release(name: string): void {
     const known = this.#topics.get(name)
-    assert(known !== undefined, `Topic "${name}" of a committed offset has a reference count`)
+    assert(known !== undefined, `Missing reference count for topic "${name}"`)
     if (--known.groupCount === 0) this.#topics.delete(name)
   }
 }

@@ -125,7 +125,7 @@ export class GroupOffsets {
     this.#pending.delete(producerId)
     for (const groupId of pending.groupIds) {
       const producerIds = this.#openTransactions.get(groupId)
-      assert(producerIds?.delete(producerId) === true, `The open transaction is indexed under group "${groupId}"`)
+      assert(producerIds?.delete(producerId) === true, `Open transaction not found for group "${groupId}"`)
       if (producerIds.size === 0) this.#openTransactions.delete(groupId)
     }
     if (outcome === 'commit') this.#materialize(pending.offsets, endOffset)

@@ -82,14 +82,14 @@ export class Deadlines {
 
   /** For tests: asserts the invariants of the heap. O(deadlines). */
   verify(): void {
-    assert(this.#heap.length === this.#byKey.size, 'Every deadline is in the heap once')
+    assert(this.#heap.length === this.#byKey.size, 'Each deadline must be in the heap exactly once')
     for (const [slot, deadline] of this.#heap.entries()) {
       assert(
         deadline.slot === slot && deadline.orderMs <= deadline.dueMs,
-        'Each deadline must store its heap slot, and must not be sorted later than it is due',
+        'A deadline has a wrong heap index, or a sort key after its due time',
       )
       const parent = this.#heap[(slot - 1) >> 1]
-      assert(slot === 0 || parent!.orderMs <= deadline.orderMs, 'The heap property holds')
+      assert(slot === 0 || parent!.orderMs <= deadline.orderMs, 'The heap property is violated')
     }
   }
 

@@ -191,7 +191,7 @@ export class MachineRunner<M extends Machine> {
       this.#execute(handle())
     } catch (error) {
       this.#options.logger.error(
-        'Unexpected error in a coordinator partition; it is reloaded unless it failed right after loading. Please report this error',
+        'Unexpected error in a coordinator partition; reloading the partition unless it was just loaded. Please report this error',
         { event: 'coordinator.step-failed', trigger, error },
       )
       ticket?.reject(new ProtocolError('UNKNOWN_SERVER_ERROR', undefined, { cause: error }))
@@ -261,7 +261,7 @@ export class MachineRunner<M extends Machine> {
   }
 
   #appended(endOffset: number): void {
-    assert(endOffset > this.#stateEndOffset, 'An append by the coordinator advances the end offset')
+    assert(endOffset > this.#stateEndOffset, 'An append by the coordinator must advance the end offset')
     this.#stateEndOffset = endOffset
     this.#options.probes?.reach('coordinator.appended')
   }
@@ -344,7 +344,7 @@ export class MachineRunner<M extends Machine> {
     this.#deadlines.verify()
     assert(
       this.#stateEndOffset <= this.#partition.logEndOffset,
-      'The machine has applied only records that are in the log',
+      'The applied offset must not exceed the log end offset',
     )
   }
 

@@ -57,7 +57,7 @@ export class Uncommitted<Before extends object> {
     if (endOffset <= this.#committedOffset) return null
     const known = this.#changes.get(key)
     const change = known ?? { firstEndOffset: endOffset, lastEndOffset: endOffset, before: capture() }
-    assert(endOffset >= change.lastEndOffset, 'Records change a key in the order of their offsets')
+    assert(endOffset >= change.lastEndOffset, 'Changes to a key must be applied in offset order')
     change.lastEndOffset = endOffset
     if (known !== undefined) this.#changes.delete(key)
     this.#changes.set(key, change)

@@ -158,16 +158,16 @@ export class ShareMachine implements Machine {
 
   verify(): void {
     for (const [key, { id, state, leaderEpoch, stateEpoch, snapshotOffset }] of this.#entries) {
-      assert(coordinatorKey(id) === key, `The state of ${key} is stored under its own key`)
+      assert(coordinatorKey(id) === key, `The state of ${key} is stored under the wrong key`)
       assert(
         leaderEpoch >= state.leaderEpoch && stateEpoch >= state.stateEpoch,
         `The epochs of ${key} must not decrease`,
       )
-      assert(snapshotOffset < this.#endOffset, `The snapshot of ${key} is in the log`)
+      assert(snapshotOffset < this.#endOffset, `The snapshot offset of ${key} must be below the end offset`)
       const isInOrder = state.batches.every(
         (batch, i) => i === 0 || state.batches[i - 1]!.lastOffset < batch.firstOffset,
       )
-      assert(isInOrder, `The batches of ${key} are in order`)
+      assert(isInOrder, `The state batches of ${key} must be in offset order`)
     }
   }
 

@@ -83,7 +83,7 @@ export class MarkerDelivery implements Disposable {
   /** Starts sending the markers of an ended transaction, unless they are already being sent. */
   deliver(ended: EndedTransaction): void {
     const { transaction, coordinatorEpoch } = ended
-    assert(isPrepared(transaction), 'Markers are sent only for a prepared transaction')
+    assert(isPrepared(transaction), 'Markers may be sent only for a prepared transaction')
     const known = this.#deliveries.get(transaction.transactionalId)
     if (known !== undefined) {
       // Skip only an identical delivery. A state that was reloaded from the log does not reflect the partitions' earlier responses, so its

@@ -136,10 +136,13 @@ export class TransactionMachine implements Machine {
       const { state, partitions } = transaction
       assert(
         transaction.transactionalId === transactionalId,
-        `Transaction "${transactionalId}" is stored under its own id`,
+        `Transaction "${transactionalId}" is stored under the wrong id`,
       )
       const isOpen = state === 'Ongoing' || isPrepared(transaction)
-      assert(isOpen || partitions.size === 0, `Transaction "${transactionalId}" has no partitions in state ${state}`)
+      assert(
+        isOpen || partitions.size === 0,
+        `Transaction "${transactionalId}" must have no partitions in state ${state}`,
+      )
     }
   }
 

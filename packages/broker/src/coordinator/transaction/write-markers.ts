@@ -52,7 +52,7 @@ async function resultAt(parts: MarkingParts, { topic, index }: PartitionPlace, m
   const isFinal = error === 'NONE' || error === 'INVALID_PRODUCER_EPOCH'
   assert(
     !isFinal || partition.highWatermark >= endOffset,
-    'A final response to a marker must reflect only committed state',
+    'The high watermark must reach the end offset before a marker write completes',
   )
   return { errorCode: errorCode(error), hasNextBegun: isFinal && isNextOpen }
 }

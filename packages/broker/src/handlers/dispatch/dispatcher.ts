@@ -182,9 +182,7 @@ export class RequestDispatcher {
     const route = this.#route(header)
     const request = this.#read(route.api, header.apiVersion, reader)
     if (frame.isPipelined && !route.pipelining?.mayFollow(request)) {
-      throw new Error(
-        `the client sent a ${route.api.name} request that cannot be pipelined while the previous request was in flight`,
-      )
+      throw new Error(`${route.api.name} requests cannot be pipelined, and the previous request is still in flight`)
     }
     if (!isLoaded(route)) {
       const loaded = this.#handleOnceLoaded(route, { client, frame, receivedMs })

@@ -151,7 +151,7 @@ export class SessionPartition implements PartitionListener, StandingClaim {
   }
 
   verify({ isDue }: { readonly isDue: boolean }): void {
-    assert(this.#isIdle !== isDue, 'A partition must be due for a read if and only if it is not idle')
+    assert(this.#isIdle !== isDue, 'A partition must be either idle or scheduled for a read')
     assert(!this.#isIdle || this.#isListening, 'An idle partition must listen for changes')
   }
 }

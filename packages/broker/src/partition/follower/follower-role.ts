@@ -190,7 +190,7 @@ export class FollowerRole implements FollowingLog {
       this.#logRestart(
         isForeign
           ? "A replica's files were copied from another cluster, and its leader does not have these records. The replica discards them and fetches the leader's log. To import a log, copy it to a partition with a single replica"
-          : 'A replica is fetching its partition from the start because the leader has already removed the next records that the replica needs. No action is needed',
+          : 'A replica is refetching its partition from the start because the leader has deleted the records at its fetch offset. No action is needed',
         startOffset,
       )
       await this.#beginAt(startOffset, { needsHistory: (tieredStartOffset ?? startOffset) < startOffset })

@@ -35,11 +35,11 @@ export interface Truncation {
 
 const MESSAGES: { readonly [reason in LossReason]: string } = {
   committed:
-    'Saved committed records that the leader lacks, before truncating them. Unless an operator has forced an unclean election, a disk has lost data. Read them with ottla log dump, and produce them again',
+    'Backed up committed records before truncation because they are missing on the leader. Unless an operator has forced an unclean election, a disk has lost data. Read the records with ottla log dump, and produce them again',
   'possibly-committed':
-    'Saved records that the leader lacks after its restart, before truncating them. They may have been committed. Read them with ottla log dump, and produce them again if they were',
+    'Backed up records before truncation because they are missing on the restarted leader. They may have been committed. Read them with ottla log dump, and produce them again if needed',
   'unclean-election':
-    'Saved records that the leader lacks, before truncating them. The topic allows unclean elections. Read them with ottla log dump, or delete the file',
+    'Backed up records before truncation because they are missing on the leader. The topic allows unclean elections. Read the records with ottla log dump, or delete the backup file',
 }
 
 /** Resolves when the log may be truncated, or when `isWanted` has returned false. Rejects if the records cannot be saved. */

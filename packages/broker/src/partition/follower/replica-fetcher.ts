@@ -341,14 +341,15 @@ export class ReplicaFetcher implements AsyncDisposable {
     }
     if (name === 'OFFSET_MOVED_TO_TIERED_STORAGE' && partition.isTiered) {
       this.#options.logger.info(
-        'The records that this replica lacks are in tiered storage; fetching the remainder from the leader',
+        'The fetch offset has moved to tiered storage; fetching the remaining records from the leader',
         { event: 'replica.offset-moved-to-tiered-storage', ...fields },
       )
       return this.#resetToLeader(partition, recoveredEpoch)
     }
     // The connection was opened before this broker knew that the leader has an authorizer, so this broker did not prove its identity on it
     // (peer-network.ts).
-    if (name === 'TOPIC_AUTHORIZATION_FAILED') this.#connection?.giveUp('the leader treats this broker as a client')
+    if (name === 'TOPIC_AUTHORIZATION_FAILED')
+      this.#connection?.giveUp('the connection is not authenticated as a broker')
     this.#options.logger.debug('The leader rejected a fetch; retrying later', {
       event: 'replica.fetch-rejected',
       ...fields,

@@ -307,7 +307,7 @@ const FLAG_FORBIDDEN: RecordFailure = {
 }
 
 function outOfRange(timestamp: number): string {
-  return `Timestamp ${timestamp} is out of the range that message.timestamp.before/after.max.ms allow`
+  return `Timestamp ${timestamp} is out of the range allowed by message.timestamp.before/after.max.ms`
 }
 
 interface TimeRules {

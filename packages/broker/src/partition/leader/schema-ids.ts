@@ -52,7 +52,7 @@ export function findSchemaIds(cursor: RecordCursor, rules: SchemaRules): SchemaU
       if (rules[part] === null || (part === 'key' ? cursor.keyLength : cursor.valueLength) < 0) continue
       const id = idOf(cursor, part)
       if (id === null) {
-        const message = `The ${part} has no schema id, which confluent.${part}.schema.validation requires. Use a serializer of the schema registry`
+        const message = `The ${part} has no schema id, which confluent.${part}.schema.validation requires. Use a schema registry serializer`
         return { batchIndex, message }
       }
       if (seen[part].has(id)) continue

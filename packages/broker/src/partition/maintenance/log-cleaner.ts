@@ -265,7 +265,7 @@ export class LogCleaner implements AsyncDisposable {
     const { topicName: topic, index } = partition
     if (this.keepingDeletionsCount === 0) {
       this.#options.logger.warn(
-        'Compacted partitions are growing because they retain tombstones for out-of-sync replicas. Restart these brokers, or reassign their replicas',
+        'Compacted partitions are growing because they retain tombstones for out-of-sync replicas. Restart the lagging brokers, or reassign their replicas',
         { event: 'cleaner.tombstones-retained', topic, partition: index, deletions, replicas },
       )
     }

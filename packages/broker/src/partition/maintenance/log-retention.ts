@@ -223,7 +223,7 @@ export class LogRetention implements AsyncDisposable {
     if (first === undefined || nowMs - this.#storelessLoggedMs < STORELESS_INTERVAL_MS) return
     this.#storelessLoggedMs = nowMs
     logger.warn(
-      'This broker hosts partitions of tiered topics but has no object store. Their records stay on its disk until retention.ms or retention.bytes deletes them, and it cannot read older records. Start it with remote.log.storage.system.enable=true and the same object.store as the other brokers',
+      'This broker hosts partitions of tiered topics but has no object store. Records stay on the local disk until retention.ms or retention.bytes deletes them, and remote records cannot be read. Start the broker with remote.log.storage.system.enable=true and the same object.store as the other brokers',
       { event: 'retention.object-store-missing', partitions: 1 + more.length, topic: first.partition.topicName },
     )
   }
@@ -329,7 +329,7 @@ export class LogRetention implements AsyncDisposable {
     const fields = { topic: partition.topicName, partition: partition.index, firstOffset, newestMs: futureMs }
     lines.write(
       'warn',
-      'Retention is blocked by a record with a future timestamp in the oldest segment. Delete the records up to it, and limit such timestamps with message.timestamp.after.max.ms',
+      'Retention is blocked by a record with a future timestamp in the oldest segment. Delete the records up to that offset, and limit such timestamps with message.timestamp.after.max.ms',
       { event: 'retention.blocked-by-future-timestamp', ...fields },
     )
   }
@@ -411,7 +411,7 @@ export class LogRetention implements AsyncDisposable {
       if (!(error instanceof Error) || !isDiskFailure(error)) throw error
       const fields = { topic: partition.topicName, partition: partition.index, error }
       this.#options.logger.warn(
-        'Cannot delete old segments of a log. They use disk space until the next retention check retries',
+        'Cannot delete old segments of a log. Deletion will be retried at the next retention check',
         { event: 'retention.deletion-failed', ...taskFields('log-retention'), ...fields },
       )
     }

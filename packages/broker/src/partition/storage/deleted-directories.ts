@@ -103,7 +103,7 @@ export class DeletedDirectories {
     const names = Array.from(left.keys(), pathOf)
     if (error !== undefined)
       this.#options.logger.error(
-        'Cannot remove directories of deleted partitions; retrying. They use disk space until then',
+        'Cannot remove directories of deleted partitions; retrying. Their disk space is not yet reclaimed',
         { event: 'partition-directory.removal-failed', ...taskFields('file-deletion'), names, error },
       )
     return new Set(left.keys())

@@ -52,7 +52,7 @@ export class MissingDirectories {
     this.#isStarted = true
     if (this.#waiting.size === 0) return
     this.#options.logger.error(
-      'Partitions are offline because their only records may be in a missing log directory. Mount it, and restart the broker. If it is permanently lost, restart the partitions empty with "ottla topic alter TOPIC --set unclean.leader.election.enable=true"',
+      'Partitions are offline because the only copy of their records may be in a missing log directory. Mount the directory, and restart the broker. If the directory is permanently lost, reset the partitions to empty logs with "ottla topic alter TOPIC --set unclean.leader.election.enable=true"',
       {
         event: 'partition.awaiting-log-directory',
         missing: [...this.#paths.values()],
@@ -72,7 +72,7 @@ export class MissingDirectories {
     }
     this.#waiting.delete(key)
     this.#options.logger.error(
-      'A partition restarts empty because its topic has unclean.leader.election.enable. Its only records may be in a missing log directory',
+      'Resetting a partition to an empty log because unclean.leader.election.enable is set. The only copy of its records may be in a missing log directory',
       { event: 'partition.restarted-empty', name, missing: [...this.#paths.values()] },
     )
     return false

@@ -41,7 +41,7 @@ const STRAY_REASONS = {
   moved:
     'Renamed the directory of a partition that was reassigned to other brokers. Its records are preserved; remove it once the partition has a leader and no records are missing',
   older:
-    'Renamed the older of two directories of a partition. Its records are preserved; remove it once the partition has a leader and no records are missing',
+    'Found two directories for one partition and renamed the older one. Its records are preserved; remove it once the partition has a leader and no records are missing',
 } as const
 
 /** The maximum length of a file name, including its suffix. */

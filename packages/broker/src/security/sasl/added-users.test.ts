@@ -42,11 +42,11 @@ for (const [text, expected] of [
   ['SCRAM-SHA-256=[name=a,password=secret', /expected/],
   [
     'SCRAM-SHA-256=[name=alice,password=secret,secret]',
-    /of "alice" .* a password that contains commas in double quotes/,
+    /of "alice" .* double quotes around a password that contains commas/,
   ],
   [
     'SCRAM-SHA-256=[name=alice,password=secret,secret=]',
-    /of "alice" .* a password that contains commas in double quotes/,
+    /of "alice" .* double quotes around a password that contains commas/,
   ],
   ['SCRAM-SHA-1=[name=a,password=secret]', /mechanism/],
   ['SCRAM-SHA-256=[password=secret]', /name is missing/],

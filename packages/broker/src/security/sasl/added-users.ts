@@ -19,7 +19,7 @@ import {
 import { scramUser } from './scram-users.ts'
 
 const FORM = 'SCRAM-SHA-256=[name=NAME,password=PASSWORD]'
-const COMMAS = 'a comma ends a value, so enclose a password that contains commas in double quotes'
+const COMMAS = 'use double quotes around a password that contains commas'
 const SALT_BYTES = 18
 const WHOLE = /^([^=]*)=\[(.*)\]$/s
 const FIELD = /([^,=]+)=("[^"]*"|[^,]*)(?:,|$)/g

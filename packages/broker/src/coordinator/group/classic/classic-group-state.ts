@@ -138,11 +138,11 @@ export class ClassicGroupState {
     for (const { memberId } of syncing)
       assert(
         !this.members.awaitedSyncs.has(memberId),
-        'A member with a pending SyncGroup is not expected to send another',
+        'A member with a pending SyncGroup must not be in the awaited SyncGroup set',
       )
     const settled = phase === 'CompletingRebalance' || phase === 'Stable'
     for (const { isNew, terms } of settled ? members : []) {
-      assert(!isNew, `No member may be in its first join phase in state ${phase}`)
+      assert(!isNew, `No member may be marked as new in state ${phase}`)
       assert(
         terms.protocols.some(({ name }) => name === this.protocol),
         'All members must support the protocol of the generation',

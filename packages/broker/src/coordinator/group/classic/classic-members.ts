@@ -138,7 +138,7 @@ export class Members {
   remove(member: ClassicMember): void {
     assert(member.waitingJoin === null && member.waitingSync === null, 'A removed member must have no pending request')
     const removed = this.#byId.delete(member.memberId)
-    assert(removed, `Member "${member.memberId}" is in the group`)
+    assert(removed, `Member "${member.memberId}" must exist to be removed`)
     countProtocols(this.#support, member.terms.protocols, -1)
     if (member.groupInstanceId !== null) this.#idByInstance.delete(member.groupInstanceId)
     this.awaitedSyncs.delete(member.memberId)
@@ -198,10 +198,13 @@ export class Members {
     const statics = members.filter(({ groupInstanceId }) => groupInstanceId !== null)
     assert(statics.length === this.#idByInstance.size, 'Each instance id must have a member')
     for (const { memberId, groupInstanceId } of statics) {
-      assert(this.#idByInstance.get(groupInstanceId!) === memberId, `Instance "${groupInstanceId}" maps to its member`)
+      assert(
+        this.#idByInstance.get(groupInstanceId!) === memberId,
+        `Instance "${groupInstanceId}" must map to its member`,
+      )
     }
     for (const memberId of this.awaitedSyncs)
-      assert(this.#byId.has(memberId), 'Only members may be awaited for SyncGroup')
+      assert(this.#byId.has(memberId), 'The awaited SyncGroup set must contain only group members')
     for (const memberId of this.pending)
       assert(!this.#byId.has(memberId), 'The id of a member must not also be a pending member id')
     assert(this.#awaitedIds.isSubsetOf(this.pending), 'A join phase may wait only for pending member ids')

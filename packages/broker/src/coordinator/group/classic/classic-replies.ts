@@ -50,7 +50,7 @@ export function joinReply(group: ClassicGroupState, memberId: string): JoinReply
 export function membersForLeader(group: ClassicGroupState, members: Iterable<ClassicMember>): JoinReply['members'] {
   return Array.from(members, (member) => {
     const metadata = metadataFor(member, group.protocol)
-    assert(metadata !== null, `Member "${member.memberId}" supports the protocol of its generation`)
+    assert(metadata !== null, `Member "${member.memberId}" must support the selected protocol`)
     return { memberId: member.memberId, groupInstanceId: member.groupInstanceId, metadata }
   })
 }

@@ -67,7 +67,7 @@ export class ShareOffsets implements Disposable {
     void this.#inOrder(initialization.groupId, () => this.#initialize(initialization, startOf)).catch(
       (error: unknown) => {
         this.#options.logger.error(
-          'Failed to initialize share-partition state; members of the share group remain without these partitions. Please report this error',
+          'Failed to initialize share-partition state; the partitions cannot be assigned to share group members. Please report this error',
           {
             event: 'share-group.initialization-failed',
             ...taskFields('share-groups'),

@@ -106,7 +106,7 @@ export class StreamsGroupState {
       assert(epoch <= this.groupEpoch, `The epoch of member "${memberId}" must not exceed the group epoch`)
       assert(
         instanceId === null || this.staticMembers.get(instanceId) === memberId,
-        'An instance id maps to its member',
+        'An instance id must map to its member',
       )
       for (const [subtopologyId, partition] of [...eachTask(assigned.active), ...eachTask(revoking.active)]) {
         const task = `${subtopologyId}_${partition}`
@@ -115,7 +115,7 @@ export class StreamsGroupState {
       }
     }
     for (const memberId of this.staticMembers.values())
-      assert(this.members.has(memberId), 'Each static member id belongs to a member')
+      assert(this.members.has(memberId), 'Each static member id must belong to a member')
   }
 
   #setTopology(topology: Topology | null): void {
