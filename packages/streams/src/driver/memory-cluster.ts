@@ -3,7 +3,7 @@ import { type Deferred, deferred, getOrInsert } from '@ottla/base'
 import type { ConsumerRecord } from '@ottla/client/consumer'
 import type { ProducerRecord } from '@ottla/client/producer'
 import type { RecordBytes } from '@ottla/protocol/records'
-import { partitionOfBytes } from '../task/repartition.ts'
+import { partitionOfBytes } from '../task/key-formats.ts'
 import type { InputPosition, StateAccess, Subtopology, Task, TaskEvent, Topology } from '../topology.ts'
 import { MemoryStore } from './memory-store.ts'
 

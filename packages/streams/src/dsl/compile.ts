@@ -50,7 +50,7 @@ function operatorsOf(nodes: readonly Node[]): OperatorNode[] {
   return nodes.filter((node) => 'parents' in node)
 }
 
-function analyze({ nodes, joinedTopics }: Graph, groups: readonly Node[][]): GraphAnalysis {
+function analyze({ nodes, joinedTopics, assumedKeyFormats }: Graph, groups: readonly Node[][]): GraphAnalysis {
   const readerOf = new Map(inputsOf(nodes).map((node) => [node.reads, node]))
   const [timed, tabled] = [new Set<Node | undefined>(), new Set<Node | undefined>()]
   for (const node of operatorsOf(nodes).toReversed()) {
@@ -63,10 +63,12 @@ function analyze({ nodes, joinedTopics }: Graph, groups: readonly Node[][]): Gra
   }
   const groupWith = (has: (node: Node) => boolean): Node[] => groups.find((group) => group.some(has))!
   const joined = new Set(joinedTopics)
+  const assumed = new Map(Array.from(assumedKeyFormats, ([topic, formats]) => [topic, [...formats]]))
   return {
     usesTime: (topic) => timed.has(readerOf.get(topic)),
     feedsTable: (topic) => tabled.has(readerOf.get(topic)),
     isJoined: (topic) => joined.has(topic),
+    assumedKeyFormats: (topic) => assumed.get(topic) ?? [],
     allowsPacks(topic) {
       const group = groupWith((node) => node === readerOf.get(topic))
       return inputsOf(group).length === 1 && !operatorsOf(group).some(({ needsSingleEvents }) => needsSingleEvents)

@@ -2,7 +2,7 @@
 import { decodeValue, detachValue, encodeValue } from '../encoding/values.ts'
 import type { Receiver, Scope } from '../operators/operator.ts'
 import type { Input } from '../task/input.ts'
-import type { KeyFormat } from '../task/repartition.ts'
+import type { KeyFormat, TopicKeyFormat } from '../task/key-formats.ts'
 import type { StateDescriptor, StoreDefinition } from '../topology.ts'
 
 const NAME = /^[a-zA-Z0-9][a-zA-Z0-9._-]{0,99}$/
@@ -46,6 +46,8 @@ export interface GraphAnalysis {
   usesTime(topic: string): boolean
   feedsTable(topic: string): boolean
   isJoined(topic: string): boolean
+  /** The formats by which stateful operators assume a source topic to be partitioned. */
+  assumedKeyFormats(topic: string): readonly TopicKeyFormat[]
   /**
    * Whether a repartition record may pack many events, which are then processed in one step. Packing would break the merge with other
    * inputs by event time, the ordering of timers and records, and the limit on queued asynchronous calls.
@@ -76,6 +78,7 @@ export class Graph {
   /** The nodes in topological order: each node comes after its parents. */
   readonly nodes: Node[] = []
   readonly joinedTopics = new Set<string>()
+  readonly assumedKeyFormats = new Map<string, Set<TopicKeyFormat>>()
   /** The names of the operators, keyed by their normalized form. */
   readonly names = new Map<string, string>()
 

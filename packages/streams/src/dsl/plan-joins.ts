@@ -14,9 +14,16 @@ import {
   tableJoin,
 } from '../operators/table-joins.ts'
 import { TableLookup, type View } from '../operators/tables.ts'
-import type { Flow, Node, Partitioning } from './graph.ts'
+import type { Flow } from './graph.ts'
 import { checkedFunction, checkOptions } from './options.ts'
-import { append, isPartitionedLike, type Partitioned, rekeyed, repartitioned } from './plan-streams.ts'
+import {
+  append,
+  hasPassedRepartition,
+  type Partitioned,
+  partitionedLike,
+  rekeyed,
+  repartitioned,
+} from './plan-streams.ts'
 import { materialized, type TableFlow } from './plan-tables.ts'
 import { serveRows } from './queries.ts'
 
@@ -37,13 +44,13 @@ export function joinStreamWithTable(stream: Flow, table: TableFlow, plan: JoinPl
   if (kind === 'outer') throw new TypeError(`The outer join "${name}" needs two streams or two tables`)
   const store = stream.graph.store(name, { kind: 'stream-table join' })
   const keyed = options.on === undefined ? stream : rekeyed(stream, options.on, `"${name}"`)
-  const aligned = alignedWith(keyed, { name, store: name, partitioning: table.partitioning })
+  const aligned = alignedWith(keyed, { name, store: name, target: table })
   const retainsVersions = table.isVersioned && hasPassedRepartition(aligned)
   const port = stream.graph.add({
     label: `${kind} join ${name}`,
     parents: [aligned.port, table.port],
     // Only a repartition topic needs the store.
-    ...(aligned === keyed ? {} : { store }),
+    ...(aligned.port === keyed.port ? {} : { store }),
     usesTime: retainsVersions,
     create(scope, [next]) {
       const skip = (): void => scope.skip(name)
@@ -54,15 +61,6 @@ export function joinStreamWithTable(stream: Flow, table: TableFlow, plan: JoinPl
   return { ...joined(aligned, table), port }
 }
 
-function hasPassedRepartition({ port }: Flow): boolean {
-  const upstream = new Set<Node>([port.node])
-  for (const node of upstream) {
-    if ('parents' in node) for (const parent of node.parents) upstream.add(parent.node)
-    else if (node.isInternal) return true
-  }
-  return false
-}
-
 /** Adds a stream-stream join, whose second output emits the late records. */
 export function joinStreams(left: Flow, right: Flow, plan: JoinPlan): Flow {
   const { name, kind } = plan
@@ -70,9 +68,9 @@ export function joinStreams(left: Flow, right: Flow, plan: JoinPlan): Flow {
   const window = joinWindowOf(plan)
   const description = `${window.beforeMs} ms before to ${window.afterMs} ms after`
   const store = left.graph.store(name, { kind: `${kind} stream-stream join`, window: description })
-  const partitioning = left.partitioning ?? right.partitioning ?? { keyFormat: null, sources: [] }
-  const first = alignedWith(left, { name: `${name}-left`, store: name, partitioning })
-  const second = alignedWith(right, { name: `${name}-right`, store: name, partitioning })
+  const target = left.partitioning === null ? right : left
+  const first = alignedWith(left, { name: `${name}-left`, store: name, target })
+  const second = alignedWith(right, { name: `${name}-right`, store: name, target })
   const port = left.graph.add({
     label: `${kind} join ${name}`,
     outputs: ['', 'late'],
@@ -92,9 +90,7 @@ export function joinTables(left: TableFlow, right: TableFlow, plan: JoinPlan): T
   const combine = combineOf(plan, kind === 'outer' ? ['combine'] : ['on', 'combine'])
   if (options.on !== undefined) return joinByForeignKey(left, right, { ...plan, combine })
   const store = left.graph.store(name, { kind: `${kind} table-table join` }, serveRows)
-  const other = isPartitionedLike(right, left.partitioning)
-    ? right
-    : movedTable(right, `${name}-right`, left.partitioning)
+  const other = alignedTable(right, `${name}-right`, left)
   const port = left.graph.add({
     label: `${kind} join ${name}`,
     parents: [left.port, other.port],
@@ -153,16 +149,15 @@ function joinWindowOf({ name, options: { within, grace } }: JoinPlan): JoinWindo
   }
 }
 
-function alignedWith(
-  flow: Flow,
-  { partitioning, ...names }: { name: string; store: string; partitioning: Partitioning },
-): Partitioned {
-  if (isPartitionedLike(flow, partitioning)) return flow as Partitioned
-  return repartitioned(flow, { ...names, keyFormat: partitioning.keyFormat })
+function alignedWith(flow: Flow, { target, ...names }: { name: string; store: string; target: Flow }): Partitioned {
+  const keyFormat = target.partitioning?.keyFormat ?? null
+  return partitionedLike(flow, target) ?? repartitioned(flow, { ...names, keyFormat })
 }
 
-/** Returns a copy of a table that is repartitioned by another key format. */
-function movedTable(table: TableFlow, name: string, { keyFormat }: Partitioning): TableFlow {
+/** Returns the table, or a copy that is co-partitioned with `target`. */
+function alignedTable(table: TableFlow, name: string, target: TableFlow): TableFlow {
+  if (partitionedLike(table, target) !== null) return table
+  const { keyFormat } = target.partitioning
   const store = table.graph.store(name, { kind: 'table' })
   return materialized(repartitioned(table, { name, keyFormat }), store)
 }

@@ -1,13 +1,16 @@
 /** Adds the nodes of streams to the graph: sources, stateless operators, repartitioning, `process`, and sinks. It is untyped. */
+import { getOrInsert } from '@ottla/base'
 import { type Format, formats } from '@ottla/client'
+import { canonicalKey } from '../encoding/keys.ts'
 import { decodeValue, encodeValue } from '../encoding/values.ts'
 import { changed, type Item, mergeInputs, type Receiver, relay, type Scope } from '../operators/operator.ts'
 import { decodeState, Process, type ProcessOptions } from '../operators/process.ts'
 import { type AnyTopic, branching, calling, type Handler, idOfKey, sink, synchronous } from '../operators/stateless.ts'
 import type { InputOptions } from '../task/input.ts'
-import { type KeyFormat, RepartitionInput, repartitionWriter } from '../task/repartition.ts'
+import type { KeyFormat } from '../task/key-formats.ts'
+import { RepartitionInput, repartitionWriter } from '../task/repartition.ts'
 import { SourceInput, type SourceOptions } from '../task/source-input.ts'
-import type { Flow, Graph, GraphAnalysis, OperatorNode, Partitioning } from './graph.ts'
+import type { Flow, Graph, GraphAnalysis, Node, OperatorNode, Partitioning } from './graph.ts'
 import { checkedConcurrency, checkedFunction, checkOptions } from './options.ts'
 import { type QueriedState, serveRows } from './queries.ts'
 
@@ -45,6 +48,7 @@ export function source(
         ...options,
         typed,
         isJoined: analysis.isJoined(topic),
+        keyFormats: analysis.assumedKeyFormats(topic),
         undecodable: undecodable!,
       })
     },
@@ -144,15 +148,45 @@ export function merged(flows: readonly [Flow, ...Flow[]]): Flow {
         { scope, next: next! },
       ),
   })
-  if (first === null || !flows.every((flow) => isPartitionedLike(flow, first)))
+  if (first === null || !flows.every((flow) => hasKeyFormat(flow, first.keyFormat)))
     return { graph, port, partitioning: null }
   const sources = Array.from(new Set(flows.flatMap((flow) => flow.partitioning!.sources)))
   return { graph, port, partitioning: { keyFormat: first.keyFormat, sources } }
 }
 
-/** Two custom key formats cannot be compared, and are assumed to produce the same bytes, as in Kafka Streams. */
-export function isPartitionedLike({ partitioning }: Flow, other: Partitioning): boolean {
-  return partitioning !== null && (partitioning.keyFormat === null) === (other.keyFormat === null)
+function hasKeyFormat({ partitioning }: Flow, keyFormat: KeyFormat): boolean {
+  return partitioning !== null && partitioning.keyFormat?.format === keyFormat?.format
+}
+
+/**
+ * Returns the flow if it is co-partitioned with `target`, and otherwise null. Two custom key formats cannot be compared, so they count as
+ * equal only if both flows come directly from source topics, which check each key.
+ */
+export function partitionedLike(flow: Flow, target: Flow): Partitioned | null {
+  if (target.partitioning === null) return null
+  const { keyFormat } = target.partitioning
+  const canCheck = [flow, target].every((one) => one.partitioning?.keyFormat && !hasPassedRepartition(one))
+  return canCheck || hasKeyFormat(flow, keyFormat) ? assumingKeyFormat(flow, keyFormat) : null
+}
+
+/** Makes the source topics of a partitioned flow check their keys. Text and raw bytes need no check, because decoding loses nothing. */
+function assumingKeyFormat(flow: Flow, keyFormat: KeyFormat): Partitioned {
+  const { sources } = flow.partitioning!
+  if (keyFormat !== null && !(keyFormat.format === formats.bytes && hasKeyFormat(flow, keyFormat))) {
+    for (const topic of sources) getOrInsert(flow.graph.assumedKeyFormats, topic, () => new Set()).add(keyFormat)
+  }
+  return { ...flow, partitioning: { keyFormat, sources } }
+}
+
+export function hasPassedRepartition(flow: Flow): boolean {
+  return upstreamOf(flow).some((node) => 'reads' in node && node.isInternal)
+}
+
+/** The node of a flow, and the nodes before it in its sub-topology. */
+function upstreamOf({ port }: Flow): Node[] {
+  const upstream = new Set([port.node])
+  for (const node of upstream) if ('parents' in node) for (const parent of node.parents) upstream.add(parent.node)
+  return Array.from(upstream)
 }
 
 /** Sends a flow through the repartition topic of `name`. `store` must be a store of the reading sub-topology. */
@@ -193,7 +227,7 @@ export function byKey(flow: Flow, name: string): Partitioned {
   if (flow.partitioning === null) return repartitioned(flow, { name, keyFormat: null })
   const { sources } = flow.partitioning
   if (sources.length > 1) for (const topic of sources) flow.graph.joinedTopics.add(topic)
-  return flow as Partitioned
+  return assumingKeyFormat(flow, flow.partitioning.keyFormat)
 }
 
 export function explicitlyRepartitioned(flow: Flow, name: string): Flow {
@@ -234,5 +268,15 @@ function describeState({ state, version }: ProcessOptions<unknown, unknown, unkn
 }
 
 export function sunk(flow: Flow, topic: AnyTopic): void {
-  append(flow, { label: 'sink', writes: topic.name, create: (scope) => sink(scope, topic) })
+  const isStateful = upstreamOf(flow).some((node) => ('parents' in node ? node.store !== undefined : node.isInternal))
+  const create = (scope: Scope): Receiver => {
+    const next = sink(scope, topic)
+    // Results for equal keys must get the same bytes, whichever record or stored entry they come from.
+    return isStateful ? relay(next, (item) => next.push(withCanonicalKey(item))) : next
+  }
+  append(flow, { label: 'sink', writes: topic.name, create })
+}
+
+function withCanonicalKey(item: Item): Item {
+  return typeof item.key === 'object' ? changed(item, canonicalKey(item.key), item.value) : item
 }

@@ -10,7 +10,7 @@ import { readSessions } from '../operators/session-windows.ts'
 import { readSlidingWindows } from '../operators/sliding-windows.ts'
 import { ROWS, type Row, type View } from '../operators/tables.ts'
 import type { Windowed, WindowQuery, WindowShape } from '../operators/windowed.ts'
-import { type KeyFormat, partitionOfKey } from '../task/repartition.ts'
+import { type KeyFormat, partitionOfKey } from '../task/key-formats.ts'
 import type { ReadonlyStore, StateAccess, StoreKey } from '../topology.ts'
 import { checkOptions } from './options.ts'
 

@@ -30,18 +30,7 @@ export function keyId(key: unknown): string {
   return ENCODED + Buffer.from(canonicalText(key)).toString('latin1')
 }
 
-/**
- * Appends an object key to a new store entry. A key id loses the order of properties, but the bytes and the partition of a result depend on
- * that order, so an operator that emits the key later needs the original.
- */
-export function withKey<Entry extends unknown[]>(entry: Entry, key: unknown): Entry {
-  if (typeof key === 'object') entry.push(key)
-  return entry
-}
-
-/** `original` is the element that `withKey` appended, if any. */
-export function keyOf(id: string, original?: unknown): unknown {
-  if (original !== undefined) return original
+export function keyOf(id: string): unknown {
   return id.startsWith(ENCODED) ? decodeValue(Buffer.from(id.slice(1), 'latin1').toString()) : id
 }
 
@@ -73,7 +62,7 @@ export class RecentKeys<Derived> {
 
 /** Serializes a key canonically, so that equal keys produce the same text regardless of the order of properties, entries or members. */
 export function canonicalText(key: unknown): string {
-  return encodeValue(sorted(key))
+  return encodeValue(canonicalKey(key))
 }
 
 /** Infinite times are clamped, so they can be the bounds of a range. */
@@ -123,8 +112,10 @@ export function* scan(
   }
 }
 
-function sorted(key: unknown): unknown {
-  if (Array.isArray(key)) return key.map(sorted)
+/** Returns an equal key with sorted properties, entries and members, so that any format encodes equal keys to the same bytes. */
+export function canonicalKey(key: unknown): unknown {
+  if (typeof key !== 'object') return key
+  if (Array.isArray(key)) return key.map(canonicalKey)
   if (key instanceof Set && !isOfSubclass(key)) return new Set(sortedMembers(key))
   if (key instanceof Map && !isOfSubclass(key)) return new Map(sortedMembers(key))
   if (!isPlainObject(key)) return key
@@ -132,7 +123,7 @@ function sorted(key: unknown): unknown {
   const names = Object.keys(key)
     .filter((name) => key[name] !== undefined)
     .sort()
-  return Object.fromEntries(names.map((name) => [name, sorted(key[name])]))
+  return Object.fromEntries(names.map((name) => [name, canonicalKey(key[name])]))
 }
 
 function sortedMembers<Member>(members: Iterable<Member>): Member[] {

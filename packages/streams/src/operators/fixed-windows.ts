@@ -15,7 +15,6 @@ import {
   TIME_LENGTH,
   timeAt,
   timeKey,
-  withKey,
 } from '../encoding/keys.ts'
 import type { ReadonlyStore, StoreKey } from '../topology.ts'
 import type { Item } from './operator.ts'
@@ -65,9 +64,7 @@ export class FixedWindows extends WindowOperator {
   }
 
   #add(item: Item, key: StoreKey, start: number): void {
-    const entry =
-      (this.store.get(key) as WindowEntry | undefined) ??
-      withKey<WindowEntry>([this.fold.start(), item.timestampMs], item.key)
+    const entry = (this.store.get(key) as WindowEntry | undefined) ?? [this.fold.start(), item.timestampMs]
     entry[0] = this.fold.add(entry[0], item.value)
     if (item.timestampMs > entry[1]) entry[1] = item.timestampMs
     this.store.put(key, entry)
@@ -97,7 +94,7 @@ export class FixedWindows extends WindowOperator {
       this.reach(window.end + graceMs)
       this.#cursor = keyAfter(key)
       if (retentionMs === 0) this.store.delete(key)
-      this.emitFinal(keyOf(key.slice(1 + TIME_LENGTH), (entry as WindowEntry)[2]), window, window.end - 1)
+      this.emitFinal(keyOf(key.slice(1 + TIME_LENGTH)), window, window.end - 1)
       if (!this.scope.isSaturated) continue
       isDone = false
       break

@@ -11,7 +11,7 @@
  */
 import type { Format } from '@ottla/client'
 import { type Duration, durationMs } from '../duration.ts'
-import { keyId, keyOf, TIME_MS_MAX, withKey } from '../encoding/keys.ts'
+import { keyId, keyOf, TIME_MS_MAX } from '../encoding/keys.ts'
 import { copyValue } from '../encoding/values.ts'
 import { changed, type Item, isPromise, type Receiver, type Scope, type StreamRecord } from './operator.ts'
 import { OrderedCalls } from './ordered-calls.ts'
@@ -68,7 +68,7 @@ export interface ProcessOptions<K, V, S, Out> {
 }
 
 type Handlers = ProcessOptions<unknown, unknown, unknown, unknown>
-type Entry = [state: string | Uint8Array | null, timers: number[], key?: unknown]
+type Entry = [state: string | Uint8Array | null, timers: number[]]
 
 interface Job {
   readonly id: string
@@ -161,13 +161,13 @@ export class Process extends TimedOperator implements Receiver {
       const entry: Entry = stored === undefined ? [null, []] : [stored[0], [...stored[1]]]
       const isTimerDue = (entry[1][0] ?? Infinity) <= job.timeMs
       if (!isTimerDue && job.record === null) return
-      const item = isTimerDue ? this.scope.result(keyOf(job.id, stored?.[2]), null, entry[1].shift()!) : job.record!
+      const item = isTimerDue ? this.scope.result(keyOf(job.id), null, entry[1].shift()!) : job.record!
       if (!isTimerDue) job.record = null
       const call = new Call({ name: this.name, format: this.#format, entry, item, isTimer: isTimerDue, job })
       const result = isTimerDue
         ? this.#handlers.onTimer?.(call.context)
         : this.#handlers.onRecord(item.value, call.context)
-      const save = (): void => this.#save(job.id, { stored, entry: withKey(call.finish(), item.key) })
+      const save = (): void => this.#save(job.id, { stored, entry: call.finish() })
       if (!isPromise(result)) save()
       else {
         return result.then(() => {

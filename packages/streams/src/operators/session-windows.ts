@@ -10,7 +10,7 @@
  *
  * A key is scheduled no later than the earliest end of its sessions. Extending a session therefore does not change the schedule.
  */
-import { END, keyOf, RecentKeys, scan, TIME_LENGTH, timeAt, timeKey, withKey } from '../encoding/keys.ts'
+import { END, keyOf, RecentKeys, scan, TIME_LENGTH, timeAt, timeKey } from '../encoding/keys.ts'
 import type { ReadonlyStore } from '../topology.ts'
 import type { Item } from './operator.ts'
 import { Schedule, type Scheduled } from './schedule.ts'
@@ -21,7 +21,7 @@ const CLOSED = 'h'
 
 type Session = [start: number, end: number, accumulator: unknown]
 /** The sessions are ordered by their start. */
-type OpenSessions = [scheduledMs: number, sessions: Session[], key?: unknown]
+type OpenSessions = [scheduledMs: number, sessions: Session[]]
 
 export class SessionWindows extends WindowOperator {
   readonly #closing = new Schedule(this.store, 's')
@@ -49,7 +49,7 @@ export class SessionWindows extends WindowOperator {
       if (scheduledMs !== Infinity) this.#closing.remove(scheduledMs, id)
       this.#closing.add(merged[1], id)
     }
-    this.store.put(key, withKey([Math.min(scheduledMs, merged[1]), others], item.key))
+    this.store.put(key, [Math.min(scheduledMs, merged[1]), others])
     if (this.wantsUpdates) this.#emitUpdates(item.key, { touched, merged })
   }
 
@@ -90,13 +90,13 @@ export class SessionWindows extends WindowOperator {
 
   #close({ timeMs, subject: id }: Scheduled): void {
     const { sizeMs: gapMs, graceMs, retentionMs } = this.shape
-    const [, sessions, original] = this.store.get(OPEN + id) as OpenSessions
+    const [, sessions] = this.store.get(OPEN + id) as OpenSessions
     const open = sessions.filter(([, end]) => end > timeMs)
     if (open.length === 0) this.store.delete(OPEN + id)
     else {
       const scheduledMs = open.reduce((earliest, [, end]) => Math.min(earliest, end), Infinity)
       this.#closing.add(scheduledMs, id)
-      this.store.put(OPEN + id, withKey([scheduledMs, open], original))
+      this.store.put(OPEN + id, [scheduledMs, open])
     }
     for (const [start, end, accumulator] of sessions) {
       if (end > timeMs) continue
@@ -106,7 +106,7 @@ export class SessionWindows extends WindowOperator {
         this.store.put(key, [accumulator])
         this.#retained.add(end, key)
       }
-      this.emitFinal(keyOf(id, original), { start, end, value: this.fold.result(accumulator) }, end)
+      this.emitFinal(keyOf(id), { start, end, value: this.fold.result(accumulator) }, end)
     }
   }
 

@@ -9,7 +9,7 @@
  *     "s" time(end) key id          the schedule of open windows
  *     "x" time store key            the schedule of records and closed windows to delete
  */
-import { END, keyId, keyOf, scan, timeAt, timeKey, withKey } from '../encoding/keys.ts'
+import { END, keyId, keyOf, scan, timeAt, timeKey } from '../encoding/keys.ts'
 import type { ReadonlyStore } from '../topology.ts'
 import type { Item } from './operator.ts'
 import { Schedule, type Scheduled } from './schedule.ts'
@@ -67,7 +67,7 @@ export class SlidingWindows extends WindowOperator {
       if (start > item.timestampMs) return
       entry = [this.fold.add(entry[0], item.value), Math.max(entry[1], item.timestampMs)]
     }
-    this.store.put(key, withKey(entry, item.key))
+    this.store.put(key, entry)
     if (this.wantsUpdates) this.emitUpdate(item.key, { start, end, value: this.fold.result(entry[0]) }, entry[1])
   }
 
@@ -81,11 +81,11 @@ export class SlidingWindows extends WindowOperator {
     const { sizeMs, graceMs, retentionMs } = this.shape
     const start = end - sizeMs
     const key = WINDOWS + id + END + timeKey(start)
-    const [accumulator, , original] = this.store.get(key) as WindowEntry
+    const [accumulator] = this.store.get(key) as WindowEntry
     this.reach(end + graceMs + 1)
     if (retentionMs === 0) this.store.delete(key)
     else this.#expiring.add(end + retentionMs, key)
-    this.emitFinal(keyOf(id, original), { start, end, value: this.fold.result(accumulator) }, end)
+    this.emitFinal(keyOf(id), { start, end, value: this.fold.result(accumulator) }, end)
   }
 
   protected hasPendingResults(): boolean {

@@ -10,7 +10,7 @@
  *     "v" time(bucket) side key id END index       a full chunk of the bucket's records
  *     "s" time(last match) side key id END n       the schedule of records that had no match when they arrived
  */
-import { END, keyId, keyOf, PAGE_ENTRIES, timeKey, withKey } from '../encoding/keys.ts'
+import { END, keyId, keyOf, PAGE_ENTRIES, timeKey } from '../encoding/keys.ts'
 import type { StoreKey } from '../topology.ts'
 import type { Item, Receiver, Scope } from './operator.ts'
 import { Schedule, type Scheduled } from './schedule.ts'
@@ -66,7 +66,7 @@ export class StreamJoin extends TimedOperator {
     const index = this.#append(this.#bucketKey(Math.floor(timestampMs / this.#bucketMs), side + id), own)
     for (const partner of partners) this.#emit(key, { side, own, partner })
     if (partners.length === 0 && keepsUnmatched) {
-      this.#unmatched.add(timestampMs + this.#reachMs(side), side + id + END + timeKey(index), withKey([...own], key))
+      this.#unmatched.add(timestampMs + this.#reachMs(side), side + id + END + timeKey(index), own)
     }
   }
 
@@ -122,11 +122,10 @@ export class StreamJoin extends TimedOperator {
   #close({ timeMs, subject, payload }: Scheduled): void {
     const side = subject[0] as Side
     const id = subject.slice(1, subject.indexOf(END))
-    const [timestampMs, value, original] = payload as [...Stored, key?: unknown]
-    const own: Stored = [timestampMs, value]
+    const own = payload as Stored
     this.reach(timeMs + this.#options.graceMs + 1)
-    if (this.#partners(id, { side, timestampMs, isOneEnough: true }).length > 0) return
-    this.#emit(keyOf(id, original), { side, own, partner: null })
+    if (this.#partners(id, { side, timestampMs: own[0], isOneEnough: true }).length > 0) return
+    this.#emit(keyOf(id), { side, own, partner: null })
   }
 
   /**

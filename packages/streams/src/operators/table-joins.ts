@@ -112,7 +112,6 @@ export function responding(
     const [leftKey, isActive] = item.value as Subscription
     const key = SUBSCRIPTIONS + keyId(item.key) + END + keyId(leftKey)
     if (!isActive) return store.delete(key)
-    // A key id loses the order of properties, on which the left row's partition can depend.
     store.put(key, leftKey)
     const [value, timestampMs] = right.latest(item.key)
     const response = derived(item, [item.key, value] satisfies Response, Math.max(item.timestampMs, timestampMs))

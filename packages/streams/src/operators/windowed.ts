@@ -39,8 +39,8 @@ export interface WindowOptions {
   readonly late: Receiver
 }
 
-/** The accumulator of a window, the highest timestamp of its records, and its key if that is an object. */
-export type WindowEntry = [accumulator: unknown, timestampMs: number, key?: unknown]
+/** The accumulator of a window, and the highest timestamp of its records. */
+export type WindowEntry = [accumulator: unknown, timestampMs: number]
 
 /** Selects the windows of a key that start from `fromMs` to `toMs`, inclusive. */
 export interface WindowQuery {

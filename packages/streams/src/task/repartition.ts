@@ -9,15 +9,14 @@
  * of the channels, which is never higher. So repartitioning makes no record late, however the channels interleave. An idle channel keeps
  * sending heartbeats, and holds back the minimum when they stop (combined-time.ts).
  */
-import type { TopicFormats } from '@ottla/client'
-import { partitionForKey, type RecordBytes, type RecordHeader } from '@ottla/protocol/records'
-import { canonicalText } from '../encoding/keys.ts'
+import type { RecordHeader } from '@ottla/protocol/records'
 import { decodeValue, encodeValue } from '../encoding/values.ts'
 import { CombinedTime } from '../operators/combined-time.ts'
-import { type Item, isPromise, NO_HEADERS, type Receiver, type Scope } from '../operators/operator.ts'
+import { type Item, NO_HEADERS, type Receiver, type Scope } from '../operators/operator.ts'
 import { calling, ENCODINGS_IN_FLIGHT_MAX } from '../operators/stateless.ts'
 import type { Store } from '../topology.ts'
 import { Input, type InputOptions } from './input.ts'
+import { type KeyFormat, partitionOfKey } from './key-formats.ts'
 
 const PACK_VERSION = 1
 /** The maximum length of a packed record, in characters. A larger event is sent in a record of its own. */
@@ -54,26 +53,6 @@ interface Channels {
   /** Whether the last bounded run was processed completely. The channels are then stored as active, for the next run. */
   isFinished: boolean
   readonly channels: { watermarkMs: number; status: Status }[]
-}
-
-/** The format that serializes a key for partitioning. Null selects the default: a string as UTF-8, and other keys as JSON. */
-export type KeyFormat = {
-  readonly topic: string
-  readonly format: TopicFormats<unknown, unknown, unknown, unknown>['value']
-} | null
-
-export function partitionOfKey(
-  key: unknown,
-  { keyFormat, count }: { keyFormat: KeyFormat; count: number },
-): number | PromiseLike<number> {
-  if (count === 1) return 0
-  if (keyFormat === null) return partitionOfBytes(typeof key === 'string' ? key : canonicalText(key), count)
-  const bytes = keyFormat.format.encode(key, { topic: keyFormat.topic, part: 'key', headers: [] })
-  return isPromise(bytes) ? bytes.then((ready) => partitionOfBytes(ready, count)) : partitionOfBytes(bytes, count)
-}
-
-export function partitionOfBytes(bytes: RecordBytes, count: number): number {
-  return partitionForKey(typeof bytes === 'string' ? Buffer.from(bytes) : bytes, count)
 }
 
 export interface WriterOptions {

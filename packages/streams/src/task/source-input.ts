@@ -5,11 +5,13 @@
 import { msOfDate } from '@ottla/base/time'
 import { DecodingError } from '@ottla/client'
 import type { ConsumerRecord } from '@ottla/client/consumer'
+import { SchemaRegistryError } from '@ottla/client/errors'
 import { partitionForKey } from '@ottla/protocol/records'
 import { TIME_MS_MAX } from '../encoding/keys.ts'
 import { NOWHERE, type Receiver, type Scope } from '../operators/operator.ts'
 import type { AnyTopic } from '../operators/stateless.ts'
 import { Input, type InputOptions } from './input.ts'
+import { checkKeyBytes, type TopicKeyFormat } from './key-formats.ts'
 
 const METADATA = /^ottla-time:(\d+)$/
 /** The step by which an idle input's event time advances, unless `idleMs` is smaller, because each step must be committed. */
@@ -34,6 +36,8 @@ export interface SourceOptions extends InputOptions {
   readonly keepsTombstones: boolean
   /** Whether a join requires this input to be partitioned by key. */
   readonly isJoined: boolean
+  /** The formats that must encode each key to the bytes that it has in the topic. */
+  readonly keyFormats: readonly TopicKeyFormat[]
   readonly undecodable: Receiver
 }
 
@@ -42,6 +46,7 @@ type Decoded = { readonly error: null; readonly key: unknown; readonly value: un
 export class SourceInput extends Input {
   readonly #options: SourceOptions
   readonly #formats: AnyTopic['formats']
+  readonly #isAsync: boolean
   /** The results of asynchronous formats for the next records, in reverse order. Null while they are being computed. */
   #prepared: Decoded[] | null = []
   #decoded: Decoded | null = null
@@ -61,6 +66,7 @@ export class SourceInput extends Input {
     super(scope, options)
     this.#options = options
     this.#formats = options.typed.formats
+    this.#isAsync = this.#formats.isAsync || options.keyFormats.some(({ format }) => format.isAsync ?? format.isLate)
     this.#checksPartition = options.isJoined
     const [, timeMs] = METADATA.exec(scope.context.positions.get(this.topic)?.metadata ?? '') ?? []
     if (timeMs !== undefined) this.watermarkMs = Number(timeMs)
@@ -81,7 +87,7 @@ export class SourceInput extends Input {
   peek(): number | null {
     if (this.#decoded !== null) return this.#timeMs
     const record = this.head!
-    const decoded = this.#formats.isAsync ? this.#decodeAhead() : this.#decode(record)
+    const decoded = this.#isAsync ? this.#decodeAhead() : this.#decode(record)
     if (decoded === null) return null
     this.#decoded = decoded
     this.#timeMs = -Infinity
@@ -161,6 +167,8 @@ export class SourceInput extends Input {
     let part: 'key' | 'value' = 'key'
     try {
       const key = record.key === null ? null : this.#formats.key.decode(record.key, { topic, part, headers })
+      if (key !== null)
+        for (const keyFormat of this.#options.keyFormats) void checkKeyBytes(key, { bytes: record.key!, keyFormat })
       part = 'value'
       const value = record.value === null ? null : this.#formats.value.decode(record.value, { topic, part, headers })
       return { error: null, key: detached(key), value: detached(value) }
@@ -174,7 +182,7 @@ export class SourceInput extends Input {
     if (this.#prepared === null) return null
     if (this.#prepared.length > 0) return this.#prepared.pop()!
     this.#prepared = null
-    Promise.all(this.upcoming(DECODINGS_IN_FLIGHT_MAX).map((record) => this.#options.typed.decode(record))).then(
+    Promise.all(this.upcoming(DECODINGS_IN_FLIGHT_MAX).map((record) => this.#decodeAsync(record))).then(
       (decoded) => {
         this.#prepared = decoded.reverse()
         if (!this.scope.isStopped) this.scope.context.wake()
@@ -182,6 +190,19 @@ export class SourceInput extends Input {
       (error: unknown) => this.scope.fail(error),
     )
     return null
+  }
+
+  async #decodeAsync(record: ConsumerRecord): Promise<Decoded> {
+    const decoded = await this.#options.typed.decode(record)
+    if (decoded.error !== null || decoded.key === null) return decoded
+    try {
+      for (const keyFormat of this.#options.keyFormats)
+        await checkKeyBytes(decoded.key, { bytes: record.key!, keyFormat })
+      return decoded
+    } catch (cause) {
+      if (cause instanceof SchemaRegistryError) throw cause
+      return { error: undecodable(record, { part: 'key', cause }) }
+    }
   }
 
   /**

@@ -1,0 +1,81 @@
+/**
+ * Maps keys to bytes and partitions.
+ *
+ * Invariant: the partition of a key depends only on its content and on the key format. A format is always given the canonical key, and an
+ * input whose own partitioning is relied on accepts only keys that have exactly those bytes.
+ */
+import type { TopicFormats } from '@ottla/client'
+import { SchemaRegistryError } from '@ottla/client/errors'
+import { partitionForKey, type RecordBytes } from '@ottla/protocol/records'
+import { canonicalKey, canonicalText } from '../encoding/keys.ts'
+import { isPlainObject } from '../encoding/values.ts'
+import { isPromise } from '../operators/operator.ts'
+
+/** An error message shows this many bytes of a key. */
+const SHOWN_BYTES_MAX = 100
+
+/** The key format of a topic. */
+export interface TopicKeyFormat {
+  readonly topic: string
+  readonly format: TopicFormats<unknown, unknown, unknown, unknown>['value']
+}
+
+/** The format that serializes a key for partitioning. Null selects the default: a string as UTF-8, and other keys as JSON. */
+export type KeyFormat = TopicKeyFormat | null
+
+export function partitionOfKey(
+  key: unknown,
+  { keyFormat, count }: { keyFormat: KeyFormat; count: number },
+): number | PromiseLike<number> {
+  if (count === 1) return 0
+  if (keyFormat === null) return partitionOfBytes(typeof key === 'string' ? key : canonicalText(key), count)
+  const bytes = encodeKey(key, keyFormat)
+  return isPromise(bytes) ? bytes.then((ready) => partitionOfBytes(ready, count)) : partitionOfBytes(bytes, count)
+}
+
+export function partitionOfBytes(bytes: RecordBytes, count: number): number {
+  return partitionForKey(typeof bytes === 'string' ? Buffer.from(bytes) : bytes, count)
+}
+
+/**
+ * Throws or rejects unless `bytes`, from which `key` was decoded, are the bytes that the format gives the key. Otherwise an equal key could
+ * be in another partition.
+ */
+export function checkKeyBytes(
+  key: unknown,
+  { bytes, keyFormat }: { bytes: Buffer; keyFormat: TopicKeyFormat },
+): void | Promise<void> {
+  const compare = (encoded: RecordBytes): void => {
+    if (bytes.equals(typeof encoded === 'string' ? Buffer.from(encoded) : encoded)) return
+    const names = isPlainObject(key) ? Object.keys(key) : []
+    const order = names.join() === names.toSorted().join() ? '' : `, which lists the properties as ${names.join(', ')}`
+    throw new Error(
+      `it is ${shown(bytes)}, but the key format of "${keyFormat.topic}" encodes it as ${shown(encoded)}, so equal keys could be in ` +
+        `different partitions. Use a key format that produces the same bytes as the producers${order}, or call repartition() on the stream`,
+    )
+  }
+  const fail = (cause: unknown): never => {
+    if (cause instanceof SchemaRegistryError) throw cause
+    throw new Error(
+      `the key format of "${keyFormat.topic}" cannot encode it to find its partition (${String(cause)}). ` +
+        'Call keyBy() on the stream, which makes the next stateful operator repartition it without that format',
+      { cause },
+    )
+  }
+  let encoded: RecordBytes | Promise<RecordBytes>
+  try {
+    encoded = encodeKey(key, keyFormat)
+  } catch (cause) {
+    return fail(cause)
+  }
+  return isPromise(encoded) ? encoded.then(compare, fail) : compare(encoded)
+}
+
+function encodeKey(key: unknown, { topic, format }: TopicKeyFormat): RecordBytes | Promise<RecordBytes> {
+  return format.encode(canonicalKey(key), { topic, part: 'key', headers: [] })
+}
+
+function shown(bytes: RecordBytes): string {
+  const start = Buffer.from(bytes as Uint8Array).subarray(0, SHOWN_BYTES_MAX)
+  return /[\p{Cc}\uFFFD]/u.test(start.toString()) ? `0x${start.toString('hex')}` : start.toString()
+}
