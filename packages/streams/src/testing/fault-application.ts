@@ -1,6 +1,6 @@
 /**
- * The application of the fault tests, its input, and the output of an undisturbed run. It has a stateless path, a repartitioned count and
- * final window results. The simulator and the test with real processes share it.
+ * The application of the fault tests, its input, and the output of an undisturbed run. It has a stateless path, a repartitioned count, and
+ * final window results by an object key whose property order varies. The simulator and the test with real processes share it.
  */
 import type { Random } from '@ottla/base'
 import { type Client, formats, TypedTopic } from '@ottla/client'
@@ -35,16 +35,17 @@ export function faultApplication({ isExtended = false, wait = async () => {} } =
   const text = (name: string) => new TypedTopic(name, { value: formats.text })
   const payments = app.stream(new TypedTopic(INPUT, { value: formats.json<Payment>() }), { time: ({ atMs }) => atMs })
   payments.map((payment) => wait().then(() => String(payment.amount)), { concurrency: 8 }).to(text('copies'))
-  const byUser = payments.groupBy(({ user }) => user)
-  const counts = byUser.count('counts')
+  const counts = payments.groupBy(({ user }) => user).count('counts')
   counts.updates().map(String).to(text('counts'))
-  byUser
+  payments
+    .groupBy(({ id, user }) => (id % 2 === 0 ? { user, currency: 'EUR' } : { currency: 'EUR', user }))
     .window(tumbling(WINDOW_MS, { grace: 0 }))
     .aggregate(
       'sums',
       sum(({ amount }: Payment) => amount),
     )
     .final()
+    .keyBy((_, { key }) => key.user)
     .map(({ start, value }) => `${start} ${value}`)
     .to(text('sums'))
   if (isExtended) payments.groupByKey().count('ids')
