@@ -63,7 +63,7 @@ test('random applications match their model under any schedule of tasks and rest
 })
 
 test('random applications match their model when idle partitions advance event time, and tasks stall', async () => {
-  await forSeeds(8, async (seed, random) => {
+  await forSeeds(10, async (seed, random) => {
     const model = new RandomApplication(seed, 2 + random.below(12))
     const cluster = new MemoryCluster(model.app.compile(), () => model.partitions)
     const stalledUntilMs = cluster.tasks.map(() => 0)
@@ -87,7 +87,7 @@ test('random applications match their model when idle partitions advance event t
 })
 
 test('random applications match their model on instances that stop, fail and lose their state', async () => {
-  await forSeeds(2, (seed, random) =>
+  await forSeeds(3, (seed, random) =>
     RuntimeFixture.run(async (fixture) => {
       const model = new RandomApplication(seed)
       const { client } = fixture

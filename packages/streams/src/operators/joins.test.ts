@@ -102,7 +102,8 @@ test('a foreign-key join updates its result when either table changes', async ()
 })
 
 test('a change of the right table reaches left rows whose JSON keys have unsorted properties', async () => {
-  const key = formats.json<{ order: number; line: number }>()
+  type Key = { order: number; line: number }
+  const key = { ...formats.json<Key>(), encode: (one: Key) => JSON.stringify(one, ['order', 'line']) }
   const lines = new TypedTopic('lines', { key, value: formats.text })
   const books = new TypedTopic('books', { value: formats.text })
   const titles = new TypedTopic('titles', { key, value: formats.text })

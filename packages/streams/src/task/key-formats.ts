@@ -76,6 +76,6 @@ function encodeKey(key: unknown, { topic, format }: TopicKeyFormat): RecordBytes
 }
 
 function shown(bytes: RecordBytes): string {
-  const start = Buffer.from(bytes as Uint8Array).subarray(0, SHOWN_BYTES_MAX)
-  return /[\p{Cc}\uFFFD]/u.test(start.toString()) ? `0x${start.toString('hex')}` : start.toString()
+  const text = Buffer.from(bytes as Uint8Array).toString('latin1', 0, SHOWN_BYTES_MAX)
+  return text.replace(/[^ -~]/g, (byte) => `\\x${byte.charCodeAt(0).toString(16).padStart(2, '0')}`)
 }
