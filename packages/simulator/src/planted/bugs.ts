@@ -696,7 +696,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     focus: 'groups',
     what: 'A coordinator without a session treats an arriving fetch as proof of its leadership, and returns stale offsets',
     edits: [
-      { file: REPLICAS, from: 'sentAfterMsOf(this.#followers.get(id)) > ms', to: 'this.#hasFetchedSince(id, ms)' },
+      { file: REPLICAS, from: 'sentAfterMsOf(this.#followers.get(id)) >= ms', to: 'this.#hasFetchedSince(id, ms)' },
     ],
   },
   {
