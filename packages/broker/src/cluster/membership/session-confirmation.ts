@@ -1,13 +1,6 @@
 /** Confirms with the metadata store that this process is still the registered broker, and that its image is current. */
 import type { Clock } from '@ottla/base/time'
-import {
-  brokerKey,
-  type MetadataStore,
-  type MetadataWatcher,
-  StoreBroken,
-  StoreUnavailable,
-  WatcherClosed,
-} from '@ottla/metadata'
+import { brokerKey, type MetadataStore, type MetadataWatcher, StoreBroken, StoreUnavailable } from '@ottla/metadata'
 import type { BrokerSession } from './broker-session.ts'
 
 export interface SessionConfirmationOptions {
@@ -30,9 +23,10 @@ export async function confirmSession(
     const { brokers } = await watcher.reached(revision)
     return session.isLive && brokers.get(brokerId)?.epoch === session.epoch
   } catch (error) {
+    // A shutdown closes the watcher and then the store, which aborts the read.
+    if (watcher.isClosed) return false
     // The watcher reports a broken store, and stops the broker.
-    if (error instanceof StoreUnavailable || error instanceof StoreBroken || error instanceof WatcherClosed)
-      return false
+    if (error instanceof StoreUnavailable || error instanceof StoreBroken) return false
     throw error
   }
 }

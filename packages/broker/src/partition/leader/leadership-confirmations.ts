@@ -11,7 +11,7 @@
 import type { Clock, Timer, Timers } from '@ottla/base/time'
 import { UNRESPONSIVE_FOLLOWER_MS } from './leader-epoch-state.ts'
 
-/** Followers fetch at least twice in this time. */
+/** The maximum time that a request waits for either proof. */
 export const CONFIRMATION_TIMEOUT_MS = UNRESPONSIVE_FOLLOWER_MS
 /** The time after which the metadata store is queried, and the interval at which its result and the timeouts are checked. */
 const CHECK_INTERVAL_MS = 20
