@@ -2,7 +2,7 @@
 import { deferred, getOrInsert } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import { nodeBackgroundThreads } from '@ottla/base/threads'
-import { systemTimers, type Timers } from '@ottla/base/time'
+import { processCpuMs, systemTimers, type Timers } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
 import { type Caller, HttpError, httpErrorOf, type Service, type ServiceContext } from '@ottla/service'
 import { checkInThreads } from './checks/check-threads.ts'
@@ -24,7 +24,8 @@ export interface RegistryPorts {
 
 export const service: Service = (context) => {
   const timers = systemTimers
-  serveRegistry(context, { timers, runCheck: checkInThreads({ threads: nodeBackgroundThreads, timers }) })
+  const runCheck = checkInThreads({ threads: nodeBackgroundThreads, timers, cpuMs: processCpuMs })
+  serveRegistry(context, { timers, runCheck })
 }
 
 /** Adds the routes. The registry connects to the brokers at its first request, and stops when the service's own client is disposed. */

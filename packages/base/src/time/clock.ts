@@ -35,3 +35,9 @@ export const systemClock: Clock = {
   wallMs: () => Date.now(),
   monotonicMs: () => realTime.performance.now(),
 }
+
+/** Returns the CPU time that all threads of the process have used, in ms. */
+export function processCpuMs(): number {
+  const { user, system } = process.cpuUsage()
+  return (user + system) / 1_000
+}

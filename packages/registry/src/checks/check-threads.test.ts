@@ -14,8 +14,8 @@ const comparing = (text: string): Check => ({
   policy: 'STRICT',
 })
 
-/** Creates a runner whose threads echo the text of a schema, and never finish checking the schema `slow`. */
-function open() {
+/** Creates a runner whose threads echo the text of a schema, never finish checking the schema `slow`, and take a minute for `delayed`. */
+function open({ cores = 1 } = {}) {
   const time = new FakeTime()
   const counts = { started: 0, stopped: 0 }
   const threads: BackgroundThreads = {
@@ -25,14 +25,14 @@ function open() {
       return {
         post(check) {
           const { text } = (check as Check).source
-          if (text !== 'slow') time.after(1, () => onMessage({ invalid: text }))
+          if (text !== 'slow') time.after(text === 'delayed' ? 60_000 : 1, () => onMessage({ invalid: text }))
         },
         keepProcess() {},
         [Symbol.asyncDispose]: async () => void counts.stopped++,
       }
     },
   }
-  return { time, counts, run: checkInThreads({ threads, timers: time }) }
+  return { time, counts, run: checkInThreads({ threads, timers: time, cpuMs: () => cores * time.monotonicMs() }) }
 }
 
 test('a slow compatibility check does not delay schema parsing, and is terminated when it times out', async () => {
@@ -46,6 +46,19 @@ test('a slow compatibility check does not delay schema parsing, and is terminate
   assert.ok(time.monotonicMs() - startMs < CHECK_MS_MAX)
   await time.until(slow)
   assert.deepEqual([await time.until(next), counts], [{ invalid: 'next' }, { started: 3, stopped: 1 }])
+})
+
+test('a check does not time out while the process is starved of CPU', async () => {
+  const { time, run } = open({ cores: 0.05 })
+  assert.deepEqual(await time.until(run(comparing('delayed'), signal), { withinMs: 61_000 }), { invalid: 'delayed' })
+})
+
+test('a check does not time out while the process is paused', async () => {
+  const { time, run } = open()
+  const checking = run(comparing('delayed'), signal)
+  await time.run(10)
+  time.stall(60_000)
+  assert.deepEqual(await time.until(checking), { invalid: 'delayed' })
 })
 
 test('rejects a check immediately when the queue is full', async () => {

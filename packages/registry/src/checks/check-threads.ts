@@ -8,14 +8,18 @@ import type { Timer, Timers } from '@ottla/base/time'
 import { RegistryError } from '../errors.ts'
 import type { Check, CheckOutcome, RunCheck } from './check-types.ts'
 
+/** The CPU time that a check may use. */
 export const CHECK_MS_MAX = 5_000
 export const WAITING_CHECKS_MAX = 1_000
 const QUICK_LENGTH_MAX = 100_000
 const IDLE_MS_MAX = 60_000
+const SAMPLE_MS = 100
 
 interface Ports {
   readonly threads: BackgroundThreads
   readonly timers: Timers
+  /** Returns the CPU time that the process has used. */
+  readonly cpuMs: () => number
 }
 
 /** Most lookups only parse a small schema. They run in a dedicated thread, so they do not wait for comparisons or large schemas. */
@@ -76,7 +80,7 @@ class CheckThread {
 
   async #exchange(thread: BackgroundThread, check: Check): Promise<CheckOutcome> {
     this.#reply = deferred()
-    const timeout = this.#ports.timers.after(CHECK_MS_MAX, () => {
+    const timeout = afterCpuTime(this.#ports, () => {
       const message = `Checking the schema took more than ${CHECK_MS_MAX} ms. Simplify it, or split it into several subjects`
       this.#fail(new RegistryError('TOO_LARGE', message))
     })
@@ -93,4 +97,21 @@ class CheckThread {
     void this.#thread?.[Symbol.asyncDispose]()
     this.#thread = null
   }
+}
+
+/**
+ * Calls back when a check may have used CHECK_MS_MAX of CPU time. Elapsed time would reject a valid schema if the process is paused or
+ * starved. Node 22.16 cannot measure another thread, so each sample counts the CPU time of the process, up to that of one core.
+ */
+function afterCpuTime({ timers, cpuMs }: Ports, callback: () => void): Pick<Timer, 'cancel'> {
+  let [usedMs, lastMs] = [0, cpuMs()]
+  const sample = (): void => {
+    const nowMs = cpuMs()
+    usedMs += Math.min(SAMPLE_MS, nowMs - lastMs)
+    lastMs = nowMs
+    if (usedMs >= CHECK_MS_MAX) callback()
+    else timer = timers.after(SAMPLE_MS, sample)
+  }
+  let timer = timers.after(SAMPLE_MS, sample)
+  return { cancel: () => timer.cancel() }
 }
