@@ -5,7 +5,7 @@
 import protobuf, { type Field, type Type } from 'protobufjs'
 import { FormatError } from '../byte-reader.ts'
 import type { Properties } from '../exact-values.ts'
-import { isMapEntry, keyText } from './protobuf-reader.ts'
+import { entriesOf, isMapEntry } from './protobuf-reader.ts'
 import { isClosed } from './protobuf-schema.ts'
 
 /** Throws FormatError if the reader schema would read a different value than was written. */
@@ -91,10 +91,7 @@ const NO_VALUES: Values = { type: '', message: null, items: [] }
 /** Returns the values of a field and, for a map, its keys, both in key order. With `asMap`, a list of entries is treated as a map. */
 function valuesOf(field: Field, message: Properties, asMap: boolean): Values[] {
   const value = Object.hasOwn(message, field.name) ? message[field.name] : undefined
-  if (field instanceof protobuf.MapField) {
-    const entries = Object.entries(value ?? {}).map(([key, item]) => [keyText(field.keyType, key), item] as const)
-    return mapValues(field.keyType, field, entries)
-  }
+  if (field instanceof protobuf.MapField) return mapValues(field.keyType, field, entriesOf(field, value ?? {}))
   const items = value === undefined ? [] : field.repeated ? (value as unknown[]) : [value]
   const { 1: key, 2: item } = field.resolvedType instanceof protobuf.Type ? field.resolvedType.fieldsById : {}
   if (!asMap || !field.repeated || key === undefined || item === undefined) return [fieldValues(field, items)]

@@ -69,28 +69,26 @@ export class MessageReader<T> {
 
   #fieldReader(field: Field): (value: unknown) => T {
     if (field instanceof protobuf.MapField) return (value) => this.#map(field, value as Stored)
-    if (isMapEntry(field)) return (value) => this.#entries(field.resolvedType, value as readonly Message[])
+    if (isMapEntry(field)) return (value) => this.#entries(field.resolvedType, value as readonly Stored[])
     const read = this.#valueReader(field)
     return field.repeated ? (value) => this.#make.list((value as readonly unknown[]).map(read)) : read
   }
 
-  #map(field: protobuf.MapField, map: Readonly<Record<string, unknown>>): T {
-    const items = Object.values(map).map(this.#valueReader(field))
-    const keys = Object.keys(map).map((key) => keyText(field.keyType, key))
-    return this.#make.map(keys, items)
+  #map(field: protobuf.MapField, map: Stored): T {
+    return this.#mapOf(entriesOf(field, map), this.#valueReader(field))
   }
 
-  #entries({ fields }: protobuf.Type, entries: readonly Message[]): T {
-    const parts = entries as unknown as readonly Readonly<Record<string, unknown>>[]
-    const names = parts.map((entry) => String(ownValue(entry, fields['key']!)))
-    const items = parts.map((entry) => {
-      const { resolvedType } = fields['value']!
-      if (resolvedType instanceof protobuf.Type && !Object.hasOwn(entry, 'value')) {
-        return this.#message(resolvedType, resolvedType.create())
-      }
-      return this.#valueReader(fields['value']!)(ownValue(entry, fields['value']!))
-    })
-    return this.#make.map(names, items)
+  #entries({ fields }: protobuf.Type, entries: readonly Stored[]): T {
+    const [key, value] = [fields['key']!, fields['value']!]
+    const empty = value.resolvedType instanceof protobuf.Type ? value.resolvedType.create() : null
+    const pairs = entries.map((entry) => [String(ownValue(entry, key)), ownValue(entry, value) ?? empty] as const)
+    return this.#mapOf(pairs, this.#valueReader(value))
+  }
+
+  /** If several entries have the same key, the last one applies. */
+  #mapOf(entries: readonly (readonly [string, unknown])[], read: (value: unknown) => T): T {
+    const byKey = new Map(entries)
+    return this.#make.map([...byKey.keys()], [...byKey.values()].map(read))
   }
 
   #valueReader({ type, resolvedType }: Pick<Field, 'type' | 'resolvedType'>): (value: unknown) => T {
@@ -130,9 +128,18 @@ function ownValue(stored: Readonly<Record<string, unknown>>, field: Field): unkn
   return field.bytes ? Buffer.alloc(0) : field.defaultValue
 }
 
-/** protobufjs represents a 64-bit map key as a string of eight characters. */
-export function keyText(keyType: string, key: string): string {
-  return keyType.endsWith('64') ? String(protobuf.util.longFromHash(key, /^u|^fixed/.test(keyType))) : key
+/** Returns the entries of a decoded map. protobufjs represents an omitted `bytes` value as an array. */
+export function entriesOf({ keyType }: protobuf.MapField, map: object): (readonly [string, unknown])[] {
+  return Object.entries(map).map(([key, value]) => [
+    keyText(keyType, key),
+    Array.isArray(value) ? Buffer.alloc(0) : value,
+  ])
+}
+
+/** protobufjs represents a 64-bit map key as a string of eight characters, but an omitted key, which is zero, as "0". */
+function keyText(keyType: string, key: string): string {
+  if (!keyType.endsWith('64') || key === '0') return key
+  return String(protobuf.util.longFromHash(key, /^u|^fixed/.test(keyType)))
 }
 
 /** A field such as `user_id` is not converted to camel case if the message also has a field named `userId`. */

@@ -95,10 +95,14 @@ export interface NamedMessage {
   readonly place: readonly number[]
 }
 
-/** Returns the message with this simple or qualified name, or the first message if the name is null. Throws FormatError if not found. */
+/**
+ * Returns the message with this simple or qualified name, or the first message if the name is null. A name that omits enclosing messages
+ * applies only if no message has it in full. Throws FormatError if there is no such message.
+ */
 export function namedMessage({ messages }: ProtobufSchema, name: string | null): NamedMessage {
   const all = messages.flatMap((type, index) => withNested({ type, place: [index] }))
-  const found = name === null ? all[0] : all.find(({ type }) => `.${type.fullName}`.endsWith(`.${name}`))
+  const matches = all.filter(({ type }) => name === null || `.${type.fullName}`.endsWith(`.${name}`))
+  const found = matches.find(({ place }) => place.length <= (name ?? '').split('.').length) ?? matches[0]
   if (found !== undefined) return found
   const names = all.map(({ type }) => type.fullName.slice(1)).join(', ')
   throw new FormatError(

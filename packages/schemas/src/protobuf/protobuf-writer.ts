@@ -66,10 +66,10 @@ function fieldOf(type: protobuf.Type, name: string): Field {
 
 function check(type: protobuf.Type, stored: Properties): void {
   for (const field of type.fieldsArray) {
-    if (field.required && stored[field.name] === undefined) throw new ValueError('a value is missing', [field.name])
+    if (field.required && !Object.hasOwn(stored, field.name)) throw new ValueError('a value is missing', [field.name])
   }
   for (const { name, oneof } of type.oneofsArray) {
-    const given = oneof.filter((one) => stored[one] !== undefined)
+    const given = oneof.filter((one) => Object.hasOwn(stored, one))
     if (given.length > 1) throw new ValueError(`only one of ${given.join(' and ')} may be set (oneof ${name})`)
   }
 }

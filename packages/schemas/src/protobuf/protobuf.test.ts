@@ -2,8 +2,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { dateOf } from '@ottla/base/time'
 import { ByteReader } from '../byte-reader.ts'
-import type { Longs } from '../plain-values.ts'
+import { type Longs, plainValues } from '../plain-values.ts'
 import type { RegisteredSchema } from '../schema-kind.ts'
+import { MessageReader, messageAt, parseProtobuf } from './index.ts'
 import { ProtobufKind } from './protobuf-kind.ts'
 
 const SCHEMA = `syntax = "proto3"; package shop; import "google/protobuf/timestamp.proto";
@@ -82,6 +83,24 @@ test('treats a list of map entry messages in a registry-generated schema as a ma
   const order = { stock: { '0': { count: 5 }, '-3': { count: 0 } } }
   assert.deepEqual(moved(order, { text }), order)
   assert.deepEqual(moved({}, { text }), { stock: {} })
+})
+
+test('the last map entry with a key applies, and an omitted key is the default value', () => {
+  const make = {
+    ...plainValues('number'),
+    map: (names: readonly string[], values: readonly unknown[]) => [names, values],
+  }
+  const reader = new MessageReader<unknown>(make, { names: 'proto', showsEmpty: true })
+  // The entries are 7: 1, 7: 2, and 3 without a key.
+  const body = Buffer.from('0a04080710010a04080710020a021003', 'hex')
+  for (const key of ['int32', 'int64', 'uint64']) {
+    const entries = `message E { option map_entry = true; ${key} key = 1; int32 value = 2; } repeated E v = 1;`
+    for (const field of [entries, `map<${key}, int32> v = 1;`]) {
+      const type = messageAt(parseProtobuf(`syntax = "proto3"; message A { ${field} }`, []), [0])
+      const [, [[names, values]]] = reader.read(type, body) as [unknown, [[string[], number[]]]]
+      assert.deepEqual(names.map((name, i) => `${name}: ${values[i]}`).sort(), ['0: 3', '7: 2'], field)
+    }
+  }
 })
 
 test('rejects a value that would not round-trip', () => {
@@ -187,4 +206,24 @@ test('encodes an instance that has both a snake_case property and a camelCase ge
     }
   }
   assert.deepEqual(moved(new Order()), { ...ZERO, bigNumber: 5 })
+})
+
+test('an omitted bytes value in a map is empty', () => {
+  const text = 'syntax = "proto3"; message A { map<string, bytes> v = 1; }'
+  const kind = new ProtobufKind({ wanted: null, longs: 'number', message: null })
+  const from = new ByteReader(Buffer.from('000a030a0161', 'hex'))
+  assert.deepEqual(kind.reader({ type: 'PROTOBUF', text, references: [] })(from, from), { v: { a: Buffer.alloc(0) } })
+})
+
+test('a name selects a top-level message rather than an earlier nested message', () => {
+  const text = 'syntax = "proto3"; package shop; message Order { message Item {} } message Item {}'
+  const selected = (message: string) =>
+    new ProtobufKind({ wanted: null, longs: 'number', message }).writer({ type: 'PROTOBUF', text, references: [] })
+  assert.equal(selected('Item').recordName, 'shop.Item')
+  assert.equal(selected('Order.Item').recordName, 'shop.Order.Item')
+})
+
+test('a member of a oneof may be named like a property of Object.prototype', () => {
+  const text = 'syntax = "proto3"; message A { oneof kind { int32 constructor = 1; int32 method = 2; } }'
+  assert.deepEqual(moved({ method: 1 }, { text }), { method: 1 })
 })

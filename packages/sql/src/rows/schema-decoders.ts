@@ -106,10 +106,7 @@ export class SchemaDecoders {
   async #protobuf({ text, references }: RegisteredSchema, declaresFirstMessage: boolean): Promise<Decoder> {
     const { MessageReader, messageAt, parseProtobuf, readMessageType } = await import('@ottla/schemas/protobuf')
     const schema = parseProtobuf(text, references)
-    // Duplicate keys can occur only in a map declared as a list of entries, so other schemas skip the per-message check.
-    const hasEntries = [{ text }, ...references].some((file) => file.text.includes('map_entry'))
-    const make = hasEntries ? withLastEntries(this.#make) : this.#make
-    const reader = new MessageReader(make, { names: 'proto', showsEmpty: true })
+    const reader = new MessageReader(this.#make, { names: 'proto', showsEmpty: true })
     type Message = ReturnType<typeof messageAt>
     const declared = new Map<Message, (json: string) => string>()
     const declare = (type: Message) =>
@@ -135,17 +132,6 @@ export class SchemaDecoders {
     if (columns.includes(null)) return rejecting(`the table would have over ${COLUMNS_MAX} columns`)
     declare(fields === null ? columns[0]!.shape : row)
     return fields === null ? (json) => `{"${VALUE_COLUMN}":${json}}` : (json) => json
-  }
-}
-
-/** Keeps only the last entry for each map key, as Protobuf specifies, because DuckDB fails the query on duplicate keys. */
-function withLastEntries(make: ValueMaker<string>): ValueMaker<string> {
-  return {
-    ...make,
-    map(names, values) {
-      const entries = new Map(names.map((name, i) => [name, values[i]!]))
-      return make.map([...entries.keys()], [...entries.values()])
-    },
   }
 }
 
