@@ -149,7 +149,8 @@ class Parser {
       aliases: textsOf(aliases, 'aliases').map((alias) => fullName(alias, namespace)),
     }
     const type = {} as AvroType
-    this.#named.set(named.name, type)
+    // Redeclarations may differ in aliases and enum defaults. The first one applies, as in the registry's compatibility check.
+    if (!this.#named.has(named.name)) this.#named.set(named.name, type)
     return Object.assign(type, named, this.#definition(schema, namespace))
   }
 

@@ -349,3 +349,9 @@ test('encodes a number with the decimal branch of a union if the float branch wo
   const schema = ['float', decimal(2)]
   assert.deepEqual([moved(1234567.89, schema, schema), moved(0.5, schema, schema)], ['1234567.89', 0.5])
 })
+
+test('a name refers to the first declaration of a type that several references declare', () => {
+  const kind = { type: 'enum', name: 'Kind', symbols: ['A'] }
+  const type = parseAvro('"Kind"', [JSON.stringify({ ...kind, default: 'A' }), JSON.stringify(kind)])
+  assert.equal(type.kind === 'enum' && type.default, 'A')
+})
