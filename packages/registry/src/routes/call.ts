@@ -31,13 +31,15 @@ export class PlainText {
   }
 }
 
+type Store = Pick<RegistryStore, 'cached' | 'read' | 'change'>
+
 export interface CallOptions {
   readonly params: Readonly<Record<string, string>>
   readonly query: URLSearchParams
   readonly body: Uint8Array
   /** The registry's own client. */
   readonly client: Client
-  readonly store: RegistryStore
+  readonly store: Store
   readonly permissions: Permissions
   readonly checking: Checking
 }
@@ -46,7 +48,7 @@ export class Call {
   readonly params: CallOptions['params']
   readonly query: URLSearchParams
   readonly client: Client
-  readonly store: RegistryStore
+  readonly store: Store
   readonly permissions: Permissions
   readonly checking: Checking
   readonly #body: Uint8Array

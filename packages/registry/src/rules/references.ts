@@ -37,16 +37,19 @@ export function checkNotAlias(state: RegistryState, reference: Reference, contex
 
 /** A parser takes one text for each name, so a second schema with that name would be ignored, also by the compatibility check. */
 export function checkUnambiguous(state: RegistryState, references: readonly Reference[], context: string): void {
-  const texts = new Map<string, string>()
+  const schemas = new Map<string, SchemaContent>()
+  const namesOf = (schema: SchemaContent): string => JSON.stringify(schema.references.map(({ name }) => name).sort())
   for (const { name, schema } of dependenciesOf(state, references, context)) {
-    if ((texts.get(name) ?? schema.text) !== schema.text) {
+    // The references of the second schema would be ignored too. If they have the same names, this loop compares them as well.
+    const known = schemas.get(name) ?? schema
+    if (known !== schema && (known.text !== schema.text || namesOf(known) !== namesOf(schema))) {
       const problem = 'the schema and its dependencies use this name for different schemas'
       throw new RegistryError(
         'INVALID_SCHEMA',
         `Invalid reference '${name}': ${problem}. Refer to the same version in all of them`,
       )
     }
-    texts.set(name, schema.text)
+    schemas.set(name, schema)
   }
 }
 

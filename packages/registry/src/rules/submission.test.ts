@@ -150,3 +150,18 @@ test('authorizes a dependency whose name is already taken, so that a caller cann
     }
   }
 })
+
+test('rejects one reference name for equal texts whose own references differ', async () => {
+  const state = new RegistryState()
+  const to = (name: string, subject = name) => ({ name, subject, version: 1 })
+  const holding = (name: string, type: string, ...references: object[]): Body => {
+    return { schema: JSON.stringify({ type: 'record', name, fields: [{ name: 'f', type }] }), references }
+  }
+  await register(state, 'unit-1', avro('Unit', 'x'))
+  await register(state, 'unit-2', avro('Unit', 'y'))
+  await register(state, 'money-1', holding('Money', 'Unit', to('unit-1')))
+  await register(state, 'money-2', holding('Money', 'Unit', to('unit-2')))
+  await register(state, 'line', holding('Line', 'Money', to('Money', 'money-2')))
+  const order = holding('Order', 'Line', to('Money', 'money-1'), to('line'))
+  await assert.rejects(register(state, 'order', order), /'Money'.*different schemas/)
+})
