@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type CompatibilityOptions, InvalidSchemaError, parseDefinition } from '../parse-definition.ts'
+import { checkResolution } from '../testing/json-references.ts'
 import { DRAFT_2020 } from '../testing/json-samples.ts'
 import { checkSoundness } from '../testing/json-soundness.ts'
 
@@ -184,4 +185,28 @@ test('rejects a $ref to a URI that different schemas claim, unless the schema is
   json({ $ref: $id }, { 'a.json': { $id, ...STRING }, 'b.json': { ...STRING, $id } })
   const references = Object.entries(shared).map(([name, other]) => ({ name, text: JSON.stringify(other) }))
   parseDefinition('JSON', JSON.stringify({ $ref: $id }), references, { isStored: true })
+})
+
+test('rejects a $ref to an anchor that different subschemas claim', () => {
+  const $defs = (other: object) => ({ a: { $anchor: 'id', ...STRING }, b: { $anchor: 'id', ...other } })
+  assertInvalid({ $schema: DRAFT_2020, $ref: '#id', $defs: $defs(INTEGER) }, /different schemas at "#\/\$defs\/a" and/)
+  json({ $schema: DRAFT_2020, $ref: '#id', $defs: $defs(STRING) })
+  json({ $schema: DRAFT_2020, $ref: '#/$defs/a', $defs: $defs(INTEGER) })
+})
+
+test('rejects a $ref whose target depends on the base of a relative $id', () => {
+  const references = { 'common/a.json': { $id: 'a.json', $ref: 'b.json' }, 'common/b.json': STRING }
+  json({ $ref: 'common/a.json' }, references)
+  assert.throws(() => json({ $ref: 'common/a.json' }, { ...references, 'b.json': INTEGER }), /different schemas/)
+})
+
+test('a reference that declares no draft has the draft of the schema', () => {
+  const using = (item: object) => json({ $schema: DRAFT_2020, $ref: 'a.json' }, { 'a.json': { prefixItems: [item] } })
+  assert.equal(using(INTEGER).checkCanRead(using(NUMBER), { policy: 'STRICT' })[0]?.rule, 'TYPE_NARROWED')
+})
+
+test('a $ref leads to the same schema as in ajv and the client, in any order of keys and references', () => {
+  const { counts, counterexamples } = checkResolution(60, 'unit')
+  assert.deepEqual(counterexamples, [])
+  assert.ok(counts.compared > 10 && counts.rejected > 10)
 })

@@ -12,7 +12,9 @@ import {
 import { type JsonValue, printJson, readJson, sortKeys } from '../json-tree.ts'
 import { decimalOf, printDecimal } from './decimal.ts'
 import { JsonComparison } from './json-compatibility.ts'
-import { SchemaGraph, uriOfReference } from './schema-graph.ts'
+import type { Draft } from './keywords.ts'
+import { SchemaGraph } from './schema-graph.ts'
+import { declaredDraft, uriOfReference } from './schema-index.ts'
 import type { Subschema } from './subschema.ts'
 
 export function parseJsonDefinition(
@@ -22,13 +24,14 @@ export function parseJsonDefinition(
 ): SchemaDefinition {
   if (!isStored) checkDistinctUris(references)
   const budget = new WorkBudget('Validating the schema')
-  const graph = new SchemaGraph(budget)
-  for (const reference of references)
-    parseReference(reference, budget, () => graph.add(readJson(reference.text), reference.name))
+  const graph = new SchemaGraph(budget, { isStored })
   const json = readJson(text)
-  const root = graph.add(json, '')
+  // Validators apply the draft of the schema to its references that declare none, so newer keywords are assertions there too.
+  const draft = Math.max(declaredDraft(json) ?? 7, 7) as Draft
+  for (const reference of references)
+    parseReference(reference, budget, () => graph.add(readJson(reference.text), reference.name, draft))
+  const root = graph.add(json, '', draft)
   graph.link(root)
-  if (!isStored) graph.checkUnambiguous()
   return new JsonDefinition(json, root)
 }
 

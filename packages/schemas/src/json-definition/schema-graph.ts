@@ -1,19 +1,11 @@
 /** Validates a JSON Schema and its referenced schemas, and links their `$ref`s. A `$ref` is never fetched from the network. */
 import { quoted, shortened, type WorkBudget } from '../bounded-work.ts'
-import { isObject, type JsonObject, type JsonValue, printJson, sortKeys } from '../json-tree.ts'
+import { isObject, type JsonObject, type JsonValue, printJson } from '../json-tree.ts'
 import { readAssertions } from './assertions.ts'
-import { type Draft, draftOf, formOf, isSchema } from './keywords.ts'
+import { type Draft, formOf, isSchema } from './keywords.ts'
+import { fragmentOf, type Resource, SchemaIndex } from './schema-index.ts'
 import { appliedInPlace, childPath, invalidJsonSchema, newSubschema, type Subschema } from './subschema.ts'
 import { replaceUnevaluated } from './unevaluated.ts'
-
-/** A document, or a subschema with its own `$id`. */
-interface Resource {
-  readonly uri: string
-  readonly json: JsonValue
-  readonly path: string
-  readonly draft: Draft
-  readonly anchors: Map<string, Subschema>
-}
 
 interface Link {
   readonly from: Subschema
@@ -22,34 +14,27 @@ interface Link {
   readonly resource: Resource
 }
 
-/** The base of a schema without `$id`. */
-const DEFAULT_BASE = 'registry:/'
 const LINK_KEYWORDS = ['$ref', '$recursiveRef', '$dynamicRef']
 const META_SCHEMA = /^https?:\/\/json-schema\.org\/(draft-0[467]|draft\/(2019-09|2020-12))\/schema#?$/
 
 export class SchemaGraph {
   readonly #budget: WorkBudget
-  /** The schema resources, keyed by both URI and reference name. If several have the same key, the last one applies. */
-  readonly #resources = new Map<string, Resource[]>()
-  /** The first link that was resolved through each key of `#resources`. */
-  readonly #usedKeys = new Map<string, Link>()
+  readonly #index: SchemaIndex
   readonly #subschemas = new Map<JsonObject, Subschema>()
   readonly #links: Link[] = []
   /** The subschemas, keyed by the value of `$dynamicAnchor`. `$recursiveAnchor` has the empty name. */
   readonly #dynamicAnchors = new Map<string, Subschema[]>()
 
-  constructor(budget: WorkBudget) {
+  constructor(budget: WorkBudget, { isStored }: { isStored: boolean }) {
     this.#budget = budget
+    this.#index = new SchemaIndex(budget, { isAmbiguityAllowed: isStored })
   }
 
-  /** `name` is the name of the reference, or empty for the schema itself. */
-  add(json: JsonValue, name: string): Subschema {
+  /** `name` is the name of the reference, or empty for the schema itself. `draft` applies unless the document declares its own. */
+  add(json: JsonValue, name: string, draft: Draft): Subschema {
     const path = `${shortened(name)}#`
     if (!isSchema(json)) throw invalidJsonSchema(path, 'a schema must be an object or a boolean')
-    const uri = uriOfReference(name)
-    const document = this.#resourceOf(json, path, { uri, json, path, draft: 7, anchors: new Map() })
-    for (const key of [withoutFragment(name), uri, document.uri]) this.#define(key, document)
-    return this.#read(json, path, document)
+    return this.#read(json, path, this.#index.add(json, { name, path, draft }).resource)
   }
 
   /** Must be called once, after all documents are added. */
@@ -63,39 +48,12 @@ export class SchemaGraph {
     replaceUnevaluated([...this.#subschemas.values()], this.#budget)
   }
 
-  /** Rejects a link to a URI that different schemas claim, because a compatibility check would ignore all but one. Call it after `link`. */
-  checkUnambiguous(): void {
-    for (const [key, { from, keyword, target }] of this.#usedKeys) {
-      const [first, ...others] = this.#resources.get(key)!
-      if (others.length === 0) continue
-      const text = this.#sortedText(first!)
-      const other = others.find((one) => this.#sortedText(one) !== text)
-      if (other === undefined) continue
-      const problem = `which identifies different schemas at ${quoted(first!.path)} and ${quoted(other.path)}`
-      const advice = 'Give each its own "$id", or refer to the same version in both'
-      throw invalidJsonSchema(from.path, `"${keyword}" points to ${quoted(target)}, ${problem}. ${advice}`)
-    }
-  }
-
-  #sortedText({ json }: Resource): string {
-    const text = printJson(sortKeys(json))
-    this.#budget.spendOnScan(text.length)
-    return text
-  }
-
-  #define(key: string, resource: Resource): void {
-    const known = this.#resources.get(key)
-    if (known === undefined) this.#resources.set(key, [resource])
-    else if (known.at(-1) !== resource) known.push(resource)
-  }
-
   #read(json: JsonValue, path: string, around: Resource): Subschema {
     this.#budget.spend(10)
     if (!isObject(json)) return newSubschema(path, json === true ? {} : { signature: 'false', kinds: [] })
     const known = this.#subschemas.get(json)
     if (known !== undefined) return known
-    const resource = json === around.json ? around : this.#resourceOf(json, path, around)
-    if (resource !== around) this.#define(resource.uri, resource)
+    const resource = this.#index.resourceOf(json, around)
     const keywords = validKeywords(json, path, resource.draft)
     const schema = newSubschema(path)
     this.#subschemas.set(json, schema)
@@ -108,19 +66,8 @@ export class SchemaGraph {
     return schema
   }
 
-  #resourceOf(json: JsonValue, path: string, around: Resource): Resource {
-    if (!isObject(json)) return around
-    const declared = json.get('$schema')
-    const draft = typeof declared === 'string' ? draftOf(declared) : around.draft
-    const id = withoutFragment(idOf(json, draft))
-    if (id === '' && json !== around.json) return around
-    return { uri: this.#absolute(id, around), json, path, draft, anchors: new Map() }
-  }
-
   #noteNames(schema: Subschema, keywords: JsonObject, resource: Resource): void {
     const dynamic = keywords.get('$recursiveAnchor') === true ? '' : keywords.get('$dynamicAnchor')
-    for (const anchor of [fragmentOf(idOf(keywords, resource.draft)), keywords.get('$anchor'), dynamic])
-      if (typeof anchor === 'string' && anchor !== '') resource.anchors.set(anchor, schema)
     if (typeof dynamic === 'string') {
       if (!this.#dynamicAnchors.has(dynamic)) this.#dynamicAnchors.set(dynamic, [])
       this.#dynamicAnchors.get(dynamic)!.push(schema)
@@ -131,39 +78,20 @@ export class SchemaGraph {
     }
   }
 
-  #resolve(link: Link): Subschema {
-    const { from, keyword, target, resource: own } = link
-    const address = withoutFragment(target)
-    const resource = address === '' ? own : this.#find(address, link)
-    if (resource === undefined) {
-      if (META_SCHEMA.test(target)) return newSubschema(from.path, { signature: target, opaque: keyword })
-      const advice = `The registry does not fetch schemas: register it, and add a reference named ${quoted(address)}`
-      throw invalidJsonSchema(from.path, `"${keyword}" points to the unknown schema ${quoted(address)}. ${advice}`)
+  #resolve({ from, keyword, target, resource }: Link): Subschema {
+    const lookup = this.#index.find(target, resource)
+    if (lookup.kind === 'found') return this.#read(lookup.place.json, lookup.place.path, lookup.place.resource)
+    const invalid = (problem: string): Error => invalidJsonSchema(from.path, `"${keyword}" points to ${problem}`)
+    if (lookup.kind === 'missing') throw invalid(`${quoted(target)}, where no schema is. Define it there`)
+    if (lookup.kind === 'ambiguous') {
+      // A compatibility check would ignore all of these schemas but one, and validators differ in which one they use.
+      const places = lookup.paths.map((path) => quoted(path)).join(' and ')
+      const advice = 'Give each its own "$id" or anchor, or refer to the same version in both'
+      throw invalid(`${quoted(target)}, which identifies different schemas at ${places}. ${advice}`)
     }
-    const fragment = fragmentOf(target)
-    const isPointer = fragment === '' || fragment.startsWith('/')
-    const found = isPointer ? this.#follow(fragment, resource) : resource.anchors.get(fragment)
-    if (found !== undefined) return found
-    throw invalidJsonSchema(from.path, `"${keyword}" points to ${quoted(target)}, where no schema is. Define it there`)
-  }
-
-  /** A schema reference is usually named after the literal value of the `$ref`, regardless of the base URI. */
-  #find(address: string, link: Link): Resource | undefined {
-    const uri = this.#absolute(address, link.resource)
-    const key = this.#resources.has(uri) ? uri : address
-    const resource = this.#resources.get(key)?.at(-1)
-    if (resource !== undefined && !this.#usedKeys.has(key)) this.#usedKeys.set(key, link)
-    return resource
-  }
-
-  #follow(pointer: string, resource: Resource): Subschema | undefined {
-    let json: JsonValue | undefined = resource.json
-    for (const token of pointer.split('/').slice(1)) {
-      const key = token.replaceAll('~1', '/').replaceAll('~0', '~')
-      if (Array.isArray(json)) json = /^\d+$/.test(key) ? json[Number(key)] : undefined
-      else json = isObject(json) ? json.get(key) : undefined
-    }
-    return isSchema(json) ? this.#read(json!, resource.path + shortened(pointer), resource) : undefined
+    if (META_SCHEMA.test(target)) return newSubschema(from.path, { signature: target, opaque: keyword })
+    const advice = `The registry does not fetch schemas: register it, and add a reference named ${quoted(lookup.address)}`
+    throw invalid(`the unknown schema ${quoted(lookup.address)}. ${advice}`)
   }
 
   /** If a dynamic reference matches several anchors, its target depends on the evaluation path, and therefore on the whole schema. */
@@ -188,11 +116,6 @@ export class SchemaGraph {
     for (const next of appliedInPlace(schema)) this.#budget.nested(() => this.#checkProgress(next, finished))
     finished.set(schema, true)
   }
-
-  #absolute(address: string, base: Resource): string {
-    this.#budget.spendOnScan(base.uri.length)
-    return absoluteUri(address, base.uri)
-  }
 }
 
 function validKeywords(json: JsonObject, path: string, draft: Draft): JsonObject {
@@ -205,32 +128,4 @@ function validKeywords(json: JsonObject, path: string, draft: Draft): JsonObject
     keywords.set(keyword, value)
   }
   return keywords
-}
-
-function idOf(json: JsonObject, draft: Draft): string {
-  const id = (draft === 4 ? json.get('id') : undefined) ?? json.get('$id')
-  return typeof id === 'string' ? id : ''
-}
-
-export function uriOfReference(name: string): string {
-  return absoluteUri(withoutFragment(name), DEFAULT_BASE)
-}
-
-/** An address that cannot be resolved, such as a relative address within a URN, is returned unchanged. */
-function absoluteUri(address: string, base: string): string {
-  return address === '' ? base : (URL.parse(address, base)?.href ?? URL.parse(address)?.href ?? address)
-}
-
-function withoutFragment(uri: string): string {
-  return uri.split('#', 1)[0]!
-}
-
-function fragmentOf(uri: string): string {
-  const fragment = uri.slice(withoutFragment(uri).length + 1)
-  try {
-    return decodeURIComponent(fragment)
-  } catch {
-    // Generators often leave a "%" in a name unescaped.
-    return fragment
-  }
 }

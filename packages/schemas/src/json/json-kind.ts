@@ -74,7 +74,29 @@ function validator({ text, references }: RegisteredSchema): ValidateFunction {
     const { $schema: _draft, ...referenced } = jsonOf(other)
     ajv.addSchema(referenced, name)
   }
+  // The `$id`s of the schema must be known before the fallback applies.
+  ajv.addSchema(schema)
+  resolveByName(ajv, references)
   return ajv.compile(schema)
+}
+
+/** Like the registry, falls back to the reference that is named after the literal value of a `$ref`, regardless of the base URI. */
+function resolveByName(ajv: Ajv | Ajv2019 | Ajv2020, references: RegisteredSchema['references']): void {
+  const standard = ajv.opts.uriResolver
+  const isKnown = (uri: string): boolean => Object.hasOwn(ajv.refs, uri) || Object.hasOwn(ajv.schemas, uri)
+  const uris = new Map(references.map(({ name }) => [name, standard.resolve('', name)]))
+  // ajv normalizes `./a.json` to `a.json` in a `$ref`, but not in a name.
+  for (const [name, uri] of uris) if (!isKnown(uri)) ajv.schemas[uri] = ajv.schemas[name]
+  const resolve = (base: string, target: string): string => {
+    const [uri, name] = [standard.resolve(base, target), withoutFragment(target)]
+    const fallback = uris.get(name)
+    return !fallback || isKnown(withoutFragment(uri)) ? uri : fallback + target.slice(name.length)
+  }
+  ajv.opts.uriResolver = { ...standard, resolve }
+}
+
+function withoutFragment(uri: string): string {
+  return uri.split('#', 1)[0]!
 }
 
 function newAjv(draft: string, options: Options): Ajv | Ajv2019 | Ajv2020 {

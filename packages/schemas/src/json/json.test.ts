@@ -105,3 +105,14 @@ test('the snapshot of a special Date, or of an object with a hidden toJSON, is e
   const masked = Object.defineProperty({ secret: 1 }, 'toJSON', { value: () => '***' })
   assert.deepEqual(moved({}, snapshot([day, epoch, masked])), ['1970-01-01', 0, '***'])
 })
+
+test('finds a reference that is named after the literal value of a $ref, regardless of the base URI', () => {
+  for (const name of ['item.json', './item.json', '../item.json']) {
+    for (const base of [{}, { $id: 'https://example.com/orders/order.json' }]) {
+      const text = JSON.stringify({ ...base, $ref: `${name}#/definitions/id` })
+      const references = [{ name, text: '{"definitions":{"id":{"type":"string"}}}' }]
+      const kind = new JsonKind({ wanted: null, longs: 'number', message: null })
+      assert.throws(() => kind.writer({ type: 'JSON', text, references }).encode(5), /must be string/)
+    }
+  }
+})
