@@ -21,7 +21,7 @@ for (const [name, findNode] of [
       // If it inherited the test runner's environment variable, the child would report in a binary format.
       const { exitCode, output } = await run(node, args, { cwd: REPOSITORY, env: { NODE_TEST_CONTEXT: '' } })
       assert.equal(exitCode, 0, output.toString())
-      assert.match(output.toString(), /^ok .* read into one buffer$/m)
+      assert.match(output.toString(), /^ok .* share one read buffer$/m)
     }
   })
 }

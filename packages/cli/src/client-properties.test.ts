@@ -40,7 +40,7 @@ test('a client properties file can read a password from a config provider, as in
 test('reports the setting and the file if a required value cannot be resolved', async () => {
   const context = contextWith({ '/secrets/users': 'bob=hush\n', '/secrets/a': PROVIDERS + SASL_PROPERTIES })
   await assert.rejects(fileSettings(context, '/secrets/a'), (error: Error) => {
-    return error instanceof UsageError && /users:ann\} of sasl\.jaas\.config \(\/secrets\/a\)$/.test(error.message)
+    return error instanceof UsageError && /users:ann\} in sasl\.jaas\.config \(\/secrets\/a\)$/.test(error.message)
   })
   const files = { '/secrets/a': Buffer.from(`${PROVIDERS}config.providers.env.param.allowlist.pattern=(\n`) }
   const { code, err } = await run(['topic', 'list', '--command-config', '/secrets/a'], files)

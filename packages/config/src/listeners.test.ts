@@ -11,7 +11,7 @@ function warningsOf(settings: { readonly [key: string]: string }): string {
 test('warns if remote clients would resolve the advertised address to their own machine', () => {
   assert.match(
     warningsOf({ listeners: 'PLAINTEXT://:9092' }),
-    /to localhost, .*set advertised\.listeners=PLAINTEXT:.*:9092$/,
+    /advertised host localhost\. .*set advertised\.listeners=PLAINTEXT:.*:9092$/,
   )
   const requested = { listeners: 'PLAINTEXT://:9092', 'advertised.listeners': 'PLAINTEXT://localhost:9092' }
   assert.equal(warningsOf(requested), '')

@@ -133,5 +133,5 @@ test('the session lifetime can be set per listener and per mechanism', async () 
     assert.equal((await logIn(client)).sessionLifetimeMs, expected)
     if (expected === 0) assert.equal(await handshake(client), 'ILLEGAL_SASL_STATE')
   }
-  await assert.rejects(startFixture({ [listener]: '1h' }), /connections\.max\.reauth\.ms=1h: expected a whole number/)
+  await assert.rejects(startFixture({ [listener]: '1h' }), /connections\.max\.reauth\.ms=1h: expected a 64-bit integer/)
 })
