@@ -262,9 +262,12 @@ export class CoordinatorFixture {
     return tracked(this.coordinator.ask(this.#keyIn(index), operation))
   }
 
-  read(index = 0): TrackedRequest {
+  read(index = 0, method: 'read' | 'readLatest' = 'read'): TrackedRequest {
     return tracked(
-      this.coordinator.read(this.#keyIn(index), (machine) => ({ reply: textOf(machine), requiredHighWatermark: null })),
+      this.coordinator[method](this.#keyIn(index), (machine) => ({
+        reply: textOf(machine),
+        requiredHighWatermark: null,
+      })),
     )
   }
 

@@ -226,6 +226,20 @@ test('a leader without a broker session does not serve possibly stale in-memory 
   assert.equal(known.outcome, '')
 })
 
+test('readLatest needs a confirmation of leadership even if the broker session is live', async () => {
+  const fixture = await CoordinatorFixture.open()
+  fixture.publish({ replicas: [1, 2], isr: [1, 2] })
+  await fixture.time.run(10)
+  fixture.imageFreshness.currentAtMs = Number.NEGATIVE_INFINITY
+  const unconfirmed = fixture.read(0, 'readLatest')
+  await fixture.time.run(1_100)
+  assert.equal(unconfirmed.outcome, 'NOT_COORDINATOR')
+  const confirmed = fixture.read(0, 'readLatest')
+  fixture.imageFreshness.currentAtMs = fixture.time.monotonicMs()
+  await fixture.time.run(20)
+  assert.equal(confirmed.outcome, '')
+})
+
 test('records that the log rejects are not applied, and the callers receive the error', async () => {
   const fixture = await CoordinatorFixture.open({ configs: { 'max.message.bytes': '1000' } })
   const tooLarge = fixture.submit(put(['a', RANDOM_TEXT]))
