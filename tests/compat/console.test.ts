@@ -261,6 +261,8 @@ describe('the console', available, () => {
     await fill()
     const page = await console.open('/topics/orders')
     await page.getByRole('cell', { name: '=1+2', exact: true }).waitFor()
+    // A download contains only the rows that have arrived, so wait for 50 records and the header row.
+    await page.locator('[aria-rowcount="51"]').waitFor()
     const save = async (form: string): Promise<string> => {
       const download = page.waitForEvent('download')
       await page.locator('summary', { hasText: 'Download' }).click()
