@@ -14,8 +14,9 @@ export interface AddedSegment {
 }
 
 /**
- * Creates a segment without records. Consumers skip its offsets as they skip compacted ones. It ends the transactions whose marker may be
- * lost, because a mirror would otherwise keep them open, or end them with the marker of the producer's next transaction.
+ * Creates a segment without records. Consumers skip its offsets as they skip compacted ones. It has markers for the transactions whose own
+ * marker may be lost, because a mirror would otherwise leave them open, or complete them with the marker of the producer's next
+ * transaction.
  */
 export async function fillerFor(
   access: BucketAccess,
@@ -38,8 +39,8 @@ export async function fillerFor(
 }
 
 /**
- * Returns the transactions to end in a lost range, at most one for each offset. The offset of a commit marker is unknown, but an additional
- * one is harmless. Aborted transactions come first, so that they always fit.
+ * Returns the transactions that need a marker in a lost range, at most one per offset. The original offset of a commit marker is unknown,
+ * but a duplicate marker is harmless. Aborted transactions come first, so that they always fit.
  */
 async function endingIn(
   access: BucketAccess,

@@ -172,7 +172,7 @@ for (const [damage, listedCount, startOffset, lost] of [
   ['deleted', 3, 1, []],
   ['truncated', 3, 0, [{ startOffset: 0, endOffset: 1 }]],
 ] as const) {
-  test(`a ${damage} oldest object is ${lost.length > 0 ? 'not ' : ''}deemed expired if the manifest has ${listedCount} of 6`, async () => {
+  test(`a ${damage} oldest object is ${lost.length > 0 ? 'not ' : ''}treated as expired if the manifest lists ${listedCount} of 6 segments`, async () => {
     await using bucket = await filled()
     await bucket.writeManifest(bucket.listed.slice(0, listedCount))
     if (damage === 'deleted') await bucket.store.delete([bucket.keyOf(0)])

@@ -1,4 +1,4 @@
-/** The object store operations of `ottla bucket`. They neither run in a broker nor require one. */
+/** The object store operations of `ottla bucket`. They do not require a running broker. */
 
 export { ATTACHMENT, formatAttachment, ObjectStoreProblem } from '@ottla/config'
 export { type BucketAccess, BucketError } from './access.ts'

@@ -20,8 +20,8 @@ export interface OpenTransaction {
 type Open = Map<number, OpenTransaction>
 
 /**
- * Starts at the latest valid producer snapshot, and replays the batches after it. A truncated segment has no snapshot, and neither has a
- * part of a diskless segment that an earlier release merged.
+ * Starts at the latest valid producer snapshot, and replays the batches after it. A truncated segment has no snapshot, nor does a partial
+ * diskless segment that an earlier release merged.
  */
 export async function openTransactions(
   access: BucketAccess,

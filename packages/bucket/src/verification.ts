@@ -32,7 +32,7 @@ export interface VerifyOptions {
   readonly deep: boolean
 }
 
-/** The maximum time that a running leader takes to add an upload to the manifest, even after a few failures. */
+/** The maximum time that a running leader needs to add an upload to the manifest, even after a few failures. */
 const UNLISTED_MS_MAX = 600_000
 const NO_RANGE = { startOffset: null, endOffset: null }
 

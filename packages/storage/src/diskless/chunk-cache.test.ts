@@ -9,7 +9,7 @@ import { CACHE_PREFIX, ChunkCache } from './chunk-cache.ts'
 
 const DIRECTORY = '/data'
 const BYTES_MAX = 1000
-/** The cache always leaves this much space for the logs. */
+/** The disk space that the cache always leaves free for the logs. */
 const FREE_BYTES_MIN = 2 ** 28
 
 function fixture(seed: number | string = 1) {
@@ -26,7 +26,7 @@ function fixture(seed: number | string = 1) {
   return { disk, logger, open, sizes, bytes }
 }
 
-test('a read returns either the exact bytes that were cached or a miss, and the newest chunks are always cached', async () => {
+test('a read returns the exact cached bytes or a miss, and the newest chunks are always cached', async () => {
   await eachSeed({ file: import.meta.url, count: 10 }, async (seed) => {
     const random = seededRandom(seed)
     const { open, bytes } = fixture(seed)

@@ -93,7 +93,7 @@ export class ChunkCache implements Disposable {
     }
   }
 
-  /** Evicts files until the cache fits into `bytes`. Returns false if another call is needed to get there. */
+  /** Evicts files until the cache fits into `bytes`. Returns false if another call is needed to reach that size. */
   #shrinkTo(bytes: number): boolean {
     const least = this.#bytes - REMOVED_BYTES_MAX
     while (this.#bytes > bytes && this.#bytes > least) this.#removeOldest()

@@ -12,7 +12,7 @@ import { type BatchPlace, followsInObject, isReference, placeOf } from '../segme
 import { readInParallel } from './parallel-reads.ts'
 import { type ReadObject, ReferencedBatches } from './referenced-batches.ts'
 
-/** The maximum number of object store requests for one merged segment. Each source object takes one request. */
+/** The maximum number of object store requests for one merged segment. Each source object requires one request. */
 const READS_MAX = 1024
 /**
  * Reads of at least this size are streamed instead of prefetched. Such a read adds a quarter of a second to the timeout of the upload, and

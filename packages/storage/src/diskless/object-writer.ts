@@ -21,7 +21,7 @@ export interface ObjectWriterOptions extends HedgedRequestsOptions {
   readonly brokerId: number
   /** The writer's unique, random id. */
   readonly writer: Uuid
-  /** How long a batch lingers to wait for more batches. */
+  /** How long a batch waits for more batches before it is uploaded. */
   readonly intervalMs: () => number
   readonly objectBytesMax: () => number
   /** The maximum number of uploads in flight. */
@@ -55,13 +55,13 @@ interface Queue {
   readonly waiting: Waiting[]
 }
 
-/** Batches that go into one object, by partition. */
+/** The batches of one object, by partition. */
 type Collection = Map<Queue, Waiting[]>
 
 export class ObjectWriter implements AsyncDisposable {
   readonly traffic = { objects: new Counter(), failedObjects: new Counter(), bytes: new Counter() }
   readonly #options: ObjectWriterOptions
-  /** Completions are time-sliced, because a large object has thousands of batches, and each causes work for its owner. */
+  /** Completions are time-sliced, because a large object has thousands of batches, and each batch has a completion callback to run. */
   readonly #jobs: SlicedJobs
   readonly #uploading: HedgedRequests
   readonly #queues = new Map<string, Queue>()

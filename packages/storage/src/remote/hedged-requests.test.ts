@@ -44,7 +44,7 @@ describe('HedgedRequests', () => {
     assert.equal(time.pendingTimers, 0)
   })
 
-  test('a request succeeds soon after an outage that has dropped several hedged requests', async () => {
+  test('a request succeeds soon after an outage in which several hedged requests were dropped', async () => {
     const { time, sent, run, outcomes } = fixture()
     run()
     await time.run(6_000)

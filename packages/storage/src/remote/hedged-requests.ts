@@ -2,7 +2,7 @@
  * Hedges a request to an object store: sends it again if it takes much longer than usual. Object stores respond to some requests very late
  * or never, while later requests are unaffected. Without hedging, a client would wait until the request times out.
  *
- * Use it only for requests that are idempotent and may be reordered: all reads, and writes of an object whose content never
+ * Use hedging only for requests that are idempotent and may be reordered: all reads, and writes of an object whose content never
  * varies.
  */
 import { deferred } from '@ottla/base'

@@ -76,7 +76,7 @@ test('each upload rewrites only a small part of the segment list', async () => {
   assert.ok(size < whole.length / 8, `${size} of ${whole.length} bytes`)
 })
 
-test('a long manifest of an earlier version is split into pages by the next writes', async () => {
+test('a long manifest written by an earlier release is split into pages by the next writes', async () => {
   const { objects, store, names } = fixture(10)
   const segments = Array.from({ length: 100 }, (_, at) => segmentAt(at, 1))
   const content = await formatManifest(

@@ -194,7 +194,7 @@ async function parseSegments(
   throw new ManifestError(`Cannot read "${lines.key}": it has ${segments.length} of ${count} segments`)
 }
 
-/** Iterates over the lines of an object. Decoding all of them at once would take too long. */
+/** Iterates over the lines of an object. Decoding all of them at once would block the event loop. */
 class Lines {
   readonly key: string
   readonly #bytes: Buffer

@@ -123,7 +123,7 @@ test('the memory of an evicted chunk is freed only after its waiting readers hav
   )
 })
 
-test('a read with an understated object size does not truncate the object for other readers', async () => {
+test('a read with too small an object size does not truncate the object for other readers', async () => {
   const stored = Buffer.from('records, producers')
   const get = async (_: string, { position, bytesMax }: ObjectRange) => ({
     content: stored.subarray(position, position + bytesMax),

@@ -22,7 +22,9 @@ export interface ObjectChunksOptions {
 
 interface SizedObject {
   readonly key: string
-  /** The manifest entry of a truncated segment understates the size, so readers of the same object may pass different sizes. */
+  /**
+   * The manifest entry of a truncated segment has a smaller size than its object, so readers of the same object may pass different sizes.
+   */
   readonly bytes: number
 }
 

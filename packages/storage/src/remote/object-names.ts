@@ -70,8 +70,8 @@ export function segmentInName(name: string): RemoteSegment | null {
 }
 
 /**
- * Returns the longest gapless sequence of segments from `offset` on, using only segments whose last record has the same leader epoch as
- * that offset has in the log. The earlier records of such a segment match the log too.
+ * Returns the longest gapless sequence of segments from `offset` on, using only segments whose last record has the same leader epoch in the
+ * segment and in the log. The earlier records of such a segment match the log too.
  */
 export function chainFrom(
   candidates: readonly RemoteSegment[],

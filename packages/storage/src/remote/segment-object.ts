@@ -7,7 +7,7 @@
  *    segments, so that no reader has to search later segments.
  * 5. the producer state at the end of the segment, in the snapshot format
  *
- * Everything is in one object, so a failed upload leaves no partial copy.
+ * All parts are in one object, so a failed upload leaves no partial copy.
  */
 import { assert } from '@ottla/base'
 import type { DiskFile } from '@ottla/base/disk'
@@ -55,7 +55,7 @@ export interface CopiedBatches {
 /**
  * Returns the content of the object for a sealed, pinned segment that ends at `endOffset`. `abortedLater` lists the aborted transactions
  * that have records in this segment and whose marker is in a later segment. `merged` holds batches to copy in place of the segment's own
- * batches, and `isPartial` says that they end inside the segment. Rejects with DiskError.
+ * batches, and `isPartial` indicates that they end inside the segment. Rejects with DiskError.
  */
 export async function copySegment(
   segment: Segment,
@@ -116,7 +116,7 @@ async function snapshotInside(
   segment: Segment,
   { logFiles, endOffset, nowMs }: { readonly logFiles: LogFiles; readonly endOffset: number; readonly nowMs: number },
 ): ReturnType<typeof snapshotAt> {
-  // The replica that loads the snapshot expires its producers.
+  // Producers are expired later, by the replica that loads the snapshot.
   const producers = new ProducerStates(Number.POSITIVE_INFINITY)
   const atStart = await snapshotAt(logFiles, segment.baseOffset)
   if (atStart === 'corrupt') return atStart

@@ -20,8 +20,8 @@ export interface TopicDescriptor {
   /** The cluster's defaults for settings that decide which records a topic accepts and retains. */
   readonly defaults: Settings
   /**
-   * When the descriptor was written, by the controller's clock. Of two active topics with the same name, the one with the later descriptor
-   * has replaced the other.
+   * When the descriptor was written, by the controller's clock. If two active topics have the same name, the topic with the later
+   * descriptor has replaced the other.
    */
   readonly writtenMs: number
 }

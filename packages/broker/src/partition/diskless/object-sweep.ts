@@ -62,7 +62,7 @@ export interface ObjectSweepOptions extends WithProbes {
   readonly clock: Clock
   readonly logger: Logger
   readonly brokerId: number
-  /** The writer of this process; null if it has written nothing yet. */
+  /** This process's object writer; null if it has written nothing yet. */
   readonly writer: () => { readonly id: Uuid; readonly completedNumber: number } | null
   /** The writer id of this broker's previous incarnation, which may have left objects behind at the restart. */
   readonly previousWriter: () => Uuid | null
@@ -85,7 +85,7 @@ export interface SweepStats {
 /** The deletion candidates of a sweep round that were written under one broker id. */
 interface Candidates {
   readonly brokerId: number
-  /** The writer of this process. Its objects with a number below `belowNumber` are candidates for deletion. */
+  /** This process's object writer. Its objects with a number below `belowNumber` are candidates for deletion. */
   readonly own: Pick<FoundWriter, 'id' | 'belowNumber'> | null
   readonly others: readonly FoundWriter[]
 }

@@ -57,7 +57,8 @@ export class SharedObjects implements AsyncDisposable {
     this.#options = options
     this.#cache = new ChunkCache({ ...options, bytesMax: () => options.config().int('diskless.cache.bytes') })
     this.deleted = new DeletedObjects({ ...options, clusterId: () => options.image().clusterId })
-    // A round waits for the next merge, and then for retention to delete the references. It is overdue after twice that time.
+    // A round waits for the next merge, and then for retention to delete the references. It is overdue once it has taken twice the expected
+    // time.
     const roundMsMax = (): number =>
       2 * (options.config().int('diskless.merge.interval.ms') + options.config().int('log.retention.check.interval.ms'))
     const previousWriter = (): Uuid | null => {

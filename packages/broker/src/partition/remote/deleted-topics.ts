@@ -1,9 +1,10 @@
 /**
  * Deletes the objects of topics that no longer exist in the cluster.
  *
- * If this broker saw a topic disappear from the image, the topic was deleted by a request. Any other topic may be missing because the
- * metadata was restored from an older backup. Its objects are retained for three days, during which an operator can restore the topic. The
- * logs on disk are also retained in this case. Each controller measures the three days from when it first finds the topic missing.
+ * If this broker saw a topic disappear from the image, the topic was deleted by a request. Any other missing topic may be absent only
+ * because the metadata was restored from an older backup. Its objects are retained for three days, during which an operator can restore the
+ * topic. The logs on disk are also retained in this case. Each controller measures the three days from when it first finds the topic
+ * missing.
  */
 import { LayeredMap } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'

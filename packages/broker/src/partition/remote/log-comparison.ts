@@ -108,8 +108,8 @@ export class LogComparison implements LogDoubt {
   }
 
   /**
-   * Returns the offset below which a new leader's log has the same leader epochs as the segments. Returns 0 once the leader has taken over
-   * the manifest.
+   * Returns the offset below which a new leader's log has the same leader epochs as the segments. Returns 0 once the leader has taken
+   * ownership of the manifest.
    */
   sameEpochsEndOffset(segments: readonly RemoteSegment[]): number {
     return this.#elected === null ? 0 : this.sharedEndOffset(segments, this.#elected.logEndOffset)
@@ -133,8 +133,8 @@ export class LogComparison implements LogDoubt {
   #compareEpochs(segments: readonly RemoteSegment[]): Comparison {
     const { log } = this.#partition
     const elected = this.#elected
-    // The records that this leader has appended cannot be in the manifest, even if restored metadata has given the leader an epoch that the
-    // manifest contains.
+    // The records that this leader has appended cannot be in the manifest, even if the leader reuses one of the manifest's epochs after a
+    // metadata restore.
     const offset = this.sharedEndOffset(segments, (elected ?? log).logEndOffset)
     const differing = segmentFrom(segments, offset)
     if (differing === undefined) return { kind: 'contained' }
@@ -155,8 +155,8 @@ export class LogComparison implements LogDoubt {
   }
 
   /**
-   * Whether the log ends within the fillers that start with `segment`, in a leader epoch that may have begun there. If the manifest was
-   * lost too, `ottla bucket rebuild` could only give a filler the epoch of the previous segment.
+   * Whether the log ends within the run of filler segments that starts with `segment`, in a leader epoch that may have begun in that run.
+   * If the manifest was lost too, `ottla bucket rebuild` had to assign each filler the epoch of the previous segment.
    */
   #endsInLostEpoch(segments: readonly RemoteSegment[], segment: RemoteSegment): boolean {
     const { logEndOffset, leaderEpochs } = this.#partition.log

@@ -25,7 +25,7 @@ export interface RepairHost {
 }
 
 export class ManifestRepair {
-  /** The offset below which the leader needs the records from the object store, even though its local log starts earlier. */
+  /** The offset below which the leader must read records from the object store, even though its local log starts earlier. */
   neededEndOffset = 0
   #reportedEndOffset = 0
   readonly #host: RepairHost
@@ -50,7 +50,7 @@ export class ManifestRepair {
     return first < 0 ? [] : segments.slice(first)
   }
 
-  /** A lost object is indistinguishable from an expired one, so the offsets are logged unless they are known to be deleted. */
+  /** A lost object is indistinguishable from an expired one, so the offsets are logged unless their deletion is confirmed. */
   #reportExpired(expired: readonly RemoteSegment[]): void {
     const { partition, parts } = this.#host
     const endOffset = expired.at(-1)?.endOffset ?? 0
@@ -139,8 +139,8 @@ export class ManifestRepair {
   }
 
   /**
-   * A restored diskless log may diverge, or end, inside a merged segment that has the only copy of its earlier records. The two are
-   * identical up to the offset at which the segment's last leader epoch ends in the log.
+   * A restored diskless log may diverge, or end, inside a merged segment that has the only copy of its earlier records. The log and the
+   * segment are identical up to the offset at which the segment's last leader epoch ends in the log.
    */
   #neededPart(segment: RemoteSegment): RemoteSegment {
     if (segment.startOffset >= this.neededEndOffset) return segment

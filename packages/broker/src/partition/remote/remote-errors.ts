@@ -80,7 +80,7 @@ export class RemoteErrors {
     try {
       return await run()
     } catch (error) {
-      // Other errors are resolved by the next leader, or have already been logged.
+      // Other errors are not logged here: they are either resolved by a leader change or already logged.
       const isOfStore = [ObjectStoreError, ManifestError, CorruptLogError].some((kind) => error instanceof kind)
       if (!isOfStore) throw error
       this.log(error as Error)

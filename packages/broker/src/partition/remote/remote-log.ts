@@ -3,8 +3,8 @@
  * read them (remote-reader.ts).
  *
  * The manifest lists the segments (packages/storage/src/remote/manifest.ts). Each replica reads it on demand. The manifest is valid only if
- * the current leader has written it or taken it over, because an earlier leader's uploads may differ from this leader's records. Each
- * writer has its own leader epoch, so the epoch in the manifest fences all earlier writers.
+ * the current leader has written it or taken it over by writing its own epoch, because an earlier leader's uploads may differ from this
+ * leader's records. Each writer has its own leader epoch, so the epoch in the manifest fences all earlier writers.
  */
 import { assert, randomUuid } from '@ottla/base'
 import { DiskError } from '@ottla/base/disk'
@@ -72,8 +72,8 @@ export class RemoteLog implements RemoteRecords {
   #isClosed = false
   #missingOffsets = 0
   /**
-   * The start offset of the segment list when this leader took it over. An earlier leader may only have guessed this offset, so it does not
-   * prove that the records below it were deleted.
+   * The start offset of the segment list when this leader took it over. An earlier leader may only have inferred this offset, so it does
+   * not prove that the records below it were deleted.
    */
   inheritedStartOffset = 0
   #view: View | null = null
@@ -246,7 +246,7 @@ export class RemoteLog implements RemoteRecords {
     }
     const isWhole = hasChapters && !(comparison.kind === 'contained' && (await this.#repair.endsWithDeleted(listed)))
     this.assertLeads(leaderEpoch)
-    // This replica may not yet know how far retention has advanced.
+    // This replica's start offset may lag behind retention.
     if (hasChapters && !isWhole) partition.logStart.remoteStartsAt(listed[0]!.startOffset)
     const shared = comparison.kind === 'conflict' ? segmentsBelow(listed, comparison.offset) : listed
     const startOffset = stored?.manifest.startOffset ?? 0
@@ -288,8 +288,8 @@ export class RemoteLog implements RemoteRecords {
   }
 
   /**
-   * Throws if there is a gap between the segments and the log. The leader then writes no manifest, because a manifest that continued after
-   * the gap would hide it.
+   * Throws if there is a gap between the segments and the log. The leader then writes no manifest, because a manifest that started after
+   * the gap would hide the data loss.
    */
   #assertNoGap(segments: readonly RemoteSegment[]): void {
     const { log, logStartOffset } = this.partition
@@ -376,7 +376,7 @@ export class RemoteLog implements RemoteRecords {
   }
 
   /**
-   * Below the first uploaded segment there is nothing to compare. A local record there is considered expired if it may come from a backup
+   * Local records below the first uploaded segment cannot be compared. Such a record is considered expired if it may come from a backup
    * and is not newer than that segment. A diskless log is short, and its timestamps are in the object store, so all of it is saved.
    */
   async #firstUnexpiredOffset(first: RemoteSegment): Promise<number> {
@@ -497,7 +497,8 @@ export class RemoteLog implements RemoteRecords {
     const { retainedSegments, logEndOffset, writtenOffset } = this.partition.log
     // A log that failed on a full disk can read only the records that it has written.
     const endOffset = this.comparison.sharedEndOffset(segments, writtenOffset)
-    // Replicas roll at different offsets, so the manifest may end inside the oldest local segment for days. Nothing can be deleted then.
+    // Replicas roll at different offsets, so the manifest may end inside the oldest local segment for days. No local segment can be deleted
+    // during that time.
     if (endOffset < (retainedSegments[1]?.baseOffset ?? logEndOffset)) return segmentsBelow(segments, endOffset)
     return segmentsBelow(segments, (await firstDifferentOffset(this, { segments, endOffset })) ?? endOffset)
   }

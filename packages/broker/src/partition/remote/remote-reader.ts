@@ -64,7 +64,7 @@ export class RemoteReader implements RemoteReads {
     return { offsets: segment.endOffset - Math.max(segment.startOffset, this.#partition.logStartOffset), error }
   }
 
-  /** Whether consumers may still need the segment. Only the leader knows for certain that retention has not deleted it. */
+  /** Whether consumers may still need the segment. Only the leader can confirm that retention has not deleted it. */
   #isNeeded({ name, endOffset }: RemoteSegment): boolean {
     const { isLeader, logStartOffset } = this.#partition
     const listed = segmentFrom(this.#host.knownSegments ?? [], endOffset - 1)
@@ -224,7 +224,7 @@ export class RemoteReader implements RemoteReads {
    */
   async #largestTimestamp(segment: RemoteSegment): Promise<number> {
     const startOffset = Math.max(segment.startOffset, this.#partition.logStartOffset)
-    // A segment that was truncated is recognized by its missing producer snapshot.
+    // A segment that was truncated has no producer snapshot.
     if (startOffset === segment.baseOffset && segment.sizes.producers > 0) return segment.maxTimestamp
     const known = this.#largestTimestamps.get(segment)
     if (known?.startOffset === startOffset) return known.timestamp

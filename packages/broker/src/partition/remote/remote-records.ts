@@ -113,10 +113,7 @@ export interface LogDoubt {
   readonly isRecent: boolean
   /** Whether the log is known to contain all records that the manifest lists. */
   readonly isVerified: boolean
-  /**
-   * Whether this replica was elected with a possibly stale log, and has since neither found all uploaded records in that log nor taken over
-   * the manifest.
-   */
+  /** Whether this replica was elected with a possibly stale log, and has not yet verified that log or taken over the manifest. */
   readonly isUnproven: boolean
   /** Marks the log as possibly lacking committed records. */
   doubt(): void
@@ -133,7 +130,7 @@ export interface LogDoubt {
 
 /** Reads from the object store. The methods reject in the same cases as those of `RemoteRecords`. */
 export interface RemoteReads {
-  /** On the leader, a listed segment that a consumer needs and whose object is missing. */
+  /** A segment that is in the manifest and needed by a consumer, but whose object is missing. Set only on the leader. */
   readonly missing: { readonly offsets: number; readonly error: Error } | null
   /** Like `Log.read`, for an offset below the local log start. Resolves to LATE_LEASE if the object store is too slow. */
   read(request: ReadRequest): Promise<ReadLease>

@@ -135,7 +135,7 @@ test('orphaned objects of earlier leaders are quarantined for three days, and ob
   assert.deepEqual([names.includes(early!), names.includes(later!), names.length], [false, true, 4])
 })
 
-test('quarantined segments are released by retention.ms, but not by a start offset inherited from an earlier leader', async () => {
+test('quarantined segments are deleted by retention.ms, but not by a start offset inherited from an earlier leader', async () => {
   const objects = new MemoryObjectStore()
   await (await leader(objects, { leaderEpoch: 1, segments: 2 })).run()
   await objects.delete([`${PREFIX}${MANIFEST_NAME}`])
@@ -172,7 +172,7 @@ test('after a lost response to a manifest write, does not retry the write and re
     const version = await objects.put(key, source, options)
     if (!key.endsWith(MANIFEST_NAME) || !isLost) return version
     isLost = false
-    throw new ObjectStoreError('The answer was lost', 'unavailable')
+    throw new ObjectStoreError('The response was lost', 'unavailable')
   }
   const rest = ['get', 'list', 'delete', 'removeUploads'] as const
   const others = Object.fromEntries(rest.map((name) => [name, objects[name].bind(objects)]))
@@ -412,7 +412,7 @@ test('while the manifest is unreadable, time-based retention keeps expired local
   const { partition } = remote
   await fixture.finished(partition.log.changes.removeOldest(1))
   objects.get = async () => {
-    throw new ObjectStoreError('The store is away', 'unavailable')
+    throw new ObjectStoreError('The store is unavailable', 'unavailable')
   }
   const retention = { ...ENDLESS, retentionMs: 1 }
   Object.assign(partition, { leaderEpoch: 4, rules: { ...RULES, retention } })
@@ -420,7 +420,7 @@ test('while the manifest is unreadable, time-based retention keeps expired local
   await assert.rejects(run(), ObjectStoreError)
 })
 
-test('a segment that is corrupt on the leader’s disk does not replace the copies of other replicas', async () => {
+test('a segment that is corrupt on the leader’s disk is not uploaded in place of the intact replicas', async () => {
   const objects = new MemoryObjectStore()
   const { fixture, run } = await leader(objects, { leaderEpoch: 3, segments: 3 })
   const file = fixture.disk.open(`${DIRECTORY}/${'1'.padStart(20, '0')}.log`)
@@ -443,7 +443,7 @@ function smallStore(bytesMax: number) {
     const all = await objects.list('')
     const replaced = all.find((one) => one.key === key)?.size ?? 0
     const bytes = all.reduce((sum, { size }) => sum + size, source.size - replaced)
-    if (bytes > room.bytesMax) throw new ObjectStoreError(`There is no room for "${key}"`, 'full')
+    if (bytes > room.bytesMax) throw new ObjectStoreError(`There is no space for "${key}"`, 'full')
     return await put(key, source, options)
   }
   return { objects, room }

@@ -49,8 +49,8 @@ const FAILURES_WITHOUT_BACKOFF = 3
 const SKIPPED_RUNS_MAX = 7
 
 /**
- * The value of `sinceMs` for records of unknown age. They are merged immediately, so that restarts and elections do not prolong the time
- * until they can be recovered from the object store.
+ * The value of `sinceMs` for records of unknown age. They are merged immediately, so that restarts and elections do not delay the point at
+ * which they become recoverable from the object store.
  */
 const UNKNOWN_AGE = Number.NEGATIVE_INFINITY
 
@@ -83,7 +83,7 @@ export class RemoteWriter {
   #cleaned = NEVER
   #verified = NEVER
   #upload: Upload | null = null
-  /** The active segment of a diskless partition, and when this broker first saw records in it. */
+  /** The active segment of a diskless partition, and when this broker first observed records in it. */
   #active: { readonly baseOffset: number; readonly sinceMs: number }
   /** The leader epoch in which the object store was emptied for a topic that is no longer tiered. */
   #emptiedIn = -1
@@ -97,7 +97,7 @@ export class RemoteWriter {
   }
 
   /**
-   * Resolves to the delay after which there is more to upload, or null if nothing is pending. Rejects with ObjectStoreError,
+   * Resolves to the delay until the next upload is due, or null if nothing is pending. Rejects with ObjectStoreError,
    * RemoteLogError, DiskError and so on; the next run retries.
    */
   async run(): Promise<number | null> {
@@ -429,7 +429,7 @@ export class RemoteWriter {
 
   /**
    * Frees space in a full store. Writing the manifest needs free space too, so expired segments are deleted before the manifest is updated.
-   * Only segments that no electable replica needs are deleted, which is safe whichever leader wrote the manifest last.
+   * Only segments that no electable replica needs are deleted, which is safe regardless of which leader wrote the manifest last.
    */
   async #freeSpace(): Promise<void> {
     const { logStartOffset, lowWatermark } = this.#remote.partition

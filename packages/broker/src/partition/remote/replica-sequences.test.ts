@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ReplicaPair } from '../../testing/replica-pair.ts'
 
-/** Each additional event in a sequence makes the test take six times as long. */
+/** The running time grows sixfold with each additional event in a sequence. */
 const DEPTH = 2
 
 const EVENTS: { readonly [name: string]: (pair: ReplicaPair) => unknown } = {

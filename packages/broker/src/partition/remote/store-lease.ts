@@ -1,6 +1,6 @@
 /**
  * Decides whether this process may modify objects in the store. A clone of a cluster has the same cluster id, topic ids and epochs as the
- * original. It differs from a restored cluster only in that the original is still running, which the lease detects.
+ * original. The only difference between a clone and a restored cluster is that the original is still running, and the lease detects this.
  *
  * The lease is the object `leases/<cluster id>`: `{ "version": 1, "write": "…", "durationMs": 90000, "members": ["process id", …] }`. It is
  * only written conditionally. `write` is `<process id>.<number>`, and the number increases with each write of that process.
@@ -69,8 +69,8 @@ interface Lease {
 }
 
 /**
- * Derives the id that identifies a process in the object store. The incarnation id is not used directly, because it is a secret of the
- * cluster.
+ * Derives the id that identifies a process in the object store. The incarnation id is not used directly, because it must not be exposed
+ * outside the cluster.
  */
 export function processIdOf(incarnation: Uuid): Uuid {
   return createHash('sha256').update(incarnation).digest().subarray(0, 16).toString('base64url')
@@ -182,7 +182,7 @@ export class StoreLease {
   }
 
   /**
-   * Whether this process should write the lease now. `unchangedMs` is null if the lease has changed since the last refresh, which ensures
+   * Whether this process should write the lease now. `unchangedMs` is null if the lease has changed since the last refresh. This ensures
    * that only one member renews it.
    */
   #shouldWrite(lease: Lease | null, unchangedMs: number | null): boolean {

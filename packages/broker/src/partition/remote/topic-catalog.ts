@@ -29,7 +29,7 @@ export interface TopicCatalogOptions {
   readonly isController: () => boolean
   /** Whether the topic exists in the cluster, or did until very recently. Rejects if that cannot be determined. */
   readonly hasTopic: (topicId: Uuid) => Promise<boolean>
-  /** Whether this broker may write, confirmed at some time after the call began. */
+  /** Whether this broker may write. The check is performed after the call begins, so the result is not stale. */
   readonly mayWrite: () => Promise<boolean>
 }
 
