@@ -1,7 +1,7 @@
 /**
  * Authorizes callers with Kafka ACLs. The subjects `T-key` and `T-value` use the ACLs of the topic `T`. Any other subject uses those of a
  * topic with its name, which need not exist. The brokers evaluate the ACLs: a Metadata request from the caller's own client returns the
- * operations that the caller may perform (KIP-430). So this works with any Kafka and any authorizer.
+ * operations that the caller may perform (KIP-430). This approach works with any Kafka and any authorizer.
  */
 import type { Client } from '@ottla/client'
 import { adminRequest, listAcls } from '@ottla/client/admin'

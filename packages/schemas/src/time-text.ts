@@ -16,7 +16,7 @@ const TEXTS: Readonly<Record<StoredTime['of'], { readonly pattern: RegExp; reado
 
 /**
  * Formats a time since the Unix epoch as `2026-03-01T12:00:00.123456Z`, at full precision. `digits` is the number of fractional digits. A
- * time outside the calendar range stays a number.
+ * time outside the calendar range is printed as a number.
  */
 export function instantText(time: number | bigint, digits: SecondDigits): string {
   // This fast path avoids bigint arithmetic for the common case of milliseconds.
@@ -29,7 +29,7 @@ export function instantText(time: number | bigint, digits: SecondDigits): string
   return digits === 0 ? text.replace('.000Z', 'Z') : text.replace('.000Z', `.${String(part).padStart(digits, '0')}Z`)
 }
 
-/** A value that is not a valid date or time of day stays a number, as in `instantText`. */
+/** Formats a stored time. A value that is not a valid date or time of day is printed as a number, as in `instantText`. */
 export function timeText(value: number | bigint, time: StoredTime): string {
   const { of, digits } = time
   if (!isInRange(value, time)) return String(value)

@@ -1,6 +1,6 @@
 /**
- * A JSON number that retains its original digits. It is stored exactly as an Avro decimal, rounded as a float or double, and rejected as an
- * integer.
+ * A JSON number that retains its original digits. An Avro decimal stores it exactly, a float or double rounds it, and an integer type
+ * rejects it.
  */
 export class WrittenNumber extends Number {
   readonly #text: string

@@ -13,7 +13,7 @@ export interface SchemaReference {
 
 type RegistryRequester = Pick<RegistryConnection, 'ask'>
 
-/** The same limit as in Ottla's registry, so that the client can load every schema that it accepts. */
+/** The same limit as in Ottla's registry, so that the client can load every schema that the registry accepts. */
 const REFERENCES_MAX = 1_000
 /** The error code of Ottla's registry for a schema that exists but that the caller is not authorized to read. */
 const SCHEMA_FORBIDDEN = 40390
@@ -29,10 +29,10 @@ export function referencedSubject(subject: string, referrer: string): string {
 }
 
 /**
- * Fetches a schema by `ids/ID` or `guids/GUID`. The meaning of ids and references depends on the context, so the request names the
- * subject. If the registry rejects that request, the id is looked up without it, because the schema may belong to another subject, or be
- * readable only through another one. That lookup uses the default context, so it is skipped if the subject names a context, or if the
- * registry has found the schema.
+ * Fetches a schema by `ids/ID` or `guids/GUID`. The meaning of ids and references depends on the context, so the request names the subject.
+ * If the registry rejects the request, it is retried without the subject, because the schema may belong to another subject, or be readable
+ * only through another subject. The retry uses the default context, so it is skipped if the subject names a context, or if the error shows
+ * that the schema exists.
  */
 export async function fetchSchema(
   registry: RegistryRequester,

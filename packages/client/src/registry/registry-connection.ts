@@ -47,7 +47,7 @@ export class RegistryConnection {
     this.#request = request
   }
 
-  /** Returns the JSON object of the response. Rejects with SchemaRegistryError. */
+  /** Sends a request, and returns the JSON object in the response. Rejects with SchemaRegistryError. */
   async ask(query: RegistryRequest): Promise<JsonObject> {
     const json = await this.askAny(query)
     if (isObject(json)) return json

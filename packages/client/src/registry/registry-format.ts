@@ -137,7 +137,10 @@ export class RegistryFormat implements AsyncFormat<unknown> {
     return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
   }
 
-  /** A schema id is resolved per topic, in the same schema context that consumers use. Other schemas are shared by all topics. */
+  /**
+   * Returns the application's schema. A schema given by id is resolved per topic, in the same schema context that consumers use. A schema
+   * given as text is shared by all topics.
+   */
   #ownOf(subject: string): Promise<OwnSchema> {
     return this.#own.find(typeof this.#parts.schema === 'number' ? subject : '')
   }
@@ -170,7 +173,8 @@ export class RegistryFormat implements AsyncFormat<unknown> {
     if (kind.type === 'JSON') return kind.reader(NO_SCHEMA)
     const response = await this.#responseById(path, subject).catch((error: unknown) => {
       if (!(error instanceof SchemaRegistryError) || error.code !== 'unknown') throw error
-      // The error is attributed to the record. If it were classified like its cause, the record would never become a dead letter.
+      // The error is attributed to the record. If it were classified as a registry error, the record would never be sent to the dead-letter
+      // topic.
       const unknown = new FormatError(`the registry has no schema ${nameOf(path)}`, { cause: error })
       throw Object.assign(unknown, { blame: 'record' })
     })
@@ -209,9 +213,9 @@ export class RegistryFormat implements AsyncFormat<unknown> {
   }
 
   /**
-   * Consumers decode with the stored schema, whose references the registry resolves in the context of the subject. Other registries may not
-   * return it: the producer may be allowed only to register, or a replica may lag. The result is then null, unless the application's
-   * references lead to other schemas in that context.
+   * Fetches the registered schema, which consumers decode with. Returns null on status 403 or 404, which other registries return if the
+   * producer may only register schemas, or if a replica lags. Throws instead if the application's references resolve to different subjects
+   * in the context of `subject`.
    */
   async #stored(id: number, subject: string): Promise<RegisteredSchema | null> {
     try {
@@ -342,7 +346,7 @@ function mayHideContent(instance: object): boolean {
   return false
 }
 
-/** Whether the registry could not be read, so that the error does not show that a cached schema is outdated. */
+/** Whether the error means that the registry could not be read. Such an error does not invalidate a cached schema. */
 function isInconclusive(error: unknown): boolean {
   return error instanceof SchemaRegistryError && (error.isTemporary || error.code === 'refused')
 }

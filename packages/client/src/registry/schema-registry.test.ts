@@ -234,7 +234,7 @@ test('a schema can reference other schemas', async () => {
   )
 })
 
-test('supports as many references as the built-in registry, and does not blame the record for more', async () => {
+test('supports as many references as the built-in registry, and reports more as a registry error', async () => {
   const { registry, fake } = open()
   const references = Array.from({ length: 1_001 }, (_, i) => ({ name: `E${i}`, subject: 'enums', version: 1 }))
   const part = (name: string) => ({ status: 200, body: { schema: `{"type":"enum","name":"${name}","symbols":["A"]}` } })
@@ -508,7 +508,7 @@ test('encoding fails if message indexes depend on a registered schema that canno
   await assert.rejects(topic.encode({ value: { name: 'A' } }), { code: 'unknown' })
 })
 
-test('does not blame the record if a schema that its schema refers to is missing', async () => {
+test('does not report a record as invalid if a referenced schema is missing', async () => {
   const { registry, fake, time } = open()
   const id = fake.register('orders-value', { schema: JSON.stringify(BOOKS), references: BOOK_REFERENCES })
   const topic = orders(registry.avro())
@@ -519,7 +519,7 @@ test('does not blame the record if a schema that its schema refers to is missing
   assert.deepEqual((await topic.decode(record)).value, [])
 })
 
-test("keeps the latest schema while the registry cannot be read, but not once it is no longer the subject's latest", async () => {
+test('uses the cached latest schema if a refresh fails, unless the subject was deleted or its schema type changed', async () => {
   for (const [reply, reason] of [
     [{ status: 503, body: {} }, null],
     [{ status: 401, body: {} }, null],

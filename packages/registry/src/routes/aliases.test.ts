@@ -5,7 +5,7 @@ import { avro, RegistryFixture } from '../testing/registry-fixture.ts'
 
 const REFERRING = { schema: '["null","P"]', references: [{ name: 'P', subject: 'p', version: 1 }] }
 
-test('an alias keeps its own ids if another context has them under the name of its target', async () => {
+test('a lookup by id ignores an alias, even if another context has that id under the target name', async () => {
   await using registry = await RegistryFixture.start()
   const id = await registry.register('old', avro('P', 'x', 'y'))
   await registry.register('new', avro('P', 'x', 'y', 'z?'))

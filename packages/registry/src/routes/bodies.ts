@@ -1,4 +1,7 @@
-/** Validates the JSON bodies of requests. Unknown fields are ignored, because newer clients send them, and null means omitted. */
+/**
+ * Validates the JSON bodies of requests. Unknown fields are ignored, because newer clients send them, and a null field is treated as
+ * omitted.
+ */
 import { decodeText } from '@ottla/base'
 import { RegistryError, type RegistryErrorKind } from '../errors.ts'
 import { LATEST, REFERENCES_MAX } from '../rules/references.ts'

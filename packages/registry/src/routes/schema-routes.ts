@@ -99,7 +99,7 @@ export const SCHEMA_ROUTES: readonly Route[] = [
 
 /**
  * The schema for a given id never changes, so a cached schema is served even while `_schemas` is unavailable, and consumers keep running.
- * Only the current state can show that a schema does not exist, or that no other context has it under the requested subject.
+ * An up-to-date state is required to report a missing schema, or to rule out that the requested subject has the id in another context.
  */
 async function readSchema(
   call: Call,

@@ -56,7 +56,7 @@ export class Candidate {
     const source = sourceOf(state, this.#options, context)
     const outcome = await this.#checking.run({ kind: 'parse', source, normalize }, this.#checking.signal)
     if ('invalid' in outcome) {
-      // The parser may have missed a type only because it received another version of a referenced schema.
+      // Conflicting versions of a referenced schema can cause a parse error, so such a conflict is reported first.
       if (!isStored) checkUnambiguous(state, references, context)
       throw new RegistryError('INVALID_SCHEMA', outcome.invalid)
     }

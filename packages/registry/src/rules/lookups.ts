@@ -3,7 +3,7 @@ import { RegistryError } from '../errors.ts'
 import type { Registered, RegistryState, Version } from '../store/state.ts'
 import { ALL_CONTEXTS, contextOf, DEFAULT_CONTEXT, joinSubject, qualify, splitSubject } from '../subject-names.ts'
 
-/** Which versions a request sees: those that are not soft-deleted, all, or only the soft-deleted ones. */
+/** Selects the versions that are visible to a request: live versions, all versions, or only soft-deleted versions. */
 export type Visibility = 'live' | 'all' | 'deleted'
 
 export interface VersionQuery {

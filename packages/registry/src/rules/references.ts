@@ -35,7 +35,10 @@ export function checkNotAlias(state: RegistryState, reference: Reference, contex
   throw new RegistryError('INVALID_SCHEMA', `Invalid reference '${reference.name}': ${problem}`)
 }
 
-/** A parser takes one text for each name, so a second schema with that name would be ignored, also by the compatibility check. */
+/**
+ * Throws if one reference name denotes different schemas. Parsers accept one text per name, so both parsing and the compatibility check
+ * would ignore the second schema.
+ */
 export function checkUnambiguous(state: RegistryState, references: readonly Reference[], context: string): void {
   const schemas = new Map<string, SchemaContent>()
   const namesOf = (schema: SchemaContent): string => JSON.stringify(schema.references.map(({ name }) => name).sort())

@@ -76,13 +76,16 @@ function checkAlias(state: RegistryState, subject: string, target: string): void
   }
 }
 
-/** The subject of the default context whose ids `findId` also looks up in this subject, if any. */
+/** Returns the name without its context, or undefined in the default context. `findId` also searches this subject for that name. */
 function unqualifiedNameOf(subject: string): string | undefined {
   const { context, name } = splitSubject(subject)
   return context === DEFAULT_CONTEXT ? undefined : name
 }
 
-/** Records that were written through an alias in the default context would be decoded with the schemas of such a subject. */
+/**
+ * Throws if a subject in another context has the name of an alias in the default context. Records that were written through the alias would
+ * be decoded with this subject's schemas.
+ */
 export function checkNotNamedAsAlias(state: RegistryState, subject: string): void {
   const name = unqualifiedNameOf(subject)
   if (name === undefined || resolveAlias(state, name) === name) return

@@ -101,7 +101,7 @@ test('ignores a stored alias into another context', () => {
   assert.equal(updateConfig(state, 'a', { normalize: true }).entries.length, 1)
 })
 
-test('an incompatibility names the field whose type has changed', async () => {
+test('a compatibility error names the field whose type has changed', async () => {
   const state = new RegistryState()
   const { schema } = avro('Order', 'count')
   await register(state, 'a', { schema })

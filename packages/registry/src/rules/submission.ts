@@ -81,7 +81,7 @@ export class Submission {
     const { subject, request } = this.#options
     checkSubject(subject)
     const resolved = this.#resolve(state)
-    // A request without a text changes the latest version, even if an earlier version has the same metadata and rules.
+    // A request without a schema text changes the latest version, even if an earlier version has the same metadata and rules.
     const requested = (request.text === null ? resolved.live.slice(-1) : resolved.live).filter(
       ({ version, schema }) => (request.id ?? schema.id) === schema.id && (request.version ?? version) === version,
     )

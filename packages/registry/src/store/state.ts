@@ -20,7 +20,7 @@ export interface Version {
   readonly version: number
   /** Shared by all versions with this id in the context. */
   readonly schema: StoredSchema
-  /** A soft-deleted version is hidden, but its id can still be read. */
+  /** A soft-deleted version is hidden, but its schema can still be fetched by id. */
   readonly isDeleted: boolean
 }
 
@@ -100,15 +100,15 @@ export class RegistryState {
   }
 
   /**
-   * Returns the entries that make this state independent of compaction. Another registry can leave records that have no effect only because
-   * of other records: the second of two schemas with one id, a version removed by CLEAR_SUBJECT, or a value whose tombstone has another
-   * key serialization. They would take effect when compaction removes those other records.
+   * Returns the entries that make this state independent of compaction. Another registry can leave records that are masked by other
+   * records: the second of two schemas with one id, a version removed by CLEAR_SUBJECT, or a value whose tombstone has another key
+   * serialization. A masked record would take effect once compaction removes the record that masks it.
    */
   repairs(): Entry[] {
     return Array.from(this.#diverged.values(), (tombstone) => this.#currentEntry(tombstone))
   }
 
-  /** Which registry has written the last record. */
+  /** The kind of registry that wrote the last record. */
   get lastWriter(): 'none' | 'ottla' | 'other' {
     return this.#lastWriter
   }
@@ -156,7 +156,7 @@ export class RegistryState {
     return this.#referrers.get(versionKey(subject, version)) ?? NONE
   }
 
-  /** The highest id that the context has ever had, or 0. */
+  /** The highest id ever assigned in the context, or 0. */
   highestId(context: string): number {
     return this.#highestIds.get(context) ?? 0
   }

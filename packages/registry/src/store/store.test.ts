@@ -204,7 +204,7 @@ test('does not report an empty registry if the metadata of a broker lacks the ne
   assert.deepEqual(idsOf(await time.until(b.store.read())), { first: [1] })
 })
 
-test('does not report an empty registry if it may not ask the controller whether the topic exists', async (t) => {
+test('does not report an empty registry if it is not authorized to check whether the topic exists', async (t) => {
   await using cluster = await open('store', {
     'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
     'allow.everyone.if.no.acl.found': 'true',

@@ -104,7 +104,10 @@ export class RegistryStore implements AsyncDisposable {
     return (await this.#reader.read()).state
   }
 
-  /** Resolves when the change is durable and visible at all brokers. After an error other than a rejection, it may have been stored. */
+  /**
+   * Resolves when the change is durable and visible at all brokers. After an error other than a rejection, the change may still have been
+   * stored.
+   */
   async change<T>(decide: Decide<T>, options: ChangeOptions): Promise<T> {
     // Most requests register an existing schema or are rejected, so they can complete without queueing or becoming the writer.
     const state = await this.read()
@@ -149,7 +152,7 @@ export class RegistryStore implements AsyncDisposable {
     if (this.#isSuperseded) this.#resign()
     if (this.#producer === null || options.takeover !== undefined) await this.#prepareTopic(options)
     this.#producer ??= new Producer(this.#options.client, PRODUCING)
-    // The function runs after the previous writer was fenced, so the outcome of every earlier attempt is final.
+    // The callback runs after the previous writer was fenced, so the outcome of every earlier attempt is final.
     const { result, endOffset } = await this.#producer.transaction(async (transaction) => {
       // The topic may have been altered or recreated since this writer's previous change.
       const [{ state, position }] = await Promise.all([this.#reader.read(), protectSchemasTopic(this.#options.client)])

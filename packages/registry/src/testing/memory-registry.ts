@@ -51,7 +51,7 @@ export class MemoryRegistry {
     }
   }
 
-  /** Compacts a share of the log, from its start, and replays the log. */
+  /** Compacts the oldest part of the log, and replays the log. `share` is the fraction to compact. */
   restart({ share, dropsTombstones }: { share: number; dropsTombstones: boolean }): void {
     const head = this.#records.splice(0, Math.round(share * this.#records.length))
     const last = new Map(head.map((record) => [record.key, record]))

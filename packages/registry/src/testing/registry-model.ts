@@ -1,5 +1,5 @@
 /**
- * Sends random requests to the registry, and compares it with a model that knows only the acknowledged requests. It checks that:
+ * Sends random requests to the registry, and compares it with a model that tracks only the acknowledged requests. It checks that:
  *
  * - an id has one schema, and only an import reuses the id of a permanently deleted schema;
  * - each version resolves by its id to the same texts, references included, also after a restart and compaction;
@@ -50,7 +50,7 @@ export class RegistryModel {
   readonly #trace: string[] = []
   #versions: Acknowledged[] = []
   readonly #settings = new Map<string, Partial<Record<Setting, unknown>>>()
-  /** The schema that each id had last, keyed by context and id. */
+  /** The most recent schema of each id, keyed by context and id. */
   readonly #ids = new Map<string, Tree>()
 
   constructor(seed: string) {
@@ -86,7 +86,7 @@ export class RegistryModel {
     const isImport = this.#mode(subject) === 'IMPORT' || this.#oneIn(30)
     const place = isImport && { id: 1 + this.#random.below(12), version: this.#random.below(4) }
     const body = { schema: JSON.stringify(record, null, this.#random.below(2)), references, ...place }
-    // A race could make a record of another name the latest version.
+    // After a concurrent request, a reference to the latest version could resolve to a record with another name.
     const isPinned = references.every(({ version }) => version > 0)
     const request = {
       params: { subject: given },
@@ -216,7 +216,7 @@ export class RegistryModel {
     return { record: JSON.parse(schema), children }
   }
 
-  /** Returns null if an ambiguous schema, which only an import can store, leaves the result open. */
+  /** Returns null if an ambiguous schema, which only an import can store, makes the result indeterminate. */
   #isCompatible(subject: string, tree: Tree): boolean | null {
     const level = `${this.#inherited(subject, 'compatibility') ?? 'BACKWARD'}`
     const compared = this.#live(subject).slice(level.endsWith('TRANSITIVE') ? 0 : -1)

@@ -1,6 +1,6 @@
 /**
  * Parses an Avro schema and rejects what Apache Avro's Java library rejects, so that every registered schema is usable by Java clients.
- * The parser in `../avro` is lenient instead, because it must read whatever another registry has accepted.
+ * By contrast, the parser in `../avro` is lenient, because it must read whatever another registry has accepted.
  */
 import { quoted, shortened, type WorkBudget } from '../bounded-work.ts'
 import { isObject, JsonNumber, type JsonObject, type JsonValue } from '../json-tree.ts'

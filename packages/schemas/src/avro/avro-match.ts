@@ -70,8 +70,8 @@ export function checkRecordIsWanted(written: RecordType, wanted: AvroType): void
 }
 
 /**
- * Throws FormatError if the names of two enums or fixed types differ. As in Java, a record may have any name if there is no other record to
- * choose from.
+ * Throws FormatError if the names of two enums or fixed types differ. As in Java, record names may differ if there is only one candidate
+ * record.
  */
 export function checkNames(written: Named, wanted: Named): void {
   if (!hasName(written, wanted))

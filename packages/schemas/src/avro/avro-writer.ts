@@ -169,8 +169,8 @@ function branchChooser({ branches }: UnionType, writers: readonly Write[]): (val
 }
 
 /**
- * Tests whether a matching value round-trips unchanged. Null if the type never converts values. Logical types have strings or Dates as
- * values.
+ * Returns a test of whether a matching value round-trips unchanged, or null if the type never converts values. The values of logical types
+ * are strings or Dates.
  */
 function roundTripTest(type: AvroType, write: Write): ((value: unknown) => boolean) | null {
   if (type.kind === 'float') return (value) => Math.fround(value as number) === value

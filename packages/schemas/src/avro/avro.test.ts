@@ -67,7 +67,7 @@ const PAIRS = fc.letrec<{ pair: Pair }>((tie) => {
   return { pair: fc.oneof({ maxDepth: 4 }, ...plain, ...nested) }
 }).pair
 
-test('values encode to the same bytes as with another library, and round-trip', () => {
+test('values encode to the same bytes as with avsc, and round-trip', () => {
   fc.assert(
     fc.property(PAIRS, ([schema, value]) => {
       const expected = avsc.Type.forSchema(schema as avsc.Schema).toBuffer(value)

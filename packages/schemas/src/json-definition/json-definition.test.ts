@@ -205,7 +205,7 @@ test('a reference that declares no draft has the draft of the schema', () => {
   assert.equal(using(INTEGER).checkCanRead(using(NUMBER), { policy: 'STRICT' })[0]?.rule, 'TYPE_NARROWED')
 })
 
-test('a $ref leads to the same schema as in ajv and the client, in any order of keys and references', () => {
+test('a $ref resolves to the same schema as in ajv and the client, in any order of keys and references', () => {
   const { counts, counterexamples } = checkResolution(60, 'unit')
   assert.deepEqual(counterexamples, [])
   assert.ok(counts.compared > 10 && counts.rejected > 10)

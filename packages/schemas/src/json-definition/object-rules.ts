@@ -99,7 +99,10 @@ class ObjectRules {
     return [errorAt(wanted.path, 'ADDITIONAL_PROPERTIES_REMOVED', message)]
   }
 
-  /** Returns subschemas of the writer's `part`, at least one of which applies to an undeclared property. Undefined allows any value. */
+  /**
+   * Returns subschemas of the writer's `part`, at least one of which applies to an undeclared property. An undefined entry accepts any
+   * value.
+   */
   #undeclaredCases(part: Subschema, pattern: string | null): (Subschema | undefined)[] {
     const same = pattern === null ? undefined : part.patternProperties?.get(pattern)
     if (same !== undefined) return [same]

@@ -52,7 +52,10 @@ export class SchemaIndex {
     return place
   }
 
-  /** Returns the resource that contains a schema. `around` applies to a schema within data, such as a default value. */
+  /**
+   * Returns the resource that contains a schema. Falls back to `around` for a schema that is not indexed, such as one inside a default
+   * value.
+   */
   resourceOf(json: JsonObject, around: Resource): Resource {
     return this.#resources.get(json) ?? around
   }
@@ -79,7 +82,7 @@ export class SchemaIndex {
     return places.length === 0 ? { kind: 'unknown', address } : this.#choose(places)
   }
 
-  /** Equal claims are reduced to one, so that they are compared only once. */
+  /** Selects one of the schemas that claim a URI. Equal schemas are deduplicated, so that they are compared only once. */
   #choose(claims: Place[]): Lookup {
     const place = claims.at(-1)
     if (place === undefined) return { kind: 'missing' }

@@ -74,7 +74,7 @@ function validator({ text, references }: RegisteredSchema): ValidateFunction {
     const { $schema: _draft, ...referenced } = jsonOf(other)
     ajv.addSchema(referenced, name)
   }
-  // The `$id`s of the schema must be known before the fallback applies.
+  // The schema is added first, so that its `$id`s take precedence over the lookup by reference name.
   ajv.addSchema(schema)
   resolveByName(ajv, references)
   return ajv.compile(schema)

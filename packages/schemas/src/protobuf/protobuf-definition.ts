@@ -95,8 +95,9 @@ class ProtobufDefinition implements SchemaDefinition {
 }
 
 /**
- * Clients that read text do not count `map<K, V>` as a nested message, but clients that use descriptors count its entry. So an entry that
- * was given as a message is printed as a message if a declared message follows it: all clients then find that message at the same index.
+ * Clients that parse `.proto` text do not count `map<K, V>` as a nested message, but clients that use descriptors count its entry. So an
+ * entry that was given as a message is printed as a message if a declared message follows it: all clients then find that message at the
+ * same index.
  */
 function storedText(schema: CompiledSchema, names: PrintStyle['names']): string {
   const shiftsIndexes = new Map<DescriptorProto, boolean>()

@@ -1,6 +1,6 @@
 /**
  * Protobuf decodes with the reader schema alone, and never compares it with the writer's. If a field's type has changed, it truncates an
- * int64 to an int32, misreads a sint32, keeps the last item of a list, or skips the field. This file finds such values.
+ * int64 to an int32, misreads a sint32, keeps the last item of a list, or skips the field. This module detects such values.
  */
 import protobuf, { type Field, type Type } from 'protobufjs'
 import { FormatError } from '../byte-reader.ts'

@@ -96,8 +96,8 @@ export interface NamedMessage {
 }
 
 /**
- * Returns the message with this simple or qualified name, or the first message if the name is null. A name that omits enclosing messages
- * applies only if no message has it in full. Throws FormatError if there is no such message.
+ * Returns the message with this simple or qualified name, or the first message if the name is null. A match that includes all enclosing
+ * messages takes precedence over a partial match. Throws FormatError if there is no such message.
  */
 export function namedMessage({ messages }: ProtobufSchema, name: string | null): NamedMessage {
   const all = messages.flatMap((type, index) => withNested({ type, place: [index] }))

@@ -85,7 +85,7 @@ test('treats a list of map entry messages in a registry-generated schema as a ma
   assert.deepEqual(moved({}, { text }), { stock: {} })
 })
 
-test('the last map entry with a key applies, and an omitted key is the default value', () => {
+test('the last entry wins for a duplicate map key, and an omitted key has its default value', () => {
   const make = {
     ...plainValues('number'),
     map: (names: readonly string[], values: readonly unknown[]) => [names, values],
