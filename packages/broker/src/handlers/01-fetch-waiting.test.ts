@@ -150,7 +150,11 @@ test('an unknown partition does not end the wait for the other partitions, and i
   const errors = reply!.responses[0]!.partitions.map(({ errorCode }) => errorName(errorCode))
   assert.deepEqual(errors, ['NONE', 'UNKNOWN_TOPIC_OR_PARTITION'])
   client.send(Fetch, VERSION, { ...fetch, topics: [{ topic: 't', partitions: [partitions[1]!] }] })
-  assert.notEqual(await arrivedResponse(client, fixture), null, 'there is nothing to wait for')
+  assert.notEqual(
+    await arrivedResponse(client, fixture),
+    null,
+    'the fetch does not wait if all its partitions are unknown',
+  )
 })
 
 test('a produce wakes a waiting fetch, regardless of acks', async () => {
@@ -168,7 +172,7 @@ test('a produce wakes a waiting fetch, regardless of acks', async () => {
   }
 })
 
-test('a waiting fetch sees an acks=all batch only after it is fsynced', async () => {
+test('a waiting fetch returns an acks=all batch only after it is fsynced', async () => {
   await using opened = await open()
   const { fixture, client, producer, park } = opened
   await park()

@@ -1,7 +1,7 @@
 /**
  * Fetch (1): reads whole batches, starting with the batch that contains the requested offset. The handler responds immediately if
- * `minBytes` are available, there is an error, or there is nothing to wait for. Otherwise it waits until a partition changes or `maxWaitMs`
- * has elapsed (fetch-operation.ts). Fetch sessions are implemented in fetch-sessions.ts.
+ * `minBytes` are available, there is an error, or there is no partition to wait for. Otherwise it waits until a partition changes or
+ * `maxWaitMs` has elapsed (fetch-operation.ts). Fetch sessions are implemented in fetch-sessions.ts.
  *
  * A follower fetches like a consumer, but also reads uncommitted records. Its fetch offset reports how far it has fsynced its log. While a
  * follower's fetch is waiting, a second request can add partitions to it.

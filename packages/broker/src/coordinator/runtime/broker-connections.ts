@@ -30,8 +30,8 @@ interface Place {
 }
 
 /**
- * The request timeout. It exceeds `MARKER_TIMEOUT_MS`, within which leaders and coordinators respond, because a request that times out
- * closes the connection, and all other requests in flight on it then lose their responses.
+ * The request timeout. It must exceed `MARKER_TIMEOUT_MS`, the maximum response time of leaders and coordinators, because a timeout closes
+ * the connection and fails all other requests in flight on it.
  */
 const REQUEST_TIMEOUT_MS = MARKER_TIMEOUT_MS + 5_000
 
@@ -109,7 +109,7 @@ export class BrokerConnections implements AsyncDisposable {
 
 /**
  * Whether the other broker treated this connection as a client connection. That happens if the connection was opened before this broker
- * knew that the other broker enforces access control, in which case this broker sent no proof of cluster membership (peer-network.ts). A
+ * learned that the other broker enforces access control, in which case this broker sent no proof of cluster membership (peer-network.ts). A
  * producer that received this response would abandon its transaction.
  */
 function isTakenForClient(response: object): boolean {

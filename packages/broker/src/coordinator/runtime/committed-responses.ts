@@ -1,8 +1,8 @@
 /**
  * Sends a state machine's responses once their state is committed. If this broker has lost its session in the metadata store, another
- * broker may have taken over, with members and offsets that this broker has not seen. A response then waits for a confirmation that this
- * broker was still the leader when it computed the response (partition/leader/leadership-confirmations.ts). Without that confirmation, the
- * request fails, and the client rediscovers the coordinator.
+ * broker may have taken over, with members and offsets that are missing from this broker's state. A response then waits for a confirmation
+ * that this broker was still the leader when it computed the response (partition/leader/leadership-confirmations.ts). Without that
+ * confirmation, the request fails, and the client rediscovers the coordinator.
  */
 import { type Clock, PerTurnQueue, type Timers } from '@ottla/base/time'
 import type { Partition } from '../../partition/partition.ts'

@@ -283,7 +283,7 @@ test('a request fails if its records are not committed in time, although they ma
   assert.equal(
     fixture.time.pendingTimers,
     1,
-    'only the timer of the parked responses remains, although its response was already sent',
+    'only the timeout timer remains, although the parked response was already sent',
   )
   await fixture.time.run(COMMIT_TIMEOUT_MS)
   assert.equal(fixture.machine().events.includes('unloaded'), false)
@@ -544,7 +544,7 @@ test('the number of parked responses is bounded while nothing is committed', asy
   assert.equal(later.outcome, 'a=1')
 })
 
-test('a request that exceeds the limit on parked responses still renews its session, and succeeds if it needs no commit', async () => {
+test('a request that exceeds the limit on parked responses still renews the member’s session, and succeeds if it needs no commit', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.disk.holdSyncs()
   fixture.submit(put(['a', '1']))

@@ -141,7 +141,10 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
     return this.ask(key, reading(query))
   }
 
-  /** Like `read`, but the reply includes everything that any coordinator had committed before the call, even if this one was deposed. */
+  /**
+   * Like `read`, but the reply includes everything that any coordinator had committed before the call, even if this coordinator was
+   * deposed.
+   */
   async readLatest<Reply>(key: string, query: (machine: M) => StateRead<Reply>): Promise<Reply> {
     const runner = this.#runnerOf(key)
     if (typeof runner === 'string') throw new ProtocolError(runner)
@@ -180,7 +183,7 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
 
   /**
    * Passes an internal event of the broker to the machine that owns the key, even while the partition rejects requests. If no machine is
-   * loaded, the state that the event concerns is gone, and the next machine starts from the log.
+   * loaded, the event is dropped, because the next machine rebuilds its state from the log.
    */
   notify(key: string, event: (machine: M, nowMs: number) => Step): void {
     const partition = this.topic.partitionOf(key)
@@ -222,7 +225,8 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
 
   #runnerOf(key: string): MachineRunner<M> | ErrorName {
     const partition = this.topic.partitionOf(key)
-    // If the internal topic does not exist, the client cannot have sent FindCoordinator. NOT_COORDINATOR makes the client send one.
+    // If the internal topic does not exist, the client cannot have sent FindCoordinator. NOT_COORDINATOR makes the client send that
+    // request.
     return partition === undefined ? 'NOT_COORDINATOR' : this.#runnerAt(partition.index)
   }
 
@@ -308,7 +312,7 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
     const shared = { jobs: this.#jobs, semaphore: this.#loadSemaphore }
     const replayed = await replay({ partition, machine, ...shared, signal })
     if (signal.aborted) return
-    // Check this here: if the partition failed before the runner could subscribe to it, the runner would never be notified.
+    // The runner would never be notified of a failure that occurred before it subscribed to the partition.
     if (partition.isOffline) throw new Error('The log went offline while it was being read')
     const tookMs = Math.round(this.#options.clock.monotonicMs() - beganMs)
     if (tookMs > SLOW_LOAD_MS)

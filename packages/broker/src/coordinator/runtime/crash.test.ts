@@ -1,7 +1,7 @@
 /**
  * Injects crashes, elections and slow disks at random times, and compares the result with a model that records every past state. A crash
- * must never revert state that a response to a write or a read has exposed. A loaded state must always be one that the running state
- * machine had at some point.
+ * must never revert state that a response to a write or a read has exposed. The loaded state must always equal some earlier state of the
+ * state machine.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

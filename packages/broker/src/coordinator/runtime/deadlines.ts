@@ -3,7 +3,7 @@
  *
  * Each heartbeat postpones the member's session deadline, and almost no deadline is ever reached. Postponing a deadline therefore does not
  * touch the heap: the entry keeps its position, and is repositioned when its old time is reached. The real timer is not rescheduled either.
- * It fires early, finds that nothing is due, and is set again.
+ * It fires early, and is rescheduled if nothing is due.
  *
  * After a process pause (SIGSTOP, a suspended laptop, a blocked event loop), many deadlines have passed, but the heartbeats that would have
  * postponed them are still in the socket buffers. No deadline therefore fires before the input of the event loop turn has been read. If the

@@ -1,10 +1,10 @@
 /**
- * Runs one loaded state machine on the partition that stores its state, by executing the steps that it returns. It enforces the order
- * append, apply, respond, and owns everything that is pending: responses, timers and background work.
+ * Runs one loaded state machine on the partition that stores its state, by executing the steps that it returns. It appends, applies and
+ * responds in that order, and owns all pending responses, timers and background work.
  *
- * Responses and the high watermark. A machine's state reflects every appended record, committed or not. Each response, even to a read-only
- * request, therefore waits until the high watermark has reached the end of its own records, or the offset that its step specifies. A
- * response that has to wait is parked until everything that had been appended when the response was computed is committed.
+ * A machine's state reflects every appended record, committed or not. Each response, even to a read-only request, therefore waits until the
+ * high watermark has reached the end of its own records, or the offset that its step specifies. A response that has to wait is parked until
+ * everything that had been appended when the response was computed is committed.
  *
  * `committed-responses.ts` then sends the responses. Without a live session, it first confirms that this broker is still the coordinator.
  *
@@ -17,7 +17,7 @@
  * - Groups: the records are appended, but not exposed to any client. Sessions therefore continue, and offsets that clients commit during
  *   this time take effect once the replicas are back in sync.
  * - Transactions: the records are rejected, and so is every request whose response would have to wait. The producer gets the error
- *   immediately, instead of running into its own timeout.
+ *   immediately, instead of timing out.
  */
 import { assert, deferred } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -64,7 +64,7 @@ const BATCH_BYTES_MAX = 64 * 1024 * 1024
 const RETAINED_BUILDER_BYTES_MAX = 64 * 1024
 
 /**
- * `resigned`: the runtime ended the runner. `lost`: the log is offline, or another broker leads the partition.
+ * `resigned`: the runtime stopped the runner. `lost`: the log is offline, or another broker leads the partition.
  * `broken`: the machine threw an error, so its state cannot be trusted.
  */
 export type RunnerEnd = 'resigned' | 'lost' | 'broken'
@@ -271,7 +271,8 @@ export class MachineRunner<M extends Machine> {
    * tickets when it is unloaded.
    */
   #lose(rejected: Step): void {
-    // If the log failed during the append, the failure has already ended this runner. The unloaded state machine must not be called again.
+    // If the log failed during the append, the failure has already stopped this runner. The unloaded state machine must not be called
+    // again.
     const last = (this.#hasEnded ? null : rejected.rejected?.('NOT_COORDINATOR')) ?? step()
     for (const { ticket } of [...rejected.responses, ...last.responses])
       ticket.reject(new ProtocolError('NOT_COORDINATOR'))

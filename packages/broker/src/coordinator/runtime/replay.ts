@@ -3,8 +3,8 @@
  * done in time slices, so that a long log does not block other clients.
  *
  * A load either completes or fails: the machine is discarded at the first unreadable record. Records above the high watermark are loaded
- * too. They can be lost only if leadership is lost too, and they are not exposed to clients before they are committed. If this broker was
- * elected while it was truncating its log, the load waits for the truncation to finish.
+ * too. They can be lost only together with the leadership, and they are not exposed to clients before they are committed. If this broker
+ * was elected while it was truncating its log, the load waits for the truncation to finish.
  */
 
 import { assert, deferred, type Semaphore } from '@ottla/base'

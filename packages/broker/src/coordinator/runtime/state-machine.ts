@@ -1,6 +1,7 @@
 /**
- * The contract between a coordinator's runtime and the pure state machines that it runs (../group/README.md). A machine takes an event and
- * returns a Step. It uses no clock, socket, disk or timer. This file defines the types and the few functions that construct their values.
+ * The contract between a coordinator's runtime and the pure state machines that it runs (../group/README.md). A machine receives an event
+ * and returns a Step. It uses no clock, socket, disk or timer. This file defines the types and the few functions that construct their
+ * values.
  *
  * The runtime appends the records of a step as one batch, and then calls `apply` for each record; the same `apply` replays the log after a
  * failover. The step's responses are sent when the batch is committed. A step without records waits too, because its responses may reflect
@@ -183,8 +184,8 @@ export function rejectedAlive({ responses }: Pick<Step, 'responses'>, timers: re
 }
 
 /**
- * Merges several steps into one. If two steps use the same timer, the later step takes precedence. `rejected` comes from the first step that
- * sets it. The parameter is an array, because a machine may have more groups than a function call can take arguments.
+ * Merges several steps into one. If two steps use the same timer, the later step takes precedence. `rejected` comes from the first step
+ * that sets it. The parameter is an array, because a machine may have more groups than the maximum number of function arguments.
  */
 export function together(steps: readonly Step[]): Step {
   if (steps.length === 1) return steps[0]!

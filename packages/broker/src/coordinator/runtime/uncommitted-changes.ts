@@ -19,7 +19,7 @@ export type Reading<Before> =
   | { readonly before: Before }
   | { readonly before: null; readonly requiredHighWatermark: number }
 
-/** The required high watermark for state that is already committed. Every partition has reached it. */
+/** The required high watermark for state that is already committed. Any high watermark satisfies it. */
 const COMMITTED = 0
 
 export class Uncommitted<Before extends object> {

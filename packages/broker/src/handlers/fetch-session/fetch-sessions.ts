@@ -44,7 +44,7 @@ export type SessionStart =
 const EVICTION_MS = 120_000
 
 /**
- * Below this number of sessions, a follower gets a session even if the configured slots are full. Followers need sessions
+ * Below this number of sessions, a follower is granted a session even if the configured slots are full. Followers need sessions
  * because a coordinator without a broker session uses the order of their fetches to confirm that it is still the leader.
  */
 const FOLLOWER_SLOTS_MIN = 100
@@ -154,7 +154,7 @@ export class FetchSessions {
   }
 
   /**
-   * Evicts sessions while all slots are taken or the sessions hold too many partitions. The least recently used session is evicted if it
+   * Evicts sessions while all slots are in use or the sessions hold too many partitions. The least recently used session is evicted if it
    * has been idle for a long time. Otherwise the session with the lowest priority is evicted, if the new session has a higher priority.
    * Returns false if no session can be evicted.
    */

@@ -168,7 +168,7 @@ export class SessionPartitions {
   /** The fetches in flight. There is almost always at most one, because clients wait for the response. */
   readonly #fetching: Fetching[] = []
   #reader: FetchReader | null = null
-  /** True if no further fetch will arrive. */
+  /** Whether no further fetch will arrive. */
   #isOver: boolean
   #lastTurn = 0
   lastFetchMs = Number.NEGATIVE_INFINITY

@@ -93,7 +93,7 @@ test('every change to an idle partition is reported in the next response', async
     ['it is removed', LEADER, CONSUMER, gone, 'NOT_LEADER_OR_FOLLOWER'],
     ['its leader may have been replaced', REPLICATED, CONSUMER, (one) => one.abandon(), 'NOT_LEADER_OR_FOLLOWER'],
     ['its log fails', LEADER, CONSUMER, failed, 'KAFKA_STORAGE_ERROR'],
-    ['it is truncated below its reader', LED_ELSEWHERE, CONSUMER, truncate, 'NOT_LEADER_OR_FOLLOWER'],
+    ['it is truncated below the fetch offset', LED_ELSEWHERE, CONSUMER, truncate, 'NOT_LEADER_OR_FOLLOWER'],
   ]
   for (const [what, image, reader, change, expected] of rows) {
     const fixture = await FetchFixture.open({ image })

@@ -89,7 +89,7 @@ test('a follower serves consumers up to its own high watermark', async () => {
   assert.equal(
     await fixture.errorOf({ offset: 4 }),
     'NOT_LEADER_OR_FOLLOWER',
-    'only the leader knows whether the offset exists',
+    'only the leader can determine whether the offset exists',
   )
   assert.deepEqual(
     [await fixture.errorOf({ version: 10 }), await fixture.errorOf({ version: 18, follower: 3 })],

@@ -16,7 +16,7 @@ test('the memory of a response is charged to the budget until it is released', a
   assert.equal(fixture.share.usedBytes, 0)
 })
 
-test('a fetch takes at most a quarter of the free memory budget, so that memory remains for other fetches', async () => {
+test('a fetch uses at most a quarter of the free memory budget, so that memory remains for other fetches', async () => {
   const fixture = await Fixture.open()
   await fixture.append(100_000, 60)
   const first = await fixture.fetch()

@@ -48,11 +48,11 @@ import { SendingThrottle } from './sending-throttle.ts'
 
 type Parts = Pick<BrokerParts, 'image' | 'partitions' | 'replyBytes' | 'timers' | 'clock' | 'config'>
 
-/** A fetch takes at most a quarter of the free response budget, so that memory remains for other fetches. */
+/** A fetch uses at most a quarter of the free response budget, so that memory remains for other fetches. */
 const GRANT_DIVISOR = 4
 /**
  * After this much time, the fetch stops retrying partitions for an oversized first batch, because each read from an unavailable object
- * store takes `remote.fetch.max.wait.ms`.
+ * store blocks for `remote.fetch.max.wait.ms`.
  */
 const OVERSIZED_READS_MS_MAX = 250
 /** The first version in which the response contains the leader's endpoint (KIP-951). */
@@ -83,7 +83,7 @@ export class FetchOperation implements PartitionFetch {
   /** The maximum number of bytes that the pending file reads can return. */
   #readingBytes = 0
   #released = false
-  /** Whether the follower's progress has been reported. Each request reports it only once, however often its partitions are read. */
+  /** Whether the follower's progress has been reported. Each request reports it only once, even if its partitions are read repeatedly. */
   isObserved = false
   isEmpty = true
   whenFull: WhenFull
@@ -235,8 +235,8 @@ export class FetchOperation implements PartitionFetch {
 
   /**
    * Whether the follower must receive a new high watermark immediately, rather than with the next records. This applies if consumers fetch
-   * from followers, because a consumer sees committed records only once its follower knows that they are committed. Each high watermark
-   * triggers an immediate response only once, because a follower that cannot reach it would otherwise fetch in a tight loop.
+   * from followers, because a follower serves records only up to its own high watermark. Each high watermark
+   * triggers an immediate response only once, because a follower whose log cannot reach that offset would otherwise fetch in a tight loop.
    */
   #owesHighWatermark({ target, response }: PartitionResult): boolean {
     if (!this.isFollower || target.requested.knownHighWatermark < 0 || !this.selectsNearestReplica) return false

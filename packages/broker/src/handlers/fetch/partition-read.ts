@@ -48,7 +48,7 @@ export interface PartitionFetch {
   readonly selectsNearestReplica: boolean
   /** Whether the follower's progress in this fetch was already reported to the partitions. */
   readonly isObserved: boolean
-  /** Whether no earlier partition has records, in which case the first batch is read regardless of its size. */
+  /** Whether to read the first batch regardless of its size. True if no earlier partition has records. */
   readonly isEmpty: boolean
   readonly whenFull: WhenFull
 }
@@ -125,7 +125,7 @@ function resultWithoutRead(fetch: PartitionFetch, found: Partition, target: Sess
 
 /**
  * Reports the follower's fetch offset to the leader, which may advance the high watermark, because a follower has fsynced everything below
- * that offset. This happens before the read, and only once per request, however often the partition is read.
+ * that offset. This happens before the read, and only once per request, even if the partition is read repeatedly.
  */
 function confirmSynced(fetch: PartitionFetch, found: Partition, target: SessionPartition): void {
   const { follower } = fetch.request
@@ -193,10 +193,10 @@ function rejectionNow(fetch: PartitionFetch, partition: Partition, requested: Fe
 }
 
 /**
- * Returns the error for an offset that is out of range on this replica. Only the leader knows which offsets exist, because a follower may
- * be lagging. A consumer may also mistake a follower for the leader, because a leader whose session has expired advertises that follower as
- * the leader (partitions/topic-partitions.ts). A follower therefore redirects the consumer to the leader, whereas Kafka returns
- * OFFSET_OUT_OF_RANGE.
+ * Returns the error for an offset that is out of range on this replica. Only the leader can determine which offsets exist, because a
+ * follower may be lagging. A consumer may also mistake a follower for the leader, because a leader whose session has expired advertises
+ * that follower as the leader (partitions/topic-partitions.ts). A follower therefore redirects the consumer to the leader, whereas Kafka
+ * returns OFFSET_OUT_OF_RANGE.
  */
 function rangeError({ isLeader }: Partition): ErrorName {
   return isLeader ? 'OFFSET_OUT_OF_RANGE' : 'NOT_LEADER_OR_FOLLOWER'
@@ -312,8 +312,7 @@ function check(fetch: PartitionFetch, partition: Partition, requested: FetchPart
 /**
  * Whether the fetch must be rejected until the leader has compared its log with the object store. Every response contains the high
  * watermark, and records from the object store may replace the last records of this log. Consumers at offset 0 of an empty log are exempt.
- * Such a log waits for the comparison throughout an object store outage, and those consumers have no position to lose, and would retry an
- * error without backoff.
+ * They have no position to lose, and would otherwise retry without backoff for the whole duration of an object store outage.
  */
 function awaitsComparison(partition: Partition, { fetchOffset }: FetchPartition): boolean {
   return partition.isEndUnknown && (partition.isComparing || partition.logEndOffset > 0 || fetchOffset > 0)
@@ -369,7 +368,7 @@ function resultOf(
 
 /**
  * Whether the session's next fetches can skip the partition until it reports a change. This requires that the reader is caught up, and that
- * neither the passing of time nor another broker can change the result.
+ * the result depends on neither elapsed time nor the state of another broker.
  */
 export function isIdle(fetch: PartitionFetch, result: PartitionResult): boolean {
   const { partition, target } = result
@@ -421,8 +420,9 @@ function endOfEmptied({ parts }: ReadLease): number | null {
 }
 
 /**
- * Whether a leader whose session has expired may serve this consumer. It may if the next record is committed on this broker and the log has
- * not diverged from the consumer's position. A consumer at the high watermark may wait here as long as all in-sync followers still fetch.
+ * Whether a leader whose session has expired may serve this consumer. This is allowed if the next record is committed on this broker and
+ * the log has not diverged from the consumer's position. A consumer at the high watermark may wait here as long as all in-sync followers
+ * are still fetching.
  */
 function isServedWithoutSession(partition: Partition, requested: FetchPartition): boolean {
   const { highWatermark, leaderRole } = partition

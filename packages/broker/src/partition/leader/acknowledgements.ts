@@ -61,7 +61,7 @@ export class Acknowledgements {
     const { releasedOffset, syncedOffset, logEndOffset, isCaching } = this.#log
     if (acks === 1 && lastOffset >= releasedOffset) this.#awaitWrite(request)
     if (acks !== -1 || waiter === undefined) return
-    // Both conditions are needed: an fsynced batch may be missing on followers, and a committed one may not be fsynced here.
+    // Both conditions are needed: an fsynced batch may be missing on followers, and a committed batch may not be fsynced locally.
     if (lastOffset < highWatermark && (isCaching || lastOffset < syncedOffset)) return
     // A waiter for an offset that the high watermark has already passed would never be woken.
     if (!isCaching && highWatermark >= logEndOffset) return this.#awaitSync(waiter)

@@ -1,9 +1,9 @@
 /**
  * Decides on which thread producers' batches are decompressed and compressed, and owns the worker thread (inspection-job.ts).
  *
- * Passing a megabyte to the worker costs 2 ms of CPU time. So a batch stays on the event loop if its codecs need at most 2 ms, and codecs
- * have not yet used much time in this event loop iteration. All other batches are copied to the worker, and the copies are charged to the
- * client's request memory. The worker receives part of one request at a time, so that requests are served fairly.
+ * Passing a megabyte to the worker costs 2 ms of CPU time. So a batch stays on the event loop if its codecs need at most 2 ms, and the
+ * codec time budget of this event loop iteration is not exhausted. All other batches are copied to the worker, and the copies are charged
+ * to the client's request memory. The worker receives part of one request at a time, so that requests are served fairly.
  *
  * A batch that needs no codec is inspected by the leader directly, because copying it to the worker would take longer than computing its
  * checksum.
@@ -105,7 +105,7 @@ export class BatchInspector implements AsyncDisposable {
     const inspection = inspectBatch(toInspect, rules)
     if (this.#turnMs === 0) timers.endOfTurn(this.#endTurn)
     this.#turnMs += bytes * byteMs
-    // The batch may exceed only the smaller decompression limit of the event loop, so it is passed to the worker, which applies the real
+    // The event loop uses a lower decompression limit, so the batch may still be valid. Pass it to the worker, which applies the full
     // limits.
     if (inspection.kind === 'refused') return inspection.error === 'MESSAGE_TOO_LARGE' ? null : inspection
     for (const use of inspection.schemaUses ?? []) {

@@ -382,8 +382,8 @@ function stamp(buffer: Buffer, at: number, time: { timestampMs: number | bigint;
 }
 
 /**
- * Renumbers the records 0, 1, 2 … if the producer has not. Kafka does so only for compressed batches, and stores uncompressed ones with
- * wrong offsets. Elixir's kafka_ex, for example, gives all records the same offset.
+ * Renumbers the records 0, 1, 2 … if their offsets are not consecutive. Kafka does so only for compressed batches, and stores uncompressed
+ * ones with wrong offsets. Elixir's kafka_ex, for example, gives all records the same offset.
  */
 function rewriteRenumbered(batch: BatchToValidate, rules: AppendRules, codec: Codec): Inspection {
   const rewritten = renumbered(batch, { codec, decompressedBytesMax: decompressedBytesMax(rules) })

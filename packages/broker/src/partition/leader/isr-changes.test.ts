@@ -73,7 +73,7 @@ test('sends ISR proposals from the same event loop iteration in one request', as
     isRepeated: false,
   })
   await w.time.run(10 * RETRY_MS)
-  assert.equal(w.requests.length, 1, 'the image reports the committed change')
+  assert.equal(w.requests.length, 1, 'the metadata image contains the committed change')
 })
 
 test('sends proposals made while a request is in flight in the next request', async () => {

@@ -3,7 +3,7 @@
  * iteration share a request, and only one request is in flight.
  *
  * A proposal may have been committed although its response was lost. It is therefore retried until the image contains a newer state of the
- * partition; the partition epoch makes retries safe. The retries stop earlier only if a response proves that nothing was committed. For a
+ * partition; the partition epoch makes retries safe. Retries stop earlier only if a response proves that nothing was committed. For a
  * retried proposal, the controller ensures that no earlier attempt is committed later (isr-plans.ts).
  */
 
@@ -22,7 +22,7 @@ export interface ProposedIsr {
   readonly index: number
   readonly leaderEpoch: number
   readonly proposal: IsrProposal
-  /** Whether the leader still waits for this proposal. */
+  /** Whether the leader is still waiting for this proposal. */
   readonly isCurrent: () => boolean
   /** Called if the controller has definitively rejected the change. The leader drops the proposal and may make another one. */
   readonly withdraw: () => void

@@ -198,7 +198,7 @@ export class LeaderAppends {
   appendMarker(marker: TransactionMarker, request: AckRequest): AppendResult {
     const { acks, timeoutMs } = request
     const log = this.#log
-    // A mirror rejects all batches from producers, so there is no transaction to end.
+    // A mirror rejects all batches from producers, so there is no transaction to complete.
     if (this.#leader.rules.isMirror) return { kind: 'appended', baseOffset: log.logEndOffset, logAppendTimeMs: -1 }
     if (acks === -1 && this.#leader.isUnderMinIsr) return rejectBatch('NOT_ENOUGH_REPLICAS')
     const rejection = unlessFailing(() => markerError(log.producers, marker))

@@ -259,7 +259,7 @@ test('the tracked followers are updated when the replica assignment changes', ()
   assert.equal(fetched(leader, 4, 20), 'as before', 'no waiter has to be woken')
 })
 
-test('lists the in-sync followers whose logs contain a given offset, the most advanced first', () => {
+test('lists the in-sync followers whose logs contain a given offset, most caught-up first', () => {
   const leader = term([1, 2, 3])
   assert.deepEqual(leader.followersWith(0), [], 'no follower has fetched in this epoch')
   fetched(leader, 2, 70)
@@ -272,7 +272,7 @@ test('lists the in-sync followers whose logs contain a given offset, the most ad
   leader.observeFetch(start)
   assert.deepEqual([leader.followersWith(39), leader.followersWith(50)], [[3], [2]])
   fetched(leader, 3, 70)
-  assert.deepEqual(leader.followersWith(50), [3, 2], 'ties go to the higher id, as in Kafka')
+  assert.deepEqual(leader.followersWith(50), [3, 2], 'ties are broken in favor of the higher id, as in Kafka')
   leader.update(set([1, 2], 1), 0)
   assert.deepEqual(leader.followersWith(50), [2], 'an out-of-sync follower may lag indefinitely')
 })
@@ -323,7 +323,7 @@ test('wasLeaderAt is true only if every follower has acknowledged a response sen
   assert.deepEqual([leader.wasLeaderAt(300), leader.wasLeaderAt(301)], [true, false])
 })
 
-test('an out-of-sync follower counts as catching up until it has made no progress for an hour', () => {
+test('an out-of-sync follower is considered to be catching up until it has made no progress for an hour', () => {
   const leader = term([1, 2])
   const hourMs = 60 * 60 * 1000
   fetched(leader, 3, 0)

@@ -41,7 +41,7 @@ export interface FollowerFetch {
 }
 
 /**
- * The state that a follower's incremental fetches confirm for an omitted partition. Once a follower has caught up, its fetches omit the
+ * The follower progress that incremental fetches imply for a partition that they omit. Once a follower has caught up, its fetches omit the
  * partition, but each of them still confirms that the follower is caught up. Otherwise the follower of a partition that has long been idle
  * would be considered lagging at the next append.
  */
@@ -167,7 +167,7 @@ export class LeaderEpochState {
   }
 
   /**
-   * Whether `acks=all` is rejected. This is also true while there are election candidates outside the ISR, because they remain electable
+   * Whether `acks=all` is rejected. It is also rejected while there are electable replicas outside the ISR, because they remain electable
    * only as long as nothing is committed without them. Comparing the ISR size is not enough: the controller's `min.insync.replicas` can
    * differ from this broker's during a rolling change.
    */
@@ -210,7 +210,7 @@ export class LeaderEpochState {
   }
 
   /**
-   * Whether the ISR has followers, and all of them are fetching. A follower that knows of a newer leader would fetch from that leader
+   * Whether the ISR has followers, and all of them are fetching. A follower that has discovered a newer leader would fetch from that leader
    * instead.
    */
   isFollowed(nowMs: number): boolean {
@@ -223,7 +223,7 @@ export class LeaderEpochState {
   }
 
   /**
-   * Whether this broker was certainly still the leader at the given time, barring an unclean election. That is proven if each electable
+   * Whether this broker is proven to have been the leader at the given time, barring an unclean election. That is proven if each electable
    * replica has received a response sent since that time, and has then fetched from this leader again. The clock is used only to order two
    * events of this process, so clock drift does not matter.
    */
@@ -253,8 +253,8 @@ export class LeaderEpochState {
   }
 
   /**
-   * Returns the in-sync followers whose logs contain the offset or end at it, the most advanced first. Out-of-sync followers are excluded:
-   * they may lag without limit, and so would a consumer that reads from them.
+   * Returns the in-sync followers whose logs contain the offset or end at it, most caught-up first. Out-of-sync followers are excluded:
+   * their lag is unbounded, and so would be the lag of their consumers.
    */
   followersWith(offset: number): number[] {
     const holders = this.#set.isr.flatMap((id) => {
@@ -296,7 +296,7 @@ export class LeaderEpochState {
     return end
   }
 
-  /** Whether the high watermark waits for this follower, see `endOfJoiners`. */
+  /** Whether the high watermark waits for this follower. See `endOfJoiners`. */
   isJoining(id: number, { brokers, nowMs, lagMaxMs }: JoiningRules): boolean {
     const follower = this.#followers.get(id)
     if (follower === undefined || nowMs - follower.reachedEndMs > lagMaxMs || this.#set.isr.includes(id)) return false
@@ -439,7 +439,7 @@ function caughtUpMsOf({ caughtUpMs, claim }: Follower): number {
   return claim === undefined ? caughtUpMs : Math.max(caughtUpMs, claim.caughtUpMs)
 }
 
-/** Returns the latest time at which the follower was caught up, as far as this fetch proves; −Infinity if it proves no such time. */
+/** Returns the latest time at which the follower was caught up, as implied by this fetch; −Infinity if the fetch implies none. */
 function reachedEndMsOf(follower: Follower, { fetchOffset, leaderEndOffset, nowMs }: FollowerFetch): number {
   if (fetchOffset >= leaderEndOffset) return nowMs
   return fetchOffset >= follower.lastLeaderEndOffset ? follower.lastFetchMs : Number.NEGATIVE_INFINITY

@@ -141,14 +141,14 @@ export class LeaderRole {
   }
 
   /**
-   * Whether a new leader may have been elected, and an in-sync follower has stopped fetching from this broker. Followers keep fetching
-   * until they learn of a new leader, so in this state the broker makes clients refresh their metadata.
+   * Whether a new leader may have been elected, and an in-sync follower has stopped fetching from this broker. Followers stop fetching when
+   * they discover a new leader, so in this state the broker forces clients to refresh their metadata.
    */
   get isAbandoned(): boolean {
     return this.mayHaveNewLeader && !this.#term.isFollowed(this.#clock.monotonicMs())
   }
 
-  /** Whether the controller cannot have replaced this leader on the assumption that it is dead. */
+  /** Whether this leader holds its lease, which rules out a failover to another replica. */
   get hasLease(): boolean {
     return this.#term.isAlone || this.#cluster.session.isLive
   }
@@ -264,8 +264,8 @@ export class LeaderRole {
    * 5. a new leader epoch (`Partition.#takeRole`),
    * 6. the controller has rejected a proposed ISR (`#propose`),
    * 7. the topic's settings have changed (`configure`),
-   * 8. a tiered log has been compared with its manifest (`LogComparison.compare`),
-   * and by `scheduleRecheck`, in case an awaited follower has died or the comparison has timed out.
+   * 8. a tiered log has been compared with its manifest (`LogComparison.compare`).
+   * It is also called by `scheduleRecheck`, in case a joining follower has failed or the comparison has timed out.
    */
   readonly advance = (): void => {
     // A truncation that this replica began as a follower may still remove records. The leader epoch state is reset when it completes.
@@ -274,7 +274,7 @@ export class LeaderRole {
     if (!term.isAlone) {
       this.#fetches.wakeFollowers()
       // Without a live session, committing is safe only if other in-sync replicas have confirmed the records, which then survive any
-      // election. A leader that is alone in the ISR could commit records that a new leader does not have.
+      // election. A leader that is the only ISR member could commit records that a new leader does not have.
       if (!this.#cluster.session.isLive && term.isAloneInSync) return
     }
     const { writtenOffset, isCaching } = this.#log
@@ -293,7 +293,7 @@ export class LeaderRole {
   #withoutLosingJoiners(next: number): number {
     if (next <= this.#highWatermark.offset || !this.#term.isAnyOutOfSync) return next
     const joined = this.#term.endOfJoiners(this.#joiningRules)
-    // Schedule a recheck, because no fetch will call `advance` if the follower dies or stops fetching.
+    // Schedule a recheck, because no fetch will call `advance` if the follower fails or stops fetching.
     if (joined < next) this.#cluster.scheduleRecheck(this.advance)
     return Math.min(next, joined)
   }
@@ -344,9 +344,9 @@ export class LeaderRole {
   }
 
   /**
-   * Whether the follower must fetch this log from its start, because it may have records whose tombstones the leader removed before the
-   * follower fetched them. This is never true for ISR and ELR members: they have all committed records, including all tombstones, and must
-   * not reset their logs because they may be elected at any time.
+   * Whether the follower must fetch this log from its start, because it may have records whose tombstones the leader removed before they
+   * were replicated. This is never true for ISR and ELR members: they have all committed records, including all tombstones, and must not
+   * reset their logs because they may be elected at any time.
    */
   hasRemovedTombstonesOf(replica: ReplicaProcess, position: CopiedRange): boolean {
     const { lastKnownElr = [] } = this.#image
@@ -358,7 +358,7 @@ export class LeaderRole {
 
   /**
    * Whether a follower that is about to join the ISR has an open transaction that has already ended in this log. Only such a follower is
-   * checked, because only then does the leader know which transactions are open at the follower's offset.
+   * checked, because the leader cannot determine which transactions are open at the offset of a follower that lags further.
    */
   #hasMissedMarker({ fetchOffset, firstOpenOffset = -1 }: CopiedRange): boolean {
     if (firstOpenOffset < 0 || firstOpenOffset >= this.#removedTombstones.endOffset) return false
@@ -366,7 +366,7 @@ export class LeaderRole {
     return firstOpenOffset < (unlessFailing(() => this.#log.producers.firstOpenOffsetAt(fetchOffset)) ?? -1)
   }
 
-  /** Returns the in-sync followers that can serve a consumer from this offset, the most advanced first. */
+  /** Returns the in-sync followers that can serve a consumer from this offset, most caught-up first. */
   followersWith(offset: number): number[] {
     return this.#term.followersWith(offset)
   }
@@ -391,7 +391,7 @@ export class LeaderRole {
       index,
       leaderEpoch,
       proposal,
-      // Stop retrying if the partition has since been deleted or reassigned, because no image will ever show the outcome.
+      // Stop retrying if the partition has since been deleted or reassigned, because no later image will contain the outcome.
       isCurrent: () => !this.#isResigned && isSameTerm() && term.isCurrent(proposal),
       withdraw: () => {
         term.withdraw(proposal)

@@ -1,6 +1,6 @@
 /**
  * Holds the requests that may be served only if this broker was still the partition's leader when they arrived, like Raft's ReadIndex. A
- * live session is no proof of that: a reassignment, an election or a session revocation can replace a leader whose image is stale.
+ * live session does not prove leadership: a reassignment, an election or a session revocation can replace a leader whose image is stale.
  *
  * Either of two proofs is sufficient:
  * - Each electable replica has fetched from this leader since that time (`LeaderEpochState.wasLeaderAt`). While a request waits, the leader

@@ -64,8 +64,8 @@ export class OffsetWaiters {
   }
 
   /**
-   * Settles the waiter when `passed` is called with this offset or a higher one. Fails it with REQUEST_TIMED_OUT, or with the error passed
-   * to `fail`.
+   * Settles the waiter when `passed` is called with this offset or a higher one. Otherwise fails it with REQUEST_TIMED_OUT, or with the
+   * error passed to `fail`.
    */
   add(waiter: BatchWaiter, { offset, timeoutMs }: { readonly offset: number; readonly timeoutMs: number }): void {
     const deadlineMs = timeoutMs === Infinity ? Infinity : Math.ceil(this.#clock.monotonicMs() + timeoutMs)

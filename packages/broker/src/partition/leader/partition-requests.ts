@@ -54,7 +54,7 @@ export type AppendOutcome =
   | {
       readonly kind: 'storing'
       readonly result: Promise<AppendResult>
-      /** Backpressure: the producer should send nothing more until this resolves. */
+      /** Backpressure: the producer should pause until this promise resolves. */
       readonly whenRoom: Promise<void> | null
     }
 

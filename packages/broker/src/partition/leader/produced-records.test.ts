@@ -35,8 +35,8 @@ test('accepts records only if they consist of exactly one complete batch with ma
     ['an unknown version', withByte(16, 3), 'CORRUPT_MESSAGE'],
     ['a negative version', withByte(16, -1), 'CORRUPT_MESSAGE'],
     ['a negative length', withLength(-1), 'CORRUPT_MESSAGE'],
-    ['a length below the smallest record', withLength(13), 'CORRUPT_MESSAGE'],
-    ['a length below the header', withLength(40), 'CORRUPT_MESSAGE'],
+    ['a length below the minimum record size', withLength(13), 'CORRUPT_MESSAGE'],
+    ['a length below the header size', withLength(40), 'CORRUPT_MESSAGE'],
     ['an absurd length', withLength(0x7fff_ffff), 'INVALID_RECORD'],
   ]
   for (const [name, records, expected] of rows) assert.equal(outcome(records), expected, name)

@@ -42,7 +42,7 @@ export function checkProducedRecords(records: Buffer, options: { zstdAllowed: bo
   return { buffer: records, at: 0, end: first }
 }
 
-/** Whether the first batch belongs to a transaction. The rest is not checked. */
+/** Whether the first batch belongs to a transaction. The batch is not otherwise validated. */
 export function startsTransactional(records: Buffer): boolean {
   if (records.length < BATCH_OVERHEAD || batchMagic(records, 0) !== MAGIC_V2) return false
   return isTransactional(batchAttributes(records, 0))

@@ -14,7 +14,7 @@ import type { ProducerStates } from '@ottla/storage'
 const PRODUCERS_MAX = 10_000
 /**
  * How long a rejection is retained. After this time no later batch is still in flight. The entry must expire because the rejected batch may
- * never be resent: it may itself have been a retry of a batch that is already in the log.
+ * never be resent: it may have been a retry of a batch that is already in the log.
  */
 const RETENTION_MS_MAX = 300_000
 const TRANSIENT: readonly ErrorName[] = ['NOT_LEADER_OR_FOLLOWER', 'KAFKA_STORAGE_ERROR', 'NOT_ENOUGH_REPLICAS']

@@ -18,7 +18,7 @@ export interface TransactionGuard {
   readonly epoch: number
   /** Whether each transaction of the producer has its own epoch, and so begins with sequence 0. */
   readonly raisesEpoch: boolean
-  /** The lowest sequence that the producer has sent with this guard: a later batch must not overtake an earlier one. */
+  /** The lowest sequence that the producer has sent with this guard. It prevents a later batch from overtaking an earlier one. */
   lowestSequence: number
 }
 

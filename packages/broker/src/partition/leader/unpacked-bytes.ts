@@ -37,7 +37,7 @@ export class UnpackedBytes implements UnpackingLimit, UnpackedSoFar {
     this.#freeBytes = freeBytes
   }
 
-  /** Only the per-batch limit applies to the first batch that is decompressed. */
+  /** The first batch that is decompressed is subject only to the per-batch limit. */
   allowedFor(batchBytes: number): number {
     this.packedBytes += batchBytes
     if (this.unpackedBytes === 0) return Number.POSITIVE_INFINITY
