@@ -11,7 +11,7 @@ const SEEDS = 4
 const RECORDS = 150
 const DISORDER_MS = 12
 
-/** Topics whose name starts with "table" are compared by their last value for each key, and the others by all their records. */
+/** Topics whose name starts with "table" are compared by the last value of each key. Other topics are compared in full. */
 function application(random: Random): StreamsApp {
   const app = new StreamsApp({ id: 'model', idle: 'never' })
   const delay = async <V>(value: V): Promise<V> => {

@@ -1,5 +1,5 @@
 /**
- * The boundary between the operators and whatever drives them: the runtime or the test driver. A compiled topology describes topics and
+ * The boundary between the operators and their caller, which is the runtime or the test driver. A compiled topology describes topics and
  * stores, and creates tasks. A task does no I/O: it receives records, and uses the interfaces that its context provides.
  */
 import type { ConsumerRecord } from '@ottla/client/consumer'
@@ -137,7 +137,7 @@ export interface InputProgress {
   /**
    * - `lagging`: more records exist, or may exist. The task waits for them, to merge its inputs by time. An input starts in this state.
    * - `caught-up`: the position is the last stable offset. The input becomes idle if it stays there.
-   * - `ended`: a bounded run has read all of a source topic. Repartition topics end by markers, and are never reported as ended.
+   * - `ended`: a bounded run has read all of a source topic. Repartition topics use end markers instead, and are never reported as ended.
    */
   readonly state: 'lagging' | 'caught-up' | 'ended'
   /**
@@ -145,7 +145,7 @@ export interface InputProgress {
    * time.
    */
   readonly confirmedMs?: number
-  /** Whether the partition has records that an open transaction hides. Default: false. */
+  /** Whether the partition has records that are blocked by an open transaction. Default: false. */
   readonly isBlocked?: boolean
 }
 

@@ -79,7 +79,7 @@ export class MemoryCluster implements StateAccess {
     return this.#log(topic).all
   }
 
-  /** Runs all tasks until none has anything left to do. */
+  /** Runs all tasks until none makes progress. */
   async settle(): Promise<void> {
     for (let isActive = true; isActive; ) {
       isActive = false

@@ -32,7 +32,7 @@ export class TestDriver {
   readonly #topology: Topology
   readonly #cluster: MemoryCluster
   readonly #readCounts = new Map<string, number>()
-  /** Calls run one after the other. After a failure, later calls fail too, because the state is no longer consistent. */
+  /** Calls run sequentially. After a failure, later calls fail too, because the state is no longer consistent. */
   #last: Promise<unknown> = Promise.resolve()
 
   /** @internal */
@@ -90,7 +90,9 @@ export class TestDriver {
     })
   }
 
-  /** Moves the wall clock. Once an input has had no records for the application's `idle` timeout, its event time moves with the clock. */
+  /**
+   * Advances the wall clock. Once an input has had no records for the application's `idle` timeout, its event time advances with the clock.
+   */
   async advance(duration: Duration): Promise<void> {
     const ms = durationMs(duration, 'The argument of advance()')
     await this.#run(async () => {

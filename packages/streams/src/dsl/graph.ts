@@ -46,7 +46,7 @@ export interface GraphAnalysis {
   usesTime(topic: string): boolean
   feedsTable(topic: string): boolean
   isJoined(topic: string): boolean
-  /** The formats by which stateful operators assume a source topic to be partitioned. */
+  /** The key formats that stateful operators assume were used to partition a source topic. */
   assumedKeyFormats(topic: string): readonly TopicKeyFormat[]
   /**
    * Whether a repartition record may pack many events, which are then processed in one step. Packing would break the merge with other

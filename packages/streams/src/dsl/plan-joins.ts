@@ -49,7 +49,7 @@ export function joinStreamWithTable(stream: Flow, table: TableFlow, plan: JoinPl
   const port = stream.graph.add({
     label: `${kind} join ${name}`,
     parents: [aligned.port, table.port],
-    // Only a repartition topic needs the store.
+    // The store is needed only if the stream is repartitioned.
     ...(aligned.port === keyed.port ? {} : { store }),
     usesTime: retainsVersions,
     create(scope, [next]) {

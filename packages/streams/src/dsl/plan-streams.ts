@@ -68,7 +68,7 @@ function inputOptions(
   return { topic, next, idleMs: facts.usesTime(topic) ? graph.idleMs : Infinity, feedsTable: facts.feedsTable(topic) }
 }
 
-/** What each operator with a handler does with the handler's result. */
+/** How each operator applies its handler's result. */
 const DELIVERIES = {
   map: (next, item, result) => next.push(changed(item, item.key, result ?? null)),
   filter: (next, item, result) => void (result && next.push(item)),
@@ -271,7 +271,7 @@ export function sunk(flow: Flow, topic: AnyTopic): void {
   const isStateful = upstreamOf(flow).some((node) => ('parents' in node ? node.store !== undefined : node.isInternal))
   const create = (scope: Scope): Receiver => {
     const next = sink(scope, topic)
-    // Results for equal keys must get the same bytes, whichever record or stored entry they come from.
+    // Equal keys must be serialized to the same bytes, regardless of the record or stored entry that produced the result.
     return isStateful ? relay(next, (item) => next.push(withCanonicalKey(item))) : next
   }
   append(flow, { label: 'sink', writes: topic.name, create })

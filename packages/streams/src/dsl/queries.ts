@@ -104,7 +104,7 @@ export function serveWindows(store: ReadonlyStore, text: string, shape: WindowSh
   }
   const windows = read[shape.kind](store, { ...(decodeValue(text) as WindowQuery), shape })
   const found = windows.take(WINDOWS_PER_QUERY_MAX + 1).toArray()
-  // Records that are out of order can extend an open session to before the start of a closed one.
+  // Out-of-order records can extend an open session so that it starts before a closed session.
   if (found.length <= WINDOWS_PER_QUERY_MAX) return encodeValue(found.sort((left, right) => left.start - right.start))
   throw new RangeError(`The query matches more than ${WINDOWS_PER_QUERY_MAX} windows: narrow it with "from" and "to"`)
 }

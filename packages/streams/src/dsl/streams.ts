@@ -67,7 +67,7 @@ export interface JoinKey<Value, Context, Key> {
 }
 
 /**
- * The second member of the union is never used at run time. It only lets the compiler infer the parameters of `Aggregators` before it tries
+ * The second member of the union is never used at runtime. It only lets the compiler infer the parameters of `Aggregators` before it tries
  * the overload for `Aggregators`.
  */
 type SingleAggregator<V, A, R> = Aggregator<V, A, R> | (Aggregators<V> & { readonly [Symbol.species]: true })
@@ -262,7 +262,7 @@ export class JoinedStream<K, V, Late> extends Stream<K, V> {
     this.#late = output(flow, 1)
   }
 
-  /** The records of both streams that came after the grace period, and were not joined. */
+  /** The records of both streams that arrived after the grace period and were not joined. */
   late(): Stream<K, Late> {
     return new Stream(this.#late)
   }

@@ -115,7 +115,7 @@ test('a copy shares nothing with the original', () => {
   assert.deepEqual(copy, create())
 })
 
-test('a copy keeps the groups of a match and the methods of a subclass, and includes typed arrays', () => {
+test('a deep copy preserves regex match groups and subclass methods, and clones typed arrays', () => {
   const match = /(?<digit>\d)/.exec('a1')
   assert.deepEqual(copyValue(match), match)
   const counts = new (class extends Map {})()

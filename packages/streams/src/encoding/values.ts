@@ -36,8 +36,8 @@ export function decodeValue(text: string): unknown {
 }
 
 /**
- * A small Buffer or substring can keep a whole record or fetch response in memory, so a value that may contain one is decoded again.
- * `text` is the encoding of the value.
+ * A small Buffer or substring can keep a whole record or fetch response in memory, so a value that may contain one is rebuilt from its
+ * encoding. `text` is the encoding of the value.
  */
 export function detachValue(value: unknown, text: string): unknown {
   return text.includes('"') ? decodeValue(text) : value
@@ -53,7 +53,7 @@ export function copyValue(value: unknown, depth = 0): unknown {
     for (const name in copy) if (typeof copy[name] === 'object') copy[name] = copyValue(copy[name], depth + 1)
     return copy
   }
-  // This `slice` method accepts any typed array. That of a Buffer returns a view.
+  // This `slice` method accepts any typed array. Buffer's own `slice` would return a view instead of a copy.
   if (ArrayBuffer.isView(value) && !(value instanceof DataView)) return Uint8Array.prototype.slice.call(value)
   if (isOfSubclass(value)) return value
   const inner = (one: unknown): unknown => copyValue(one, depth + 1)

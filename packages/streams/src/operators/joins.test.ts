@@ -14,7 +14,7 @@ test('a stream-stream join has inclusive bounds, and emits an unmatched record o
   assert.equal(await fixture.send('r:z:z:127 r:b:3:121'), 'b=B+null@111 b=late 3@121')
 })
 
-test('an outer join supports asymmetric bounds, and matches all records of a key with many records', async () => {
+test('an outer join supports asymmetric bounds, and finds all matches for a hot key', async () => {
   const within = { before: 0, after: 50 }
   const fixture = new AppFixture((app) =>
     app.stream(LEFT).outerJoin('join', app.stream(RIGHT), { within, grace: 0, combine: pair }),
@@ -101,7 +101,7 @@ test('a foreign-key join updates its result when either table changes', async ()
   )
 })
 
-test('a change of the right table reaches left rows whose JSON keys have unsorted properties', async () => {
+test('a right-table update propagates to left rows whose JSON keys have unsorted properties', async () => {
   type Key = { order: number; line: number }
   const key = { ...formats.json<Key>(), encode: (one: Key) => JSON.stringify(one, ['order', 'line']) }
   const lines = new TypedTopic('lines', { key, value: formats.text })

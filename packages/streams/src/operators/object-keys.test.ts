@@ -92,7 +92,7 @@ test('joins and queries find a row by a key that lists its properties in another
 })
 
 for (const isAsync of [false, true]) {
-  test(`a table rejects a key that its ${isAsync ? 'asynchronous ' : ''}format encodes to other bytes`, async () => {
+  test(`a table rejects a key that its ${isAsync ? 'asynchronous ' : ''}format re-encodes to different bytes`, async () => {
     const json = formats.json<Key>()
     const later = {
       isAsync: true as const,
@@ -118,7 +118,7 @@ test('an unavailable registry does not make a key undecodable', async () => {
   await assert.rejects(app.test().send(LINES, ROWS), SchemaRegistryError)
 })
 
-test('a key format that cannot encode is rejected until the stream gets a new key', async () => {
+test('a decode-only key format is rejected unless the stream is rekeyed', async () => {
   const lines = topicOf('lines', { ...key, encode: () => assert.fail('read-only') })
   const [direct, rekeyed] = [new StreamsApp({ id: 'app' }), new StreamsApp({ id: 'app' })]
   direct.stream(lines).groupByKey().count('counts')

@@ -71,7 +71,8 @@ export function mergeInputs(
     advance(watermarkMs, idleAsOfMs) {
       time.watermarkMs = watermarkMs
       time.idleAsOfMs = idleAsOfMs
-      // A task that reads only source topics does not wait for confirmation within a backlog, so its timers fire in order with old records.
+      // While a task that reads only source topics processes a backlog, it does not wait for idle inputs to be confirmed up to the current
+      // time. Its timers therefore fire in order with the old records.
       const combined = combinedTime.of(
         times,
         scope.readsRepartition ? scope.nowMs : Math.min(scope.sourceMs, scope.nowMs),

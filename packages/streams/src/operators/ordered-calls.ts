@@ -13,7 +13,7 @@ const QUEUED_PER_CALL_MAX = 16
 
 export interface CallOptions<Job, Result> {
   readonly concurrency: number
-  /** Jobs with the same id do not overlap. Null means that a job may overlap with any other. */
+  /** Jobs with the same id do not overlap. A job with a null id may run concurrently with any other. */
   idOf(job: Job): string | null
   call(job: Job): Result | PromiseLike<Result>
   deliver(job: Job, result: Result): void

@@ -115,7 +115,7 @@ test('a handler may modify a value after it has emitted it', async () => {
   assert.equal(await fixture.send('l:a:x:1 l:a:y:2'), 'a=x,y@2')
 })
 
-test('a timer that is set at the end of a bounded run waits for more input if it is later than all others', async () => {
+test('a timer set at the end of a bounded run is deferred until more input arrives if it is later than all existing timers', async () => {
   const fixture = new AppFixture((app) =>
     app.stream(LEFT).process<null, string>('stages', {
       onRecord: (_, { timers }) => void timers.after(10),

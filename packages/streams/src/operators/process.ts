@@ -6,8 +6,8 @@
  *     "s" time key id     the schedule of timers
  *     "e"                 the time of the last timer that fires at the end of a bounded run
  *
- * The entry is authoritative; the schedule only indexes its timers. Each job for a key first fires that key's due timers, so a key sees
- * the same sequence of records and timers however long asynchronous handlers take.
+ * The entry is authoritative; the schedule only indexes its timers. Each job for a key first fires that key's due timers, so the order of a
+ * key's records and timers does not depend on the latency of asynchronous handlers.
  */
 import type { Format } from '@ottla/client'
 import { type Duration, durationMs } from '../duration.ts'
@@ -199,7 +199,7 @@ interface CallOptions {
   readonly job: Job
 }
 
-/** One call of a handler. It works on a copy of the key's entry, so a handler that outlives its task cannot touch the store. */
+/** One call of a handler. It works on a copy of the key's entry, so a handler that outlives its task cannot modify the store. */
 class Call {
   readonly context: ProcessContext<unknown, unknown, unknown>
   readonly #options: CallOptions

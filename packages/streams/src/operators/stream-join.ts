@@ -18,7 +18,7 @@ import type { JoinOptions } from './table-joins.ts'
 import { TimedOperator } from './timed.ts'
 
 const BUCKETS = 'v'
-/** A bucket is rewritten for each record, so the records of a busy key are moved into separate chunks of this size. */
+/** A bucket is rewritten for each record, so the records of a hot key are moved into separate chunks of this size. */
 const CHUNK_RECORDS = 16
 
 export type Side = 'l' | 'r'

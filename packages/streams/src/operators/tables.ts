@@ -4,7 +4,7 @@
  *     key                     value
  *     "v" key id              Row
  *     "h" key id END time     versioned tables: an earlier value or null, in an array
- *     "x" time key id         versioned tables: the schedule of versions, each of which expires those before it
+ *     "x" time key id         versioned tables: the expiry schedule, in which each version expires the earlier versions
  */
 import { END, keyId, scan, timeKey } from '../encoding/keys.ts'
 import type { ReadonlyStore, Store } from '../topology.ts'

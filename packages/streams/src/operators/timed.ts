@@ -2,7 +2,7 @@
  * The base of the operators that act on event time. It keeps the operator's watermark, which never decreases, and runs the work that is due
  * in slices. A commit between two slices is safe, because the remaining work is still in the store.
  *
- * The store key "w" holds the watermark minus the grace period, so that a deployment with a longer grace period does not open closed
+ * The store key "w" holds the watermark minus the grace period, so that a deployment with a longer grace period does not reopen closed
  * windows.
  */
 import { PAGE_ENTRIES } from '../encoding/keys.ts'

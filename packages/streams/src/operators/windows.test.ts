@@ -40,7 +40,7 @@ test('a tumbling window accepts records until its end plus the grace period', as
   ])
 })
 
-test('a run after a bounded run does not re-emit windows, and still opens later windows', async () => {
+test('resuming after a bounded run does not re-emit closed windows, and opens later windows', async () => {
   const fixture = counting(tumbling(10, { grace: 0 }), 'final')
   await fixture.send('l:a:x:11')
   assert.equal(await fixture.end(), 'a=[10,20]1@19')
@@ -201,7 +201,7 @@ test('a query orders open and closed sessions by their start', async () => {
   assert.deepEqual((await driver.query(sessions).get('a')).map(windowText), ['[96,111]3', '[100,100]1'])
 })
 
-test('reduce may modify an accumulator that an earlier call took from a value', async () => {
+test('reduce may modify an accumulator that came from an input value', async () => {
   const fixture = new AppFixture((app) =>
     app
       .stream(LEFT)
@@ -238,7 +238,7 @@ test('windows do not share a Buffer that reduce modifies', async () => {
   assert.equal(await fixture.end(), 'a=2@9 a=2@14')
 })
 
-test('an update keeps its value when the accumulator is modified later', async () => {
+test('an emitted update is unaffected by later changes to the accumulator', async () => {
   const out = new TypedTopic('out', { value: formats.bytes })
   const app = new StreamsApp({ id: 'test' })
   app

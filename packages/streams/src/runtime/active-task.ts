@@ -265,8 +265,8 @@ export class ActiveTask {
   }
 
   /**
-   * Rejects unless another instance has committed a later offset. In that case this instance has lost the task, and the records were
-   * deleted after they were processed. The input then stalls until the instance rejoins and closes the task.
+   * Rejects unless another instance has committed a later offset. A later offset means that this instance has lost the task, and the
+   * records were deleted after they were processed. The input then stalls until the instance rejoins and closes the task.
    */
   async #checkLoss(input: Input, cause: ProtocolError): Promise<void> {
     const { signal } = this

@@ -1,6 +1,6 @@
 /**
- * The catalog of an application: a compacted topic that lists its internal topics, and the descriptor of each named state. It lets a start
- * detect lost or incompatible state, and lets a reset delete exactly the application's topics.
+ * The catalog of an application: a compacted topic that lists its internal topics, and the descriptor of each named state. It is used to
+ * detect lost or incompatible state at startup, and to find the topics that a reset must delete.
  *
  * A key is the name of an internal topic, or `COMMITTED`. A value is a `CatalogEntry` as JSON.
  */

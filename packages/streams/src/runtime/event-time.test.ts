@@ -114,7 +114,7 @@ for (const { name, isMerged, ageMs = 0 } of [
   { name: 'a merge', isMerged: true },
   { name: 'a merge of records with old timestamps', isMerged: true, ageMs: 60_000 },
 ]) {
-  test(`records that wait behind an open transaction are not late after ${name}`, () =>
+  test(`records blocked by an open transaction are not late after ${name}`, () =>
     RuntimeFixture.run(async (fixture) => {
       const { time } = fixture.broker
       const other = new TypedTopic('other', { value: formats.text })
@@ -148,7 +148,7 @@ for (const { name, isMerged, ageMs = 0 } of [
     }))
 }
 
-test('the clock of an idle input does not overtake an open transaction when event times lag behind timestamps', () =>
+test('the watermark of an idle input does not pass records blocked by an open transaction when event times lag behind timestamps', () =>
   RuntimeFixture.run(async (fixture) => {
     const { time } = fixture.broker
     const other = new TypedTopic('other', { value: formats.text })
@@ -213,7 +213,7 @@ test('an empty input becomes idle while a slow handler saturates the task', () =
     assert.notDeepEqual(await fixture.output(), [])
   }))
 
-test('a backlog that saturates the task does not overtake an open transaction', () =>
+test('a backlog that saturates the task does not advance the watermark past records blocked by an open transaction', () =>
   RuntimeFixture.run(async (fixture) => {
     const { time } = fixture.broker
     const { app, sendBacklog } = await withSlowBacklog(fixture)

@@ -283,7 +283,7 @@ test('a query lists large rows that are stored on another instance', () =>
     }
   }))
 
-test('an instance that has lost its tasks rejoins, although its successor has purged their repartition topic', () =>
+test('an instance that has lost its tasks rejoins even if the new owner has purged their repartition topic', () =>
   RuntimeFixture.run(async (fixture) => {
     const { network, time } = fixture.broker
     const regrouping = (): StreamsApp => {

@@ -211,7 +211,7 @@ test('a waiting instance does not take over with state that became stale during 
     assert.deepEqual(await fixture.output(), ['a=1', 'a=a'])
   }))
 
-test('the state of a version that has only waited does not become stale, nor does it make other state stale', () =>
+test('a version that was never assigned tasks makes neither its own state nor other state stale', () =>
   RuntimeFixture.run(async (fixture) => {
     const options = { ...fixture.options('third'), retiredState: ['totals'] }
     const old = [await counting().app.start(fixture.options()), await counting().app.start(fixture.options('second'))]

@@ -28,10 +28,10 @@ import {
   statusChanges,
 } from './state-checks.ts'
 
-/** A topic is treated as missing after this time, in ms. A new topic takes a moment to reach all brokers. */
+/** A topic is treated as missing after this time, in ms. The metadata of a new topic takes time to propagate to all brokers. */
 const TOPIC_TIMEOUT_MS = 5_000
 
-/** Smaller segments than the default let compaction and DeleteRecords free the disk sooner. */
+/** Smaller segments than the default let compaction and DeleteRecords free disk space sooner. */
 const SEGMENT_BYTES = String(64 * 1024 * 1024)
 const COMPACTED = { 'cleanup.policy': 'compact', 'segment.bytes': SEGMENT_BYTES }
 /** The configs of a repartition topic: a record must be retained until it is processed, and must keep the producer's timestamp. */
@@ -78,7 +78,8 @@ export function prepareLayout(context: InstanceContext, signal: AbortSignal): Pr
 
 /**
  * Records in the catalog which states the topology updates from now on. It must finish before the topology processes records, whenever
- * another topology may have run since. Rejects with StreamsError if the other topology's run has left a state of this topology stale.
+ * another topology may have run since the last call. Rejects with StreamsError if the other topology's run has left a state of this
+ * topology stale.
  */
 export async function activateStates(
   { client, topology, settings }: InstanceContext,

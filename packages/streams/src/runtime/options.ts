@@ -30,18 +30,18 @@ export interface StreamsStartOptions {
   /** What to do if input records were deleted before they were processed: fail (the default), or continue at the oldest record. */
   readonly onOutOfRange?: 'error' | 'beginning'
   /**
-   * The names of operators whose state or repartition topic the topology no longer uses. Unless they are listed here, a start that might
-   * lose that data is rejected.
+   * The names of operators whose state or repartition topic the topology no longer uses. The instance fails to start if it might lose the
+   * data of an operator that is not listed here.
    */
   readonly retiredState?: readonly string[]
   /**
    * The names of states to reuse even though a topology without them has run in the meantime, for example after a rollback. Such a state
-   * lacks the records that were processed in that period. Unless it is listed here, the start is rejected.
+   * lacks the records that were processed in that period. The instance fails to start if it uses stale state that is not listed here.
    */
   readonly acceptStaleState?: readonly string[]
   /** The replication factor of new internal topics. Default: the broker's. */
   readonly replicationFactor?: number
-  /** Further settings of new internal topics, such as `min.insync.replicas`. */
+  /** Additional configs for new internal topics, such as `min.insync.replicas`. */
   readonly topicConfigs?: Readonly<Record<string, string>>
   /** Options for the producer of outputs and changelogs. */
   readonly producer?: Pick<ProducerOptions, 'compression' | 'compressionLevel' | 'recordBytesMax'>

@@ -95,7 +95,7 @@ export class PartitionReader {
   #offset: number
   #error: Error | null = null
   #confirmedMs = Number.NEGATIVE_INFINITY
-  /** The next time to be confirmed by `confirm`, the response count that it requires, and the high watermark at that count. */
+  /** The pending confirmation: its time, the number of fetch responses that it requires, and the high watermark at that point. */
   #unconfirmed: { timeMs: number; responseCount: number; endOffset?: number } = {
     timeMs: Number.NEGATIVE_INFINITY,
     responseCount: 0,
@@ -112,13 +112,13 @@ export class PartitionReader {
     return this.#isDrained ? Math.min(this.position.offset, this.position.untilOffset) : this.#offset
   }
 
-  /** Whether the reader is at the last stable offset. While the leader is unreachable, that is unknown. */
+  /** Whether the reader is at the last stable offset. This cannot be determined while the leader is unreachable. */
   get isCaughtUp(): boolean {
     const { offset, lastStableOffset, failures } = this.position
     return this.#isDrained && failures === 0 && lastStableOffset >= 0 && offset >= lastStableOffset
   }
 
-  /** Whether an open transaction hides records. */
+  /** Whether an open transaction blocks records beyond the last stable offset. */
   get isBlocked(): boolean {
     return this.position.lastStableOffset < this.position.highWatermark
   }

@@ -16,7 +16,7 @@ import { asError } from './errors.ts'
 const SLICE_MS_MAX = 20
 const SLICE_ROUNDS_MAX = 100
 const ROUND_RECORDS_MAX = 500
-/** Uncommitted outputs and changes wait in memory. At this size they are committed before the interval has passed. */
+/** Uncommitted outputs and changes are buffered in memory. Reaching this size triggers a commit before the interval has elapsed. */
 const PENDING_BYTES_MAX = 16 * 1024 * 1024
 /**
  * Each failed commit halves the limit on pending bytes, down to this minimum, so that a slow or throttled cluster can complete a commit in
@@ -34,7 +34,7 @@ const EVICTED_SHARE = 0.7
 
 /**
  * A rebalance waits this long for asynchronous handlers, in ms, and then rolls their work back. An instance that missed the rebalance
- * timeout would be removed and would rejoin, so two instances with slow handlers would remove each other forever.
+ * timeout would be removed and would rejoin, so two instances with slow handlers would evict each other from the group indefinitely.
  */
 const HAND_OVER_MS_MAX = 20_000
 

@@ -13,7 +13,7 @@ import { asError, StreamsError } from './errors.ts'
 import { queriesTopic } from './layout.ts'
 
 const REQUEST_KEY = 'request'
-/** A request is sent again after this time, in ms, because its task may have been moving. */
+/** A request is retried after this time, in ms, because its task may have been moving. */
 const RESEND_MS = 500
 /** A response must fit into one record. */
 const RESPONSE_BYTES_MAX = 900_000

@@ -22,7 +22,7 @@ export interface ResetOptions {
 export interface ResetPlan {
   /** The topics to delete. */
   readonly topics: readonly string[]
-  /** The group to delete, or null if its offsets stay. */
+  /** The group to delete, or null if its offsets are retained. */
   readonly group: string | null
   /** Performs the reset. If it fails partway, running it again completes it, and the application cannot start with partial state. */
   execute(): Promise<void>
@@ -57,7 +57,7 @@ export async function planReset(client: Client, options: ResetOptions): Promise<
 }
 
 /**
- * Some operators have several topics that must be reset together. For example, a table aggregation that still remembered its input rows
+ * Some operators have several topics that must be reset together. For example, a table aggregation that retained its input rows
  * would subtract them from its new, empty groups.
  */
 function topicsOfOperator(

@@ -38,7 +38,10 @@ export function checkStates({ applicationId, stores }: Topology, stored: Stored)
   }
 }
 
-/** Records wait in a repartition topic after their input offsets are committed, so an operator that stops reading one loses them. */
+/**
+ * Unprocessed records remain in a repartition topic after their input offsets are committed, so an operator that stops reading one loses
+ * them.
+ */
 export function checkRepartitions({ applicationId, operatorNames, repartitionTopics }: Topology, stored: Stored): void {
   const { catalog, topics, retiredState = [] } = stored
   for (const entry of catalog.values()) {

@@ -7,7 +7,7 @@ export interface InputOptions {
   readonly topic: string
   /** Infinity if the input never becomes idle, as when no operator downstream uses time. */
   readonly idleMs: number
-  /** Whether a table is computed from the input. Such an input goes first when timestamps are equal. */
+  /** Whether a table is computed from the input. Such an input is processed first when timestamps are equal. */
   readonly feedsTable: boolean
   readonly next: Receiver
 }

@@ -1,8 +1,8 @@
 /**
  * Maps keys to bytes and partitions.
  *
- * Invariant: the partition of a key depends only on its content and on the key format. A format is always given the canonical key, and an
- * input whose own partitioning is relied on accepts only keys that have exactly those bytes.
+ * Invariant: the partition of a key depends only on its content and on the key format. A format always encodes the canonical key. If an
+ * operator relies on an input's existing partitioning, that input accepts only canonically encoded keys.
  */
 import type { TopicFormats } from '@ottla/client'
 import { SchemaRegistryError } from '@ottla/client/errors'
@@ -38,7 +38,7 @@ export function partitionOfBytes(bytes: RecordBytes, count: number): number {
 }
 
 /**
- * Throws or rejects unless `bytes`, from which `key` was decoded, are the bytes that the format gives the key. Otherwise an equal key could
+ * Throws or rejects unless `bytes`, from which `key` was decoded, equal the format's encoding of the key. Otherwise an equal key could
  * be in another partition.
  */
 export function checkKeyBytes(

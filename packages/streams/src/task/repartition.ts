@@ -6,8 +6,8 @@
  * store of the operator that it feeds, under "i" and the topic.
  *
  * Invariant: an event carries its source partition's watermark, which determines whether it is late. Windows close at the minimum watermark
- * of the channels, which is never higher. So repartitioning makes no record late, however the channels interleave. An idle channel keeps
- * sending heartbeats, and holds back the minimum when they stop (combined-time.ts).
+ * of the channels, which is never higher. Repartitioning therefore never makes a record late, regardless of how the channels interleave. An
+ * idle channel keeps sending heartbeats, and holds back the minimum when they stop (combined-time.ts).
  */
 import type { RecordHeader } from '@ottla/protocol/records'
 import { decodeValue, encodeValue } from '../encoding/values.ts'
@@ -142,7 +142,7 @@ class PackWriter {
     const target = this.#targets[partition]!
     const header = `${PACK_VERSION},${context.partition},${JSON.stringify(this.#watermarkMs)},${JSON.stringify(this.#status)}`
     if (target.length === 0 && header === target.sentHeader) return
-    // `join` makes one flat string. With `+`, each event would remain an object that the collector copies until the commit.
+    // `join` makes one flat string. With `+`, each event would remain an object that the garbage collector copies until the commit.
     context.send(this.#options.topic, {
       partition,
       value: `[${header},${JSON.stringify(target.beforeMs)},[${target.events.join()}],${target.baseMs}]`,

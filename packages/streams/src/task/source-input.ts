@@ -36,7 +36,7 @@ export interface SourceOptions extends InputOptions {
   readonly keepsTombstones: boolean
   /** Whether a join requires this input to be partitioned by key. */
   readonly isJoined: boolean
-  /** The formats that must encode each key to the bytes that it has in the topic. */
+  /** The formats that must re-encode each key to its original bytes. */
   readonly keyFormats: readonly TopicKeyFormat[]
   readonly undecodable: Receiver
 }
@@ -132,7 +132,7 @@ export class SourceInput extends Input {
     // Until a record is decoded, it is unknown whether it has an event time, so an idle input stays idle.
     const staysIdle = this.isDecoding && this.state === 'caught-up'
     this.#idleAsOfMs = this.#runClock(nowMs) ?? (staysIdle ? this.#idleAsOfMs : null)
-    // The hidden records may have any event time, so not even a backlog with old timestamps may overtake them.
+    // Records blocked by an open transaction may have any event time, so even a backlog with old timestamps must not overtake them.
     if (this.isBlocked && this.#idleAsOfMs !== null) this.scope.sourceMs = Math.max(this.scope.sourceMs, nowMs)
     this.#advance(this.hasEnded ? Infinity : this.watermarkMs)
   }

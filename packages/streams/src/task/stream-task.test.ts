@@ -188,7 +188,7 @@ test('firing a far-future timer at the end of a bounded run does not fire the ne
   assert.deepEqual(output(cluster), ['distant'])
 })
 
-test('a merge overtakes an idle input within a backlog, but not beyond the last fetch of that input', async () => {
+test('during a backlog, the watermark of a merge passes an idle input, but only up to that input’s last fetch', async () => {
   const app = new StreamsApp({ id: 'test', idle: 1000 })
   const merged = app.stream(LEFT).merge(app.stream(RIGHT))
   merged
@@ -218,7 +218,7 @@ test('a merge overtakes an idle input within a backlog, but not beyond the last 
   assert.deepEqual(output(cluster), ['[100,110]1', '[200,210]1', '[6000,6010]1'])
 })
 
-test('the clock of an idle input does not overtake a hanging fetch when event times lag behind timestamps', async () => {
+test('the watermark of an idle input does not pass the records of a stalled fetch when event times lag behind timestamps', async () => {
   const app = new StreamsApp({ id: 'test', idle: 1000 })
   const lagging = { time: (_value: unknown, { timestampMs }: { timestampMs: number }) => timestampMs - 60_000 }
   const merged = app.stream(LEFT, lagging).merge(app.stream(RIGHT, lagging))

@@ -7,7 +7,7 @@ import type { InputPosition, InputProgress, Task } from '../topology.ts'
 import type { Input } from './input.ts'
 import { RepartitionInput } from './repartition.ts'
 
-/** How often a saturated task updates the idleness of its inputs. Each update takes places in the queues of asynchronous operators. */
+/** How often a saturated task updates the idleness of its inputs. Each update occupies slots in the queues of asynchronous operators. */
 const SATURATED_TICK_MS = 100
 
 export class StreamTask implements Task {
@@ -46,7 +46,7 @@ export class StreamTask implements Task {
         count += PAGE_ENTRIES
         continue
       }
-      // With a backlog and a slow handler, every call ends saturated, so a tick must take the place of a record.
+      // With a backlog and a slow handler, the task is saturated at the end of every call, so an overdue tick runs before the next record.
       if (Math.abs(nowMs - (this.#tickSkippedMs ?? nowMs)) >= SATURATED_TICK_MS) {
         this.#tick(nowMs)
         continue

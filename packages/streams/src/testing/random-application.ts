@@ -129,7 +129,7 @@ export class RandomApplication {
     this.records.sort(([, left], [, right]) => left.timestampMs! - right.timestampMs!)
   }
 
-  /** Returns the lines that the output lacks or should not have. A table's updates are compacted by the bytes of their keys. */
+  /** Returns the missing and unexpected output lines. A table's updates are compacted by the bytes of their keys. */
   differences(output: readonly { key: Buffer | null; value: Buffer | null }[]): string[] {
     const lines = new Map<unknown, string | null>()
     for (const record of output) {
@@ -165,7 +165,7 @@ export class RandomApplication {
     return this.#pick([...this.#streams, this.#streams.at(-1)!])
   }
 
-  /** Makes a handler synchronous, asynchronous, or each at times. */
+  /** Makes a handler synchronous, asynchronous, or randomly one or the other on each call. */
   #timed<Arguments extends unknown[], R>(handler: (...rest: Arguments) => R): (...rest: Arguments) => R | Promise<R> {
     const later = async (...rest: Arguments): Promise<R> => {
       for (let turns = this.#random.below(8); turns > 0; turns--) await null
@@ -419,7 +419,7 @@ export class RandomApplication {
   #regrouped(from: ModelTable, kind = this.#pick(KINDS)): ModelTable {
     const sums = from.table.groupBy(({ box }) => this.#keyOf(kind, box.n)).aggregate(this.#name('regroup'), SUM)
     const rows = totalsOf(Array.from(from.rows.values(), (n) => ({ id: n % KEY_COUNT, n })))
-    // Which empty groups exist depends on the intermediate rows.
+    // Empty groups are filtered out, because their existence depends on intermediate updates.
     return { table: sums.filter(({ box }) => box.n > 0) as Table<unknown, Value>, kind, rows }
   }
 

@@ -1,7 +1,7 @@
 /**
  * Assigns tasks to instances. Pure.
  *
- * The tasks of each sub-topology are spread evenly, and stay where they are if the balance allows it. A task moves only to an instance
+ * The tasks of each sub-topology are spread evenly, and keep their current owner if the balance allows it. A task moves only to an instance
  * that has its state, unless no instance has it. Until then the target instance runs a warm-up replica, and requests a rebalance once the
  * replica has caught up.
  */

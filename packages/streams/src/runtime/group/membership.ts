@@ -17,7 +17,7 @@ import {
   PROTOCOL_NAME,
 } from './group-protocol.ts'
 
-/** All tasks pause until each instance has noticed a rebalance, so heartbeats are frequent. */
+/** All tasks pause until each instance has detected a rebalance, so heartbeats are frequent. */
 const HEARTBEAT_INTERVAL_MS_MAX = 1_000
 /** How long the group waits for an instance to finish its commit, in ms. */
 const REBALANCE_TIMEOUT_MS = 60_000

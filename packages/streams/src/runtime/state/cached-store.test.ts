@@ -106,7 +106,7 @@ test('ignores local state that belongs to a different changelog, and replaces it
   assert.equal(state.copies.length, 1)
 })
 
-test('keeps keys sorted when insertions split chunks and deletions empty them', () => {
+test('keeps keys sorted when chunks are split or become empty', () => {
   const random = seededRandom(1)
   const model = new Set(Array.from({ length: 1000 }, () => String(random.below(5000))))
   const keys = new SortedKeys(model)

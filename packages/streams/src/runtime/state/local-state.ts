@@ -8,7 +8,7 @@
  * | `copy_<id>` | `key` (text, whose UTF-8 order is the order of the keys), `value` (text or blob) |
  *
  * Validity rule: a store partition contains the committed changelog records below `next_offset`, and no uncommitted ones.
- * Crash rule: changes wait in memory and are saved together with their offset, so a crash only moves `next_offset` back.
+ * Crash rule: changes are buffered in memory and are saved together with their offset, so a crash only moves `next_offset` back.
  */
 import type { RecordBytes } from '@ottla/protocol/records'
 import type { StoreKey, StoreRange } from '../../topology.ts'
@@ -136,7 +136,7 @@ export class LocalState {
   }
 }
 
-/** One partition of a store, with encoded values. Reads see the saved entries only. */
+/** One partition of a store, with encoded values. Reads return only saved entries. */
 export class StoreCopy {
   readonly id: number
   readonly name: CopyName

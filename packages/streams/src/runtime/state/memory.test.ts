@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { StreamsApp } from '../../index.ts'
 import { COUNTS, RuntimeFixture, WORDS } from '../../testing/runtime-fixture.ts'
 
-test('a cached value keeps no larger buffer in memory after a commit', async () => {
+test('a cached value does not retain a larger backing buffer after a commit', async () => {
   await RuntimeFixture.run(async (fixture) => {
     const large = Buffer.alloc(100_000, 'abcdefg')
     const views = [0, 1, 2, 3, 100].map((length) => large.subarray(0, length))
