@@ -66,7 +66,7 @@ test('transactions in segments that are merged in parts', async (t) => {
     return { ...whole, segments: whole.segments.toSpliced(at, 1), lost: [{ startOffset, endOffset }] }
   }
 
-  await t.test('each part has the producer state at its end', async () => {
+  await t.test('each part of a merged segment stores the producer state as of its last offset', async () => {
     const states: number[][] = []
     for (const { name, sizes } of whole.segments.slice(0, 6)) {
       const range = { position: objectBytes(sizes) - sizes.producers, bytesMax: sizes.producers }
@@ -85,7 +85,7 @@ test('transactions in segments that are merged in parts', async (t) => {
     )
   })
 
-  await t.test('attach ends every transaction, with or without snapshots', async () => {
+  await t.test('attach ends every open transaction, with or without producer snapshots', async () => {
     const bare = whole.segments.map((one) => ({ ...one, sizes: { ...one.sizes, producers: 0 } }))
     for (const all of [whole.segments, bare]) {
       const copies: string[] = []
@@ -95,13 +95,13 @@ test('transactions in segments that are merged in parts', async (t) => {
     }
   })
 
-  await t.test('attach replaces lost markers', async () => {
+  await t.test('attach replaces lost transaction markers', async () => {
     const copies: string[] = []
     for (const at of [1, 3, 5]) copies.push(await time.until(attached(without(at))))
     assert.deepEqual(copies, ['ddC-ddddAddddC', 'ddddCddA-ddddC', 'ddddCddddAddC-'])
   })
 
-  await t.test('rebuild replaces lost markers', async () => {
+  await t.test('a manifest rebuild replaces lost transaction markers', async () => {
     await time.until(rebuildManifest(access, without(3)))
     assert.equal(await time.until(lettersOf(place)), 'ddddCddA-ddddC')
   })

@@ -61,7 +61,7 @@ test('with unclean elections enabled, a leader serves clients even without disk 
   assert.ok(hasLogged(w, 'tiering.tail-not-saved'))
 })
 
-test('with unclean elections disabled, a leader without disk space to save its tail keeps it and logs a remedy', async () => {
+test('with unclean elections disabled, a leader that lacks disk space to save its tail does not truncate it, and logs a remedy', async () => {
   await using w = await tieredFixture(REPLICAS)
   const freeSpace = w.cluster.fillDisk(2, 8_000_000)!
   await electWithUncommittedTail(w)

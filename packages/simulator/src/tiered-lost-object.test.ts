@@ -33,7 +33,7 @@ for (const [remedy, kept] of [
   ['restore', 5],
   ['rebuild', 4],
 ] as const) {
-  test(`a leader that is behind a lost object reports it, and continues after a ${remedy}`, async () => {
+  test(`a leader that needs the producer state of a lost object logs the object’s key, and recovers after a ${remedy}`, async () => {
     await using w = await tieredFixture({ replicas: [2], configs: UNCLEAN })
     const { cluster } = w
     const lost = await loseLastObject(w)
@@ -52,7 +52,7 @@ for (const [remedy, kept] of [
     assert.deepEqual(await w.read(), [...numbers(kept), '6'])
   })
 
-  test(`a new follower that would start after a lost object reports it, and joins the ISR after a ${remedy}`, async () => {
+  test(`a new follower that needs the producer state of a lost object logs the object’s key, and joins the ISR after a ${remedy}`, async () => {
     await using w = await tieredFixture({ replicas: [2] })
     const { time } = w.cluster
     const lost = await loseLastObject(w)
@@ -65,7 +65,7 @@ for (const [remedy, kept] of [
   })
 }
 
-test('a leader without a log reports the missing objects that it treats as expired', async () => {
+test('a leader that lost its disk logs the offsets of missing objects that it treats as expired', async () => {
   await using w = await tieredFixture({ replicas: [2], configs: UNCLEAN })
   const { cluster } = w
   await loseLastObject(w, 2)
@@ -80,7 +80,7 @@ test('a leader without a log reports the missing objects that it treats as expir
   )
 })
 
-test('a rebuild before the start keeps the offsets of a partition whose objects are all lost', async () => {
+test('rebuilding the manifest before the broker starts preserves the end offset of a partition whose objects are all lost', async () => {
   await using w = await tieredFixture({ replicas: [2], configs: UNCLEAN })
   const { cluster } = w
   const lost = await loseLastObject(w, 2)
@@ -93,7 +93,7 @@ test('a rebuild before the start keeps the offsets of a partition whose objects 
 })
 
 for (const count of [1, 2]) {
-  test(`a backup that ends in ${count} adjacent fillers keeps the later segments, even if the start of its leader epoch is lost`, async () => {
+  test(`restoring a backup that ends in ${count} adjacent filler segments preserves later segments, even if the start of its leader epoch is lost`, async () => {
     await using w = await tieredFixture({ replicas: [2], configs: UNCLEAN })
     const { cluster } = w
     const { time } = cluster

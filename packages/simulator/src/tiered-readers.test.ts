@@ -29,7 +29,7 @@ async function withStaleReplica(localCount: number, atSeven?: (w: Fixture) => Pr
   return w
 }
 
-/** Resolves with the jobs that a share consumer gets during `meanwhile` and the 30 s after it. */
+/** Resolves with the jobs that a share consumer receives during `meanwhile` and the 30 s after it. */
 async function jobs({ cluster: { time }, client }: Fixture, meanwhile?: () => Promise<void>): Promise<number[]> {
   const numbers: number[] = []
   const consumer = ShareConsumer.join(client, { group: 'queue', topics: [TOPIC] })

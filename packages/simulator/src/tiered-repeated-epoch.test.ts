@@ -237,7 +237,7 @@ test('a follower keeps its records if the manifest was written in the same leade
 })
 
 for (const isRepeated of [true, false]) {
-  test(`a follower with a full disk ${isRepeated ? 'keeps records that differ from' : 'deletes records that equal'} the uploaded ones`, async (t) => {
+  test(`a follower with a full disk ${isRepeated ? 'keeps records that differ from' : 'deletes records that match'} the uploaded records`, async (t) => {
     await using w = await tieredFixture({ replicas: [2, 3], settings: { 'replica.lag.time.max.ms': '2000' } })
     const { cluster } = w
     const restoreCluster = await backUp(w)

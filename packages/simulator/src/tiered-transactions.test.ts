@@ -87,7 +87,7 @@ for (const [at, expected] of [
   [3, ['abcdijkl', 'abcdefijkl']],
   [5, ['abcdij', 'abcdefghij']],
 ] as const) {
-  test(`consumers of a new replica skip the lost part ${at}, and see no aborted records`, async () => {
+  test(`consumers of a new replica skip lost part ${at} of a merged segment, and read_committed returns no aborted records`, async () => {
     await using w = await tieredFixture(MERGED_IN_PARTS)
     const { keys, lose } = await transact(w)
     await lose([keys[at]!])
@@ -96,7 +96,7 @@ for (const [at, expected] of [
   })
 }
 
-test('a leader that starts after a part recognizes a retry', async () => {
+test('a leader that recovers its producer state from a part of a merged segment deduplicates a retried batch', async () => {
   await using w = await tieredFixture(MERGED_IN_PARTS)
   const { cluster } = w
   const { bucket, segments, keys, lose, manifestKey } = await transact(w)
@@ -145,7 +145,7 @@ test('a lost marker is replaced even if the producer snapshot before it is corru
   assert.equal(await markersReplacing(w, uploaded, at), 1)
 })
 
-test('no producer state is uploaded that comes from a corrupt snapshot', async () => {
+test('producer state from a corrupt snapshot is not uploaded', async () => {
   await using w = await tieredFixture(MERGED_IN_PARTS)
   const { cluster } = w
   const disk = cluster.disk(2)

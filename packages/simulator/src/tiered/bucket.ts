@@ -71,7 +71,7 @@ export class Bucket {
     }
   }
 
-  /** Does what `ottla bucket rebuild --skip-lost` does, for a topic's first partition. Resolves to whether it has changed anything. */
+  /** Equivalent to `ottla bucket rebuild --skip-lost` for a topic's first partition. Resolves with true if it changed anything. */
   async rebuild(topicId: string): Promise<boolean> {
     const { time, image } = this.#cluster
     const random = seededRandom(`rebuild at ${time.monotonicMs()}`)

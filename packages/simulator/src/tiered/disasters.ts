@@ -124,7 +124,9 @@ export class Disasters {
     // Do not combine this with a bucket rollback, which may remove the lease.
     if (this.#hasCopy || this.#trial.features.has('disaster:bucket-rollback')) return
     this.#hasCopy = true
-    void new ClusterCopy(this.#host).run(() => this.#report('cluster copied', 'the copy starts on the same bucket'))
+    void new ClusterCopy(this.#host).run(() =>
+      this.#report('cluster copied', 'a clone of the cluster starts on the same bucket'),
+    )
   }
 
   /** Records the restore in the topic's history: records that are in the backup or in the bucket must survive. */
@@ -138,7 +140,7 @@ export class Disasters {
     )
   }
 
-  /** Isolates a machine from everything except the bucket, and gives its `node.id` to an empty machine (docs/operate/production.md). */
+  /** Isolates a machine from everything except the bucket, and assigns its `node.id` to an empty machine (docs/operate/production.md). */
   #replaceProcess(id: number): void {
     const { cluster, start, later, atTheEnd } = this.#host
     if (this.#oldProcesses === OLD_PROCESSES_MAX || cluster.serving(id) === null || !this.#processes.isSpare(id)) return
@@ -278,6 +280,6 @@ class ClusterCopy {
     const running = this.#copy.ids.filter((id) => this.#copy.isRunning(id))
     this.#isEnded = true
     for (const id of running) this.#copy.crashBroker(id, { power: false })
-    if (running.length > 0) this.#host.log('the copy of the cluster ends')
+    if (running.length > 0) this.#host.log('the clone of the cluster stops')
   }
 }

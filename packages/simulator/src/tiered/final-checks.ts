@@ -20,7 +20,7 @@ import type { TopicLoad } from './topic-load.ts'
  */
 const WAIT_MS_MAX = 100_000
 const POLL_MS = 250
-/** The observation period, which is longer than any pause between two runs of a periodic task. */
+/** The observation period, which is longer than the interval of any periodic task. */
 const GROWTH_PERIOD_MS = 6000
 const GROWTH_PERIODS = 4
 
@@ -205,7 +205,9 @@ export class FinalChecks {
   }
 }
 
-/** Reads again if retention has moved the log start offset meanwhile, which may end a consumer with OFFSET_OUT_OF_RANGE. */
+/**
+ * Retries the read if retention has advanced the log start offset meanwhile, which may cause a consumer to fail with OFFSET_OUT_OF_RANGE.
+ */
 async function readAll(topic: TopicLoad): Promise<Reading> {
   const logStartOffset = (): number | undefined => topic.replica(topic.state.leader)?.logStartOffset
   for (;;) {

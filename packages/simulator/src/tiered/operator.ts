@@ -62,7 +62,9 @@ const DRAIN_MS = 6000
 /** With these faults a request may get no response, and is retried only after its timeout. */
 const HANGING_FAULTS = ['fault:failing-object-store', 'fault:object-store-outage']
 const REQUEST_TIMEOUT_MS = 31_000
-/** The settings after the faults. They make the brokers upload everything, so that reads are served from the bucket. */
+/**
+ * The settings that are applied after the faults end. They make the brokers upload everything, so that reads are served from the bucket.
+ */
 const FINAL = { 'remote.log.copy.disable': null, 'local.retention.bytes': '1', 'remote.copy.lag.ms': null }
 const UNTIERED_MS_MAX = [500, 3000, 8000] as const
 /** The number of records to wait for before tiering is disabled, so that the bucket has some segments. */

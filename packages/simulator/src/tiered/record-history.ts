@@ -165,7 +165,7 @@ export class RecordHistory {
     const offsets = changed.map(([offset]) => offset)
     return [
       ...(skipped.length > 0 ? [`skip: a consumer has skipped ${rangesOf(skipped)} without an error`] : []),
-      ...(changed.length > 0 ? [`changed: a consumer has read other records at ${rangesOf(offsets)}`] : []),
+      ...(changed.length > 0 ? [`changed: a consumer has read different records at ${rangesOf(offsets)}`] : []),
     ]
   }
 

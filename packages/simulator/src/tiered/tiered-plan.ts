@@ -78,7 +78,7 @@ const CLEAN = { 'min.insync.replicas': '2' }
 const UNCLEAN = { 'min.insync.replicas': '1', 'unclean.leader.election.enable': 'true' }
 const RETENTION_BYTES = 30_000
 /**
- * With the smallest request timeout that the probes choose, this latency slows a merge as much as 100 ms does with the production defaults.
+ * Relative to the smallest request timeout that the probes choose, this latency is equivalent to 100 ms with the production defaults.
  */
 const SLOW_GET_MS = 400
 const SLOW_LIST_MS = 2000
@@ -157,8 +157,8 @@ interface Emphasis {
 }
 
 /**
- * Chooses the focus of a run. Most runs focus on one area: they always enable its features, and disable the features that would end its
- * states too early. If all features were drawn independently, hardly any run would have the five or six features that a rare state needs.
+ * Chooses the focus of a run. Most runs focus on one area: they always enable its features, and disable the features that would cut its
+ * scenarios short. If all features were drawn independently, hardly any run would have the five or six features that a rare state needs.
  */
 function drawEmphasis(trial: Trial): HasFeature {
   const name = CHOICES[trial.random('emphasis').below(CHOICES.length)] ?? null

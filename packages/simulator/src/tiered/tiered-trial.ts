@@ -98,7 +98,7 @@ class TieredTrial {
     faults.heal()
     cluster.objects.segmentUploadMs = 0
     cluster.objects.oneFailsIn = 0
-    // Give faults that end asynchronously time to end.
+    // Wait for the faults that end asynchronously.
     await cluster.time.sleep(1)
     await new FinalChecks(options).run()
   }
@@ -115,7 +115,7 @@ class TieredTrial {
     }
   }
 
-  /** Advances the time until `acting` ends or an anomaly occurs. Data loss is reported first, because users notice it. */
+  /** Advances the time until `acting` ends or an anomaly occurs. Data loss is reported first, because it is visible to users. */
   async #watch(acting: Promise<void>): Promise<string[]> {
     const { cluster, plan } = this.#options
     const outcome: { isDone: boolean; error?: unknown } = { isDone: false }
