@@ -1,13 +1,13 @@
 /** Parses the benchmark's command line, applies defaults, and reports invalid arguments. */
 import { parseArgs } from 'node:util'
-import { isPeer, PEERS } from './contestants/all.ts'
-import type { ContestantName } from './contestants/contestant.ts'
+import { isPeer, PEERS } from './systems/all.ts'
+import type { SystemName } from './systems/system-under-test.ts'
 
 export interface BenchOptions {
   /** How results.md is produced: `measure` runs the workloads, and `render` only renders the saved samples. Null for any other run. */
   readonly page: 'measure' | 'render' | null
   /** The brokers to compare Ottla against. */
-  readonly against: readonly ContestantName[]
+  readonly against: readonly SystemName[]
   /** Whether to do short runs without repetitions. A quick run also has fewer workloads, unless `only` selects them. */
   readonly quick: boolean
   /** Runs only the workloads with a matching name; null for all. */
@@ -38,7 +38,7 @@ export const USAGE = `Usage: npm run bench -- [--against NAMES] [--quick] [--onl
                         [--minutes N] [--data DIR] [--history-gb N] [--list] [--modules]
        npm run bench:page -- [--render] [--markdown FILE] [the options above]
   --against NAMES  other brokers to measure as well, separated by commas: ${PEERS.join(', ')}
-  --quick          fewer rows and short runs, once each; the figures are not exact
+  --quick          fewer rows and short runs, once each; the results are not exact
   --only REGEX     runs only rows whose name matches (see --list)
   --repeat N       how often each row runs, alternating with the others (default 3)
   --json FILE      writes all samples to this file as they are measured
@@ -114,7 +114,7 @@ function parseOptions(argv: readonly string[]) {
   }
 }
 
-function parsePeers(text: string): ContestantName[] {
+function parsePeers(text: string): SystemName[] {
   const names = [...new Set(text.split(',').map((name) => name.trim()))]
   for (const name of names) {
     if (!isPeer(name)) throw new UsageError(`--against "${name}" is not one of ${PEERS.join(', ')}`)

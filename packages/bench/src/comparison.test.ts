@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isCost, judge, type MetricLine, metricLines } from './comparison.ts'
-import type { ContestantName } from './contestants/contestant.ts'
+import type { SystemName } from './systems/system-under-test.ts'
 import { rowOf, sampleOf } from './testing/samples.ts'
 
-function lineOf(name: string, medians: Partial<Record<ContestantName, number>>, required: number | null): MetricLine {
+function lineOf(name: string, medians: Partial<Record<SystemName, number>>, required: number | null): MetricLine {
   const summaries = Object.entries(medians).map(
-    ([contestant, median]) => [contestant as ContestantName, { median, min: median, max: median, spread: 0 }] as const,
+    ([system, median]) => [system as SystemName, { median, min: median, max: median, spread: 0 }] as const,
   )
   return { name, required, summaries: new Map(summaries) }
 }
@@ -43,8 +43,8 @@ test('a metric’s unit determines whether lower values are better', () => {
 })
 
 test('the required ratio of a metric defaults to that of its workload', () => {
-  const figures = [{ name: 'a ms' }, { name: 'b ms', required: 3 }, { name: 'c ms', required: null }]
-  const row = { ...rowOf('row', figures), required: 2 }
+  const metrics = [{ name: 'a ms' }, { name: 'b ms', required: 3 }, { name: 'c ms', required: null }]
+  const row = { ...rowOf('row', metrics), required: 2 }
   const samples = [sampleOf('ottla', { 'a ms': 1, 'b ms': 1, 'c ms': 1 })]
   const own = metricLines({ row, samples }).slice(0, 3)
   assert.deepEqual(
@@ -55,7 +55,7 @@ test('the required ratio of a metric defaults to that of its workload', () => {
       ['c ms', null],
     ],
   )
-  const plain = metricLines({ row: rowOf('row', figures), samples })
+  const plain = metricLines({ row: rowOf('row', metrics), samples })
   assert.equal(plain[0]!.required, 1)
 })
 

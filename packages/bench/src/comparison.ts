@@ -2,9 +2,10 @@
  * Evaluates the samples: a summary per broker for every metric of a workload, Ottla's ratio to the other brokers, and whether it meets the
  * requirement.
  */
-import type { ContestantName } from './contestants/contestant.ts'
+
 import type { Row, RowResult, Sample, Target } from './row.ts'
 import { type Summary, summarize } from './statistics.ts'
+import type { SystemName } from './systems/system-under-test.ts'
 
 export interface MetricLine {
   readonly name: string
@@ -12,7 +13,7 @@ export interface MetricLine {
   /** The required ratio, or null if the metric is informational. */
   readonly required: number | null
   /** The summary statistics for each broker that has samples for this metric. */
-  readonly summaries: ReadonlyMap<ContestantName, Summary>
+  readonly summaries: ReadonlyMap<SystemName, Summary>
 }
 
 /** The result of comparing two medians. A `ratio` above 1 means that Ottla is better: higher throughput, or less time or memory. */
@@ -39,10 +40,10 @@ const MEASURED: readonly { name: string; required: number | null; of: (sample: S
 
 /** Returns one report line for each metric of the workload, omitting metrics without a sample. */
 export function metricLines({ row, samples }: Pick<RowResult, 'row' | 'samples'>): MetricLine[] {
-  const own = row.figures.map((metric) => ({
+  const own = row.metrics.map((metric) => ({
     ...metric,
     required: requiredOf(row, metric.required),
-    summaries: summariesOf(samples, (sample) => sample.figures[metric.name] ?? null),
+    summaries: summariesOf(samples, (sample) => sample.metrics[metric.name] ?? null),
   }))
   const measured = MEASURED.map(({ name, required, of }) => ({ name, required, summaries: summariesOf(samples, of) }))
   return [...own, ...measured].filter(({ summaries }) => summaries.size > 0)
@@ -52,12 +53,12 @@ export function metricLines({ row, samples }: Pick<RowResult, 'row' | 'samples'>
 export function summariesOf(
   samples: readonly Sample[],
   of: (sample: Sample) => number | null,
-): Map<ContestantName, Summary> {
+): Map<SystemName, Summary> {
   const known = samples.flatMap((sample) => {
     const value = of(sample)
-    return value === null || Number.isNaN(value) ? [] : [{ contestant: sample.contestant, value }]
+    return value === null || Number.isNaN(value) ? [] : [{ system: sample.system, value }]
   })
-  const groups = Map.groupBy(known, ({ contestant }) => contestant)
+  const groups = Map.groupBy(known, ({ system }) => system)
   return new Map([...groups].map(([name, values]) => [name, summarize(values.map(({ value }) => value))]))
 }
 
@@ -65,7 +66,7 @@ export function summariesOf(
  * Compares Ottla with a peer. Returns null if either has no sample, or if the ratio is meaningless. Against an earlier version of Ottla,
  * the requirement is met if the best run is no worse than that version's worst run.
  */
-export function judge({ name, required, summaries }: MetricLine, peer: ContestantName): Verdict | null {
+export function judge({ name, required, summaries }: MetricLine, peer: SystemName): Verdict | null {
   const [ours, theirs] = [summaries.get('ottla')?.median, summaries.get(peer)?.median]
   if (ours === undefined || theirs === undefined) return null
   const costs = isCost(name)

@@ -7,8 +7,6 @@ import { NodeDisk } from '@ottla/base/disk'
 import { holdProcess, processStdio } from '@ottla/base/terminal'
 import { systemClock, systemTimers } from '@ottla/base/time'
 import { type BenchOptions, parseBenchArguments, USAGE, UsageError } from './arguments.ts'
-import { CONTESTANTS } from './contestants/all.ts'
-import type { Contestant } from './contestants/contestant.ts'
 import { buildGenerators } from './generators.ts'
 import { isGrowth, renderGrowth } from './growth/growth-report.ts'
 import { InterruptedError, interruption, listenForInterruption } from './interruption.ts'
@@ -25,6 +23,8 @@ import type { Group, RowResult } from './row.ts'
 import { rowTitle } from './row-title.ts'
 import { runGroups } from './run.ts'
 import { measureStartBudget, renderStartBudget } from './start-budget.ts'
+import { SYSTEM_NAMES } from './systems/all.ts'
+import type { SystemUnderTest } from './systems/system-under-test.ts'
 
 /** The default location for broker data. Unlike `/tmp`, which may be a tmpfs, it persists across reboots and is therefore on disk. */
 const PARENT_DIRECTORY = '/var/tmp'
@@ -75,8 +75,8 @@ async function runIn(directory: string, groups: readonly Group[], options: Bench
   const deadlineMs = ports.clock.monotonicMs() + (minutes ?? Number.POSITIVE_INFINITY) * 60_000
   const quick = options.quick || page !== null
   const machine = describeMachine(ports.disk, directory)
-  const contestants = (['ottla', ...against] as const).map((name) => CONTESTANTS[name])
-  const head = { machine, contestants: await Promise.all(contestants.map(entryOf)), quick, repeat }
+  const systems = (['ottla', ...against] as const).map((name) => SYSTEM_NAMES[name])
+  const head = { machine, systems: await Promise.all(systems.map(entryOf)), quick, repeat }
   const saved = page !== null && options.only !== null ? readSaved(options) : null
   if (saved !== null) checkSameSetup(saved, head)
   const reportOf = (results: readonly RowResult[]): Report =>
@@ -89,7 +89,7 @@ async function runIn(directory: string, groups: readonly Group[], options: Bench
     quick,
     repeat,
     directory,
-    contestants,
+    systems,
     deadlineMs,
     signal: interruption.signal,
     warmUp: warmUpRows(allGroups(options)),
@@ -116,7 +116,7 @@ function publish(report: Report, { page, markdown }: BenchOptions): void {
   if (page !== null) ports.disk.replaceFile(markdown ?? sourceFile('../results.md'), Buffer.from(renderPage(report)))
 }
 
-async function entryOf({ name, describe, settings, topicConfigs }: Contestant): Promise<Entry> {
+async function entryOf({ name, describe, settings, topicConfigs }: SystemUnderTest): Promise<Entry> {
   try {
     return { name, description: await describe(), settings, topicConfigs }
   } catch (error) {

@@ -6,10 +6,10 @@
 import { openClient } from '@ottla/client'
 import { createTopics, deleteTopics } from '@ottla/client/admin'
 import { runCommand } from './child.ts'
-import type { Contestant, LiveBroker } from './contestants/contestant.ts'
 import { type LoopDelay, type LoopReading, loopDelayBetween } from './loop-delay.ts'
 import { type ProcessSample, sampleProcess } from './process-sample.ts'
 import type { Outcome, Row, RowRun, Sample, Surroundings } from './row.ts'
+import type { LiveBroker, SystemUnderTest } from './systems/system-under-test.ts'
 
 export interface MeasureOptions extends Surroundings {
   readonly progress: (line: string) => void
@@ -17,7 +17,7 @@ export interface MeasureOptions extends Surroundings {
 
 export interface Turn {
   readonly row: Row
-  readonly contestant: Contestant
+  readonly system: SystemUnderTest
   /** The running broker that several workloads share, or null if this workload starts its own brokers. */
   readonly broker: LiveBroker | null
   /** The name of the topic, which is also used in file names. It is unique to each run of a workload. */
@@ -56,26 +56,26 @@ export async function measureTurn(turn: Turn, options: MeasureOptions): Promise<
   return toSample(turn, outcome, { before, after })
 }
 
-function rowRun({ contestant, broker, name }: Turn, options: MeasureOptions): RowRun {
+function rowRun({ system, broker, name }: Turn, options: MeasureOptions): RowRun {
   const { ports, directory } = options
   return {
     ...options,
-    contestant: { name: contestant.name, pid: broker?.pid ?? 0 },
+    system: { name: system.name, pid: broker?.pid ?? 0 },
     bootstrap: broker?.bootstrap ?? '',
     topic: name,
     startBroker: async (data, more = {}) =>
-      await contestant.start({
+      await system.start({
         ...ports,
         ...more,
-        dataDirectory: `${directory}/${name}-${contestant.name}-${data}`,
+        dataDirectory: `${directory}/${name}-${system.name}-${data}`,
         watchesLoop: false,
       }),
   }
 }
 
-async function makeTopic({ row, contestant, name }: Turn, { bootstrap }: LiveBroker): Promise<void> {
+async function makeTopic({ row, system, name }: Turn, { bootstrap }: LiveBroker): Promise<void> {
   await using client = await openClient({ bootstrap })
-  const durable = row.durability === null ? {} : contestant.topicConfigs[row.durability]
+  const durable = row.durability === null ? {} : system.topicConfigs[row.durability]
   // Remove deleted files immediately. Otherwise the kernel would write back their dirty pages during the next workload.
   const configs = { 'file.delete.delay.ms': '0', ...durable }
   const topic = { name, partitions: row.partitions!, replicationFactor: 1, configs }
@@ -102,12 +102,12 @@ async function readBroker(broker: LiveBroker, { ports }: MeasureOptions): Promis
 }
 
 function toSample(turn: Turn, outcome: Outcome, readings: { before: Reading; after: Reading } | null): Sample {
-  const { figures, messages, bytes, loadCpuPerMillion, latencies = null } = outcome
+  const { metrics, messages, bytes, loadCpuPerMillion, latencies = null } = outcome
   const cpuSeconds = readings === null ? null : cpuBetween(readings.before, readings.after)
   return {
-    contestant: turn.contestant.name,
+    system: turn.system.name,
     repetition: turn.repetition,
-    figures,
+    metrics,
     latencies,
     loadCpuPerMillion,
     brokerCpuPerMillion: perUnit(cpuSeconds, messages, MILLION),

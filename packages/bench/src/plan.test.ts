@@ -14,7 +14,7 @@ function namesOf(selection: Parameters<typeof selectGroups>[1]): string[] {
 
 test('every workload has a unique name and distinct metrics', () => {
   assert.equal(new Set(all.map(rowTitle)).size, all.length)
-  for (const { figures } of all) assert.equal(new Set(figures.map(({ name }) => name)).size, figures.length)
+  for (const { metrics } of all) assert.equal(new Set(metrics.map(({ name }) => name)).size, metrics.length)
 })
 
 test('every workload that needs a topic belongs to a workload group with a shared broker', () => {
@@ -23,8 +23,8 @@ test('every workload that needs a topic belongs to a workload group with a share
 })
 
 test('every workload with a target is included in a quick run', () => {
-  for (const { name, figures, quick } of all)
-    if (figures.some(({ target }) => target !== undefined)) assert.ok(quick, name)
+  for (const { name, metrics, quick } of all)
+    if (metrics.some(({ target }) => target !== undefined)) assert.ok(quick, name)
 })
 
 test('every write benchmark declares a durability level', () => {

@@ -7,7 +7,7 @@ import { reportOf, rowOf, sampleOf } from './testing/samples.ts'
 const cpu = (seconds: number) => ({ brokerCpuPerMillion: seconds, residentBytes: 100e6 })
 const fast = rowOf('fast', [{ name: 'rate', target: { atLeast: 1000 } }], 'cached')
 const slow = rowOf('slow', [{ name: 'rate', target: { atLeast: 1000 } }])
-const kafkaFailed = { contestant: 'kafka' as const, repetition: 2, reason: 'the broker ended' }
+const kafkaFailed = { system: 'kafka' as const, repetition: 2, reason: 'the broker ended' }
 const results: RowResult[] = [
   {
     row: fast,
@@ -79,7 +79,7 @@ test('the JSON report contains all samples and their summaries', () => {
     [4, 1, 0],
   )
   assert.deepEqual(rows[0].samples[1], sampleOf('ottla', { rate: 2200 }, cpu(0.25)))
-  assert.deepEqual(rows[0].figures[0].verdicts.kafka, { ratio: 2, isMet: true })
+  assert.deepEqual(rows[0].metrics[0].verdicts.kafka, { ratio: 2, isMet: true })
   assert.deepEqual(rows[1].failures, [kafkaFailed])
 })
 

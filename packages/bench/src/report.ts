@@ -1,13 +1,13 @@
 /** Writes the results of a run as a table and as JSON. */
 import { judge, type MetricLine, metricLines } from './comparison.ts'
-import type { ContestantName } from './contestants/contestant.ts'
 import type { Machine } from './machine.ts'
 import type { RowResult, Target } from './row.ts'
 import { rowTitle } from './row-title.ts'
+import type { SystemName } from './systems/system-under-test.ts'
 
 /** A benchmarked broker in the report. */
 export interface Entry {
-  readonly name: ContestantName
+  readonly name: SystemName
   readonly description: string
   readonly settings: readonly string[]
   /** The topic settings for each durability level. */
@@ -17,7 +17,7 @@ export interface Entry {
 export interface Report {
   readonly machine: Machine
   /** The benchmarked brokers, starting with Ottla. */
-  readonly contestants: readonly Entry[]
+  readonly systems: readonly Entry[]
   readonly quick: boolean
   readonly repeat: number
   readonly results: readonly RowResult[]
@@ -33,13 +33,13 @@ export function renderReport(report: Report): string {
   const ran = results.filter(({ samples }) => samples.length > 0)
   const absent = results.flatMap(({ row, skipped, failures }) => [
     ...(skipped === null ? [] : [`Skipped: ${rowTitle(row)}: ${skipped}`]),
-    ...failures.map(({ contestant, reason }) => `Failed: ${rowTitle(row)}, ${contestant}: ${reason}`),
+    ...failures.map(({ system, reason }) => `Failed: ${rowTitle(row)}, ${system}: ${reason}`),
   ])
   const runs = `${repeat} ${repeat === 1 ? 'run' : 'runs'} of each row, interleaved${quick && repeat === 1 ? '; quick: too short to quote' : ''}`
   const columns = columnsOf(report)
   const lines = [columns.map(({ heading }) => heading), ...ran.flatMap((result) => rowLines(result, columns))]
   const left = columns.flatMap(({ isText }, index) => (isText ? [index] : []))
-  const ratios = peersOf(report.contestants).map(
+  const ratios = peersOf(report.systems).map(
     (peer) => `× ${peer}: how many times as good Ottla is; more of a rate, less of a time or of memory.`,
   )
   const notes = [...results.flatMap(regressionLines), ...absent]
@@ -76,15 +76,15 @@ export function meets(value: number, target: Target): boolean {
 }
 
 /** The content of the `--json` file. */
-export function reportData({ machine, contestants, quick, repeat, results }: Report) {
-  const peers = peersOf(contestants)
+export function reportData({ machine, systems, quick, repeat, results }: Report) {
+  const peers = peersOf(systems)
   const rows = results.map(({ row, samples, failures, skipped }) => ({
     name: row.name,
     durability: row.durability,
     samples,
     failures,
     skipped,
-    figures: metricLines({ row, samples }).map((line) => ({
+    metrics: metricLines({ row, samples }).map((line) => ({
       name: line.name,
       target: line.target ?? null,
       required: line.required,
@@ -92,21 +92,21 @@ export function reportData({ machine, contestants, quick, repeat, results }: Rep
       verdicts: Object.fromEntries(peers.map((peer) => [peer, judge(line, peer)])),
     })),
   }))
-  return { machine, contestants, quick, repeat, rows }
+  return { machine, systems, quick, repeat, rows }
 }
 
 /** Describes the machine, the brokers and their settings, which are needed to interpret the results. */
-export function settingLines({ machine, contestants }: Pick<Report, 'machine' | 'contestants'>): string[] {
-  const peers = peersOf(contestants)
+export function settingLines({ machine, systems }: Pick<Report, 'machine' | 'systems'>): string[] {
+  const peers = peersOf(systems)
   const shared =
     peers.length === 0
       ? ''
-      : 'Contestants run one at a time while the others are suspended, and all are warmed up before they are measured. '
+      : 'The brokers run one at a time while the others are suspended, and all are warmed up before they are measured. '
   return [
     machineLine(machine),
-    ...contestants.map(entryLine),
+    ...systems.map(entryLine),
     `Load generators share the machine with the broker. ${shared}Load before the run: ${machine.load.map(numberText).join(' ')}`,
-    'Durability: synced, acks=all is answered after the disk has the bytes; cached, once the operating system has them. acks=1 never waits for the disk. MB are 1,000,000 bytes of values.',
+    'Durability: synced, acks=all is acknowledged after fsync; cached, once the records are in the page cache. acks=1 never waits for the disk. MB are 1,000,000 bytes of values.',
   ]
 }
 
@@ -115,7 +115,7 @@ export function machineLine({ cpu, cores, memoryBytes, system, node, fileSystem 
 }
 
 function regressionLines(result: RowResult): string[] {
-  const runs = result.samples.filter(({ contestant }) => contestant === 'earlier').length
+  const runs = result.samples.filter(({ system }) => system === 'earlier').length
   return metricLines(result).flatMap((line) => {
     const verdict = judge(line, 'earlier')
     if (verdict?.isMet !== false) return []
@@ -131,27 +131,27 @@ interface Column {
   readonly cell: (line: MetricLine) => string
 }
 
-function columnsOf({ contestants }: Report): Column[] {
-  const peers = peersOf(contestants)
+function columnsOf({ systems }: Report): Column[] {
+  const peers = peersOf(systems)
   const required = { heading: 'required', isText: true, cell: (line: MetricLine) => requiredText(line) }
   return [
     { heading: 'workload', isText: true, cell: () => '' },
     { heading: 'figure', isText: true, cell: ({ name }) => name },
-    ...contestants.flatMap(({ name }) => summaryColumns(name)),
+    ...systems.flatMap(({ name }) => summaryColumns(name)),
     ...peers.flatMap((peer) => verdictColumns(peer, required)),
     { heading: 'target', isText: true, cell: ({ target }) => (target === undefined ? '' : targetText(target)) },
     { heading: '', isText: true, cell: targetVerdict },
   ]
 }
 
-function summaryColumns(name: ContestantName): Column[] {
+function summaryColumns(name: SystemName): Column[] {
   return [
     { heading: name, isText: false, cell: ({ summaries }) => textOr(summaries.get(name)?.median, numberText) },
     { heading: 'spread', isText: false, cell: ({ summaries }) => textOr(summaries.get(name)?.spread, percentText) },
   ]
 }
 
-function verdictColumns(peer: ContestantName, required: Column): Column[] {
+function verdictColumns(peer: SystemName, required: Column): Column[] {
   return [
     {
       heading: `× ${peer}`,
@@ -184,8 +184,8 @@ export function entryLine({ name, description, settings, topicConfigs }: Entry):
   return `${name}: ${description}; ${settings.join(', ')}; topics ${topics.join(', ')}`
 }
 
-function peersOf(contestants: readonly Entry[]): ContestantName[] {
-  return contestants.map(({ name }) => name).filter((name) => name !== 'ottla')
+function peersOf(systems: readonly Entry[]): SystemName[] {
+  return systems.map(({ name }) => name).filter((name) => name !== 'ottla')
 }
 
 function requiredText({ required }: MetricLine): string {

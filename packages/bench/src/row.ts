@@ -1,10 +1,11 @@
 /**
- * The benchmark's types. A row is one workload with its metrics, and runs against each contestant in turn. A group contains related rows.
+ * The benchmark's types. A row is one workload with its metrics, and runs against each system under test in turn. A group contains related rows.
  */
-import type { BenchPorts, ContestantName, Durability, LiveBroker, StartOptions } from './contestants/contestant.ts'
+
 import type { Generator, Generators } from './generators.ts'
 import type { LatencyPoint } from './latency-histogram.ts'
 import type { LoopDelay } from './loop-delay.ts'
+import type { BenchPorts, Durability, LiveBroker, StartOptions, SystemName } from './systems/system-under-test.ts'
 
 /** The project's target for a metric, on the reference machine described in the README. */
 export type Target = { readonly atLeast: number } | { readonly atMost: number }
@@ -24,7 +25,7 @@ export interface Row {
   /** The name of the workload, without the durability level, which reports append. */
   readonly name: string
   /** The metrics, in the order of the table. */
-  readonly figures: readonly Metric[]
+  readonly metrics: readonly Metric[]
   /** The durability level. Null if the workload writes nothing, or if each broker uses its default. */
   readonly durability: Durability | null
   /** The minimum factor by which Ottla must outperform every other broker in each metric. Default: 1. */
@@ -33,7 +34,7 @@ export interface Row {
   readonly partitions?: number
   readonly needs?: Generator
   /** The brokers that support the workload. Default: all. */
-  readonly contestants?: readonly ContestantName[]
+  readonly systems?: readonly SystemName[]
   /** Whether the workload is part of a quick run. */
   readonly quick: boolean
   /** Limits the repetitions of a slow workload. */
@@ -68,7 +69,7 @@ export interface Surroundings {
 /** The context that is available to a running workload. */
 export interface RowRun extends Surroundings {
   /** The broker under test. The pid is 0 if the workload starts its own brokers. */
-  readonly contestant: { readonly name: ContestantName; readonly pid: number }
+  readonly system: { readonly name: SystemName; readonly pid: number }
   /** The bootstrap address, or an empty string if there is no broker. */
   readonly bootstrap: string
   readonly topic: string
@@ -80,7 +81,7 @@ export interface RowRun extends Surroundings {
 
 export interface Outcome {
   /** Values by metric name. */
-  readonly figures: Readonly<Record<string, number>>
+  readonly metrics: Readonly<Record<string, number>>
   /** The number of messages that the broker handled during the workload, used to compute its CPU time per message. 0 if not applicable. */
   readonly messages: number
   /** The total size of these messages' values. 0 if not applicable. */
@@ -93,9 +94,9 @@ export interface Outcome {
 
 /** One repetition of a workload against one broker. */
 export interface Sample {
-  readonly contestant: ContestantName
+  readonly system: SystemName
   readonly repetition: number
-  readonly figures: Readonly<Record<string, number>>
+  readonly metrics: Readonly<Record<string, number>>
   readonly latencies: readonly LatencyPoint[] | null
   readonly brokerCpuPerMillion: number | null
   readonly brokerCpuPerGigabyte: number | null
@@ -107,7 +108,7 @@ export interface Sample {
 }
 
 export interface Failure {
-  readonly contestant: ContestantName
+  readonly system: SystemName
   readonly repetition: number
   readonly reason: string
 }

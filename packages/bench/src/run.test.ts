@@ -6,10 +6,10 @@ import { test } from 'node:test'
 import { NodeDisk } from '@ottla/base/disk'
 import { systemClock, systemTimers, type Timers } from '@ottla/base/time'
 import { Broker } from '@ottla/broker'
-import type { Contestant, ContestantName } from './contestants/contestant.ts'
 import type { Generators } from './generators.ts'
 import type { Group, Row } from './row.ts'
 import { type RunOptions, runGroups } from './run.ts'
+import type { SystemName, SystemUnderTest } from './systems/system-under-test.ts'
 
 /** Timers that skip the pauses between workloads, which these tests do not need. */
 const UNHURRIED: Timers = {
@@ -33,7 +33,7 @@ class Fixture implements Disposable {
       directory: this.directory,
       repeat: 1,
       warmUp: [],
-      contestants: [this.contestant('ottla'), this.contestant('kafka')],
+      systems: [this.system('ottla'), this.system('kafka')],
       progress: () => {},
       save: () => {},
       deadlineMs: Number.POSITIVE_INFINITY,
@@ -42,22 +42,22 @@ class Fixture implements Disposable {
     }
   }
 
-  row(name: string, run: (contestant: ContestantName) => void = () => {}): Row {
+  row(name: string, run: (system: SystemName) => void = () => {}): Row {
     return {
       name,
-      figures: [{ name: 'rate' }],
+      metrics: [{ name: 'rate' }],
       durability: 'cached',
       partitions: 1,
       quick: true,
-      run: async ({ contestant }) => {
-        this.events.push(`${contestant.name} ${name}`)
-        run(contestant.name)
-        return { figures: { rate: 1 }, messages: 1, bytes: 1, loadCpuPerMillion: null }
+      run: async ({ system }) => {
+        this.events.push(`${system.name} ${name}`)
+        run(system.name)
+        return { metrics: { rate: 1 }, messages: 1, bytes: 1, loadCpuPerMillion: null }
       },
     }
   }
 
-  contestant(name: ContestantName): Contestant {
+  system(name: SystemName): SystemUnderTest {
     return {
       name,
       settings: [],
@@ -102,7 +102,7 @@ test('runs one system at a time while the other is suspended, and alternates the
     ...['ottla ends', 'kafka ends'],
   ])
   assert.deepEqual(
-    result!.samples.map(({ contestant, repetition }) => `${contestant} ${repetition}`),
+    result!.samples.map(({ system, repetition }) => `${system} ${repetition}`),
     ['ottla 1', 'kafka 1', 'kafka 2', 'ottla 2'],
   )
 })
@@ -115,13 +115,13 @@ test('stops the broker process after a failed workload, and starts a new process
   const options = fixture.options()
   const results = await runGroups(groupOf(fails, fixture.row('b')), {
     ...options,
-    contestants: [options.contestants[0]!],
+    systems: [options.systems[0]!],
   })
   assert.deepEqual(fixture.events, [
     ...['ottla starts', 'ottla fails', 'ottla ends'],
     ...['ottla starts', 'ottla b', 'ottla ends'],
   ])
-  assert.deepEqual(results[0]!.failures, [{ contestant: 'ottla', repetition: 1, reason: 'no good' }])
+  assert.deepEqual(results[0]!.failures, [{ system: 'ottla', repetition: 1, reason: 'no good' }])
   assert.equal(results[1]!.samples.length, 1)
 })
 
@@ -137,7 +137,7 @@ test('an interrupted run stops every process and starts no further workload', as
 
 test('runs a workload only on the brokers that support it, and suspends shared brokers while a dedicated broker runs', async () => {
   using fixture = new Fixture()
-  const alone: Row = { ...fixture.row('alone'), contestants: ['kafka'] }
+  const alone: Row = { ...fixture.row('alone'), systems: ['kafka'] }
   const { partitions: _none, ...own } = fixture.row('own')
   const groups: Group[] = [...groupOf(alone), { name: 'bare', hasBroker: false, rows: [own] }]
   await runGroups(groups, fixture.options())

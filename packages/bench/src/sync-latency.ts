@@ -42,10 +42,10 @@ import { ProtocolError } from '@ottla/protocol'
 import { ApacheKafka } from '../../../tests/support/apache-kafka.ts'
 import { BrokerProcess } from '../../../tests/support/broker-process.ts'
 import { CommandError, numberOf, runCommand, runGenerator } from './child.ts'
-import { commandOf } from './contestants/ottla.ts'
 import { produceErrorAt, produceFrame, produceToEachFrame } from './frames.ts'
 import { buildGenerators, type Generators, programOf } from './generators.ts'
 import { loadDirectory } from './paths.ts'
+import { commandOf } from './systems/ottla.ts'
 
 const VALUE_BYTES = 100
 const COMPILE_MS_MAX = 60_000

@@ -35,7 +35,7 @@ export class Broker implements AsyncDisposable {
     const ports = { ...given, logger: health.observing(given.logger) }
     const lifetime = new BrokerLifetime(ports.logger, health)
     try {
-      return new this(lifetime, await startServing(options, { loaded, ports, life: lifetime }), loaded.ignored)
+      return new this(lifetime, await startServing(options, { loaded, ports, lifetime: lifetime }), loaded.ignored)
     } catch (error) {
       await lifetime.end()
       throw error

@@ -2,7 +2,7 @@
 
 import type { Random } from '@ottla/base'
 import type { BlockingDisk, Disk } from '@ottla/base/disk'
-import type { HttpAnswer, HttpHandler, HttpRequest } from '@ottla/base/http'
+import type { HttpHandler, HttpRequest, HttpResponse } from '@ottla/base/http'
 import type { Logger } from '@ottla/base/logging'
 import type { Network } from '@ottla/base/network'
 import type { ObjectStore } from '@ottla/base/objects'
@@ -70,7 +70,7 @@ export interface HttpServices {
    * Handles an HTTP request that arrived on the named client listener. Without a listener name, handles a request to the `http` endpoint
    * for a path that the broker does not serve itself.
    */
-  answer(request: HttpRequest, listener?: string): Promise<HttpAnswer>
+  respond(request: HttpRequest, listener?: string): Promise<HttpResponse>
   /** Returns text to append to /metrics. Never rejects. */
   metrics(): Promise<string>
   /** The schema id validator. Undefined if the schema registry is not among the services. */

@@ -15,7 +15,7 @@ const REQUEST: TokenRequest = {
   encodes: false,
 }
 
-async function ask(
+async function fetchFrom(
   reply: HttpReply,
   more: Partial<TokenRequest> = {},
 ): Promise<{ token: string; sent: OutgoingRequest }> {
@@ -29,24 +29,24 @@ async function ask(
 
 test('sends the client credentials to the identity provider in the same form as the Java client', async () => {
   const reply = { status: 200, body: '{"access_token":" a.b.c ","expires_in":60}' }
-  const { token, sent } = await ask(reply)
+  const { token, sent } = await fetchFrom(reply)
   assert.equal(token, 'a.b.c')
   assert.equal(sent.body, 'grant_type=client_credentials&scope=kafka.write+a%26b')
   assert.equal(sent.headers!['authorization'], `Basic ${Buffer.from('job:1:hush/+').toString('base64')}`)
-  const encoded = await ask(reply, { encodes: true, scope: '' })
+  const encoded = await fetchFrom(reply, { encodes: true, scope: '' })
   assert.equal(encoded.sent.headers!['authorization'], `Basic ${Buffer.from('job%3A1:hush%2F%2B').toString('base64')}`)
   assert.equal(encoded.sent.body, 'grant_type=client_credentials')
 })
 
 test('rejected credentials fail authentication, but an identity provider outage is retriable', async () => {
   const rejection = { status: 401, body: '{"error":"invalid_client","error_description":"who?"}' }
-  await assert.rejects(ask(rejection), (error) => {
+  await assert.rejects(fetchFrom(rejection), (error) => {
     assert.ok(error instanceof AuthenticationError)
     assert.equal(error.message, 'Cannot get a token from https://provider/token: status 401, invalid_client, who?')
     return true
   })
-  await assert.rejects(ask({ status: 200, body: 'hello' }), AuthenticationError)
-  await assert.rejects(ask({ status: 503, body: '' }), NetworkError)
+  await assert.rejects(fetchFrom({ status: 200, body: 'hello' }), AuthenticationError)
+  await assert.rejects(fetchFrom({ status: 503, body: '' }), NetworkError)
 })
 
 test('a token is reused for most of its lifetime, and a failure is not cached', async () => {

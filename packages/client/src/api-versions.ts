@@ -17,7 +17,7 @@ const ATTEMPTS_MAX = 2
 /** The principal on whose behalf a broker-hosted service connects. */
 export interface Caller {
   /** The forwarded principal, signed by the broker that hosts the service (see handlers/request/forwarded-principal.ts). */
-  readonly told: Buffer
+  readonly signed: Buffer
   /**
    * Whether the broker must support forwarded principals. A broker without that support would grant the caller the permissions of this
    * client.
@@ -74,7 +74,7 @@ export async function negotiateVersions(
   for (let attempt = 1; ; attempt++) {
     const response = await requestVersions(version, {
       ...softwareAt(version),
-      ...(caller && { toldCaller: caller.told }),
+      ...(caller && { forwardedPrincipal: caller.signed }),
     })
     if (response.errorCode === 0 && caller?.isRequired === true && !response.knowsCaller) {
       throw new AuthenticationError(`The broker at ${address} does not support forwarded principals`)

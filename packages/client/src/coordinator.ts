@@ -90,7 +90,7 @@ export class Coordinator {
 
   /** Like `once`, with retries until `retryForMs` has passed. */
   async request<A extends AnyApi>(call: LastingCall<A>): Promise<ResponseOf<A>> {
-    return (await this.change(call)).answer
+    return (await this.change(call)).response
   }
 
   /**
@@ -100,7 +100,7 @@ export class Coordinator {
    * was committed. If the last response then reports that there is nothing to change, the change is treated as successful, even if there
    * never was anything to change.
    */
-  async change<A extends AnyApi>(call: LastingCall<A>): Promise<{ answer: ResponseOf<A>; mayBeDone: boolean }> {
+  async change<A extends AnyApi>(call: LastingCall<A>): Promise<{ response: ResponseOf<A>; mayBeDone: boolean }> {
     let mayBeDone = false
     const attempt = async (): Promise<ResponseOf<A>> => {
       let wasSent = false
@@ -118,7 +118,7 @@ export class Coordinator {
       }
     }
     const response = await retryRequest(this.client, attempt, { timeoutMs: call.retryForMs, ...abortOf(call) })
-    return { answer: response, mayBeDone }
+    return { response: response, mayBeDone }
   }
 
   /** Returns the connection to the coordinator, and looks the coordinator up if it is not known. */

@@ -46,7 +46,7 @@ test('brokers and topics of the wrong type are rejected with an error that shows
 test('rejects an unknown option and suggests the closest name', async () => {
   const { open } = await fakeCluster()
   const client = await open()
-  const rows: [options: object, told: RegExp][] = [
+  const rows: [options: object, signed: RegExp][] = [
     [{ linger: 5 }, /Producer has no option "linger": did you mean "lingerMs"/],
     [{ compresion: 'gzip' }, /did you mean "compression"/],
     [{ 'linger.ms': 5 }, /did you mean "lingerMs"/],
@@ -119,7 +119,7 @@ test('malformed headers are rejected with an error that shows the expected forma
 test('a key or value of an invalid type fails the whole batch with an actionable error', async () => {
   const { time, open } = await fakeCluster()
   const producer = new Producer(await open())
-  const rows: [record: object, told: RegExp][] = [
+  const rows: [record: object, signed: RegExp][] = [
     [{ value: { a: 1 } }, /Cannot send objects to "t".*JSON\.stringify/],
     [{ value: 5 }, /numbers/],
     [{ value: [1, 2] }, /objects/],
@@ -169,7 +169,7 @@ for (const [code, outcome, withinMs] of [
 test('an admin function that is passed a kafkajs object or a single name fails with a usage message', async () => {
   const { open } = await fakeCluster()
   const client = await open()
-  const rows: [call: Promise<unknown>, told: RegExp][] = [
+  const rows: [call: Promise<unknown>, signed: RegExp][] = [
     [
       createTopics(client, { topics: [{ topic: 't' }] } as never),
       /createTopics takes a list: createTopics\(\[\{ name: 'TOPIC'/,

@@ -90,7 +90,7 @@ export class CallerSchemas {
     if (this.#registry === null)
       throw new HttpError(400, 'There is no schema registry: set gateway.schema.registry.url')
     const { connection, formats } = this.#registry
-    const latest = await connection.ask({ path: `/subjects/${encodeURIComponent(subject)}/versions/latest` })
+    const latest = await connection.requestObject({ path: `/subjects/${encodeURIComponent(subject)}/versions/latest` })
     const [id, type] = [Number(latest['id']), latest['schemaType']]
     return await this.#formats.get(`${id} ${subject}`, async () => jsonEncoder(formats, { id, type }))
   }

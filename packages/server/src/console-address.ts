@@ -36,7 +36,7 @@ export async function announceConsole(
 
 /** Opens the loopback port for the console. Returns null if the port is in use, in which case only the client port serves the console. */
 async function listenLocally(host: HttpServices, port: number): Promise<Disposable | null> {
-  const browsers = new BrowserConnections((request) => host.answer(request))
+  const browsers = new BrowserConnections((request) => host.respond(request))
   const accept = (socket: Connection): void => browsers.take({ socket, begin: null, principal: null })
   try {
     const listening = await new NodeNetwork().listen({ host: LOOPBACK, port, accept })

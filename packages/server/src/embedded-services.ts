@@ -1,10 +1,14 @@
 /** Hosts the schema registry, the only service of an embedded broker. All other code is loaded on the first request. */
-import type { HttpAnswer, HttpRequest } from '@ottla/base/http'
+import type { HttpRequest, HttpResponse } from '@ottla/base/http'
 import type { Broker } from '@ottla/broker'
 import type { HttpServices, SchemaIds, StartOptions } from '@ottla/broker/options'
 import type { ServiceHost } from './host/service-host.ts'
 
-const NOT_SERVING: HttpAnswer = { status: 503, contentType: 'text/plain', body: 'The broker is starting or stopping\n' }
+const NOT_SERVING: HttpResponse = {
+  status: 503,
+  contentType: 'text/plain',
+  body: 'The broker is starting or stopping\n',
+}
 
 export class EmbeddedServices implements HttpServices, AsyncDisposable {
   readonly #options: StartOptions
@@ -29,9 +33,9 @@ export class EmbeddedServices implements HttpServices, AsyncDisposable {
     this.#broker = broker
   }
 
-  async answer(request: HttpRequest, listener?: string): Promise<HttpAnswer> {
+  async respond(request: HttpRequest, listener?: string): Promise<HttpResponse> {
     if (this.#broker === null) return NOT_SERVING
-    return await (await this.#load()).answer(request, listener)
+    return await (await this.#load()).respond(request, listener)
   }
 
   async metrics(): Promise<string> {

@@ -4,7 +4,7 @@
  */
 
 import { nearest } from '@ottla/base'
-import { type HttpAnswer, type HttpRequest, HttpServer } from '@ottla/base/http'
+import { type HttpRequest, type HttpResponse, HttpServer } from '@ottla/base/http'
 import type { Logger } from '@ottla/base/logging'
 import { nodeBackgroundThreads as threads } from '@ottla/base/threads'
 import { systemTimers as timers } from '@ottla/base/time'
@@ -43,7 +43,9 @@ export async function serveAlone(
   await thread.load().catch((cause: Error) => {
     throw new ServiceError(`Cannot start the ${name}: ${cause.message}`, { cause })
   })
-  const server = stack.use(await HttpServer.listen({ host, port, answer: (request) => handleRequest(thread, request) }))
+  const server = stack.use(
+    await HttpServer.listen({ host, port, respond: (request) => handleRequest(thread, request) }),
+  )
   // Stop the thread before the HTTP server, so that its last responses can still be sent.
   stack.use(thread)
   const running = stack.move()
@@ -68,14 +70,14 @@ function checkSettings(entry: ServiceEntry, settings: StandaloneOptions['setting
   if (settings[token] === '') throw new ServiceError(`Invalid ${token}: must not be empty`)
 }
 
-async function handleRequest(thread: ServiceThread, request: HttpRequest): Promise<HttpAnswer> {
+async function handleRequest(thread: ServiceThread, request: HttpRequest): Promise<HttpResponse> {
   const { access, settings } = thread.config
   const path = request.url.split('?', 1)[0]!
   if (path === '/metrics')
     return { status: 200, contentType: 'text/plain; version=0.0.4', body: await thread.metrics() }
   if (path === '/live' || path === '/ready')
     return { status: 200, contentType: 'text/plain', body: `${path.slice(1)}\n` }
-  const respond = (): Promise<HttpAnswer> => thread.answer(request)
+  const respond = (): Promise<HttpResponse> => thread.respond(request)
   if (access?.isForWebApps !== true) return await respond()
   return await respondToWebApp(request, { origins: originsIn(settings['allowed.origins']), respond })
 }

@@ -217,7 +217,7 @@ export class CallerClients implements AsyncDisposable {
       ...this.#address.clientOptions,
       ports: { network: isCertified ? this.#certifiedNetwork : this.#network },
       ...(sasl && { sasl }),
-      ...(caller && { caller: { told: Buffer.from(caller.signed), isRequired: isNamedByCertificate } }),
+      ...(caller && { caller: { signed: Buffer.from(caller.signed), isRequired: isNamedByCertificate } }),
     })
   }
 

@@ -36,7 +36,7 @@ export class OwnClient implements AsyncDisposable {
       ...clientOptions,
       ports: { network: tls === null ? network : securedNetwork(network, { ...tls, identity }) },
       ...(own.sasl && { sasl: own.sasl }),
-      ...(own.signed && { caller: { told: Buffer.from(own.signed), isRequired: true } }),
+      ...(own.signed && { caller: { signed: Buffer.from(own.signed), isRequired: true } }),
     })
   }
 

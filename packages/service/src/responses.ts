@@ -1,5 +1,5 @@
 /** The headers common to all responses of services, and the response to a rejected or failed request. */
-import type { HttpAnswer } from '@ottla/base/http'
+import type { HttpResponse } from '@ottla/base/http'
 import { httpErrorOf } from './http-error.ts'
 
 /**
@@ -21,11 +21,11 @@ const HEADERS: Readonly<Record<string, string>> = {
   'x-accel-buffering': 'no',
 }
 
-export function withHeaders(response: HttpAnswer): HttpAnswer {
+export function withHeaders(response: HttpResponse): HttpResponse {
   return { ...response, headers: { ...HEADERS, ...response.headers } }
 }
 
-export function errorResponse(error: unknown): HttpAnswer {
+export function errorResponse(error: unknown): HttpResponse {
   const { status, message, code, allow } = httpErrorOf(error)
   const body = `${JSON.stringify(code === null ? { message } : { message, code })}\n`
   const challenge = status === 401 ? { 'www-authenticate': 'Basic realm="Ottla", charset="UTF-8"' } : {}

@@ -14,14 +14,14 @@ async function open(service: Service, given: Partial<ClusterAddress> = {}) {
   const cluster = { bootstrap: '', mechanisms: [], tls: null, shortcuts: [], ...given }
   const config = { name: 'sample', settings: { switch: 'perhaps' }, cluster }
   const runtime = await ServiceRuntime.open(service, config, { logger, traffic: async () => null })
-  const ask = async (url: string, more: Partial<ServiceRequest> = {}) => {
+  const fetchFrom = async (url: string, more: Partial<ServiceRequest> = {}) => {
     const gone = new AbortController()
     const request = { method: 'GET', url, headers: {}, isLocal: true, body: new Uint8Array(), ...more }
     const { status, headers = {}, body } = await runtime.handle(request, gone.signal)
     gone.abort()
     return { status, headers, text: Buffer.from(body as Uint8Array).toString() }
   }
-  return { ask, runtime, logger, [Symbol.asyncDispose]: () => runtime[Symbol.asyncDispose]() }
+  return { fetchFrom, runtime, logger, [Symbol.asyncDispose]: () => runtime[Symbol.asyncDispose]() }
 }
 
 const hello: Service = ({ routes }) => void routes.all('/', (c) => c.text(`hello ${c.env.user}`))
@@ -35,19 +35,22 @@ test('every route requires authentication by the brokers, even if it uses no Kaf
   await using broker = await Broker.start({ storage: 'memory', port: 0, settings })
   await using service = await open(hello, { bootstrap: broker.bootstrap, mechanisms: ['PLAIN'] })
   const as = (credentials: string) => ({ headers: { authorization: `Basic ${btoa(credentials)}` } })
-  assert.equal((await service.ask('/', as('alice:wrong'))).status, 401)
-  assert.equal((await service.ask('/', as('alice:right'))).text, 'hello alice')
+  assert.equal((await service.fetchFrom('/', as('alice:wrong'))).status, 401)
+  assert.equal((await service.fetchFrom('/', as('alice:right'))).text, 'hello alice')
 })
 
 test('the access guard and the security headers are applied to every service automatically', async () => {
   await using service = await open(hello)
-  const { headers } = await service.ask('/')
+  const { headers } = await service.fetchFrom('/')
   assert.match(headers['content-security-policy']!, /^default-src 'none'/)
   assert.equal(headers['cache-control'], 'no-store')
-  const rejected = await service.ask('/', { isLocal: false })
+  const rejected = await service.fetchFrom('/', { isLocal: false })
   assert.match(rejected.text, /The sample requires authentication for remote access.*set sample\.token/)
-  assert.equal((await service.ask('/', { headers: { host: 'rebound.example' } })).status, 403)
-  assert.equal((await service.ask('/', { method: 'POST', headers: { 'sec-fetch-site': 'cross-site' } })).status, 403)
+  assert.equal((await service.fetchFrom('/', { headers: { host: 'rebound.example' } })).status, 403)
+  assert.equal(
+    (await service.fetchFrom('/', { method: 'POST', headers: { 'sec-fetch-site': 'cross-site' } })).status,
+    403,
+  )
 })
 
 test('an error thrown by a route becomes a JSON error response, and only unexpected errors are logged', async () => {
@@ -55,12 +58,12 @@ test('an error thrown by a route becomes a JSON error response, and only unexpec
     routes.get('/taken', () => Promise.reject(new HttpError(409, 'Taken')))
     routes.get('/bug', () => Promise.reject('planted'))
   })
-  const responses = await Array.fromAsync(['/taken', '/bug?secret', '/other'], (url) => service.ask(url))
+  const responses = await Array.fromAsync(['/taken', '/bug?secret', '/other'], (url) => service.fetchFrom(url))
   assert.deepEqual(
     responses.map(({ status, text }) => `${status} ${JSON.parse(text).message}`),
     ['409 Taken', '500 planted', '404 Not found: /other'],
   )
-  assert.equal((await service.ask('/taken', { method: 'TRACE' })).status, 405)
+  assert.equal((await service.fetchFrom('/taken', { method: 'TRACE' })).status, 405)
   assert.deepEqual(
     service.logger.lines.map(({ fields }) => fields['request']),
     ['GET /bug'],
@@ -102,5 +105,5 @@ for (const [kind, respond] of Object.entries({ streamed: streamSSE, buffered: st
 
 test('a path parameter can contain an encoded slash, and is decoded only once', async () => {
   await using service = await open(({ routes }) => void routes.get('/a/:name/b', (c) => c.text(c.req.param('name'))))
-  assert.equal((await service.ask('/a/x%2Fy%252F/b')).text, 'x/y%2F')
+  assert.equal((await service.fetchFrom('/a/x%2Fy%252F/b')).text, 'x/y%2F')
 })

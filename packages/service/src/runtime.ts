@@ -3,7 +3,7 @@
  * no thread. The host passes it complete requests, and bounds their size.
  */
 import { getOrInsert } from '@ottla/base'
-import type { HttpAnswer, HttpClient, HttpReply } from '@ottla/base/http'
+import type { HttpClient, HttpReply, HttpResponse } from '@ottla/base/http'
 import type { Client } from '@ottla/client'
 import { AuthenticationError } from '@ottla/client/errors'
 import { Hono } from 'hono'
@@ -69,7 +69,7 @@ export class ServiceRuntime implements AsyncDisposable {
    * Handles a request, and never rejects. `gone` must abort when the caller has disconnected or has received the whole response, because
    * the caller's client is in use until then.
    */
-  async handle(request: ServiceRequest, gone: AbortSignal): Promise<HttpAnswer> {
+  async handle(request: ServiceRequest, gone: AbortSignal): Promise<HttpResponse> {
     try {
       return await this.#route(request, gone)
     } catch (error) {
@@ -90,7 +90,7 @@ export class ServiceRuntime implements AsyncDisposable {
     return this.#metrics.text()
   }
 
-  async #route(request: ServiceRequest, signal: AbortSignal): Promise<HttpAnswer> {
+  async #route(request: ServiceRequest, signal: AbortSignal): Promise<HttpResponse> {
     if (request.isFromHost === true) {
       const host = {
         client: () => this.#ownClient.get(),
@@ -161,7 +161,7 @@ function fetchRequestOf({ method, url, headers, body }: ServiceRequest, { access
   return new Request(`${ORIGIN}${parsed.pathname}${parsed.search}`, init)
 }
 
-async function fromFetchResponse(response: Response, gone: AbortSignal): Promise<HttpAnswer> {
+async function fromFetchResponse(response: Response, gone: AbortSignal): Promise<HttpResponse> {
   const all = Object.fromEntries(response.headers)
   const {
     'content-type': contentType = 'text/plain',

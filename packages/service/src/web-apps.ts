@@ -2,7 +2,7 @@
  * Adapts the responses of a service to web applications, if its policy has `isForWebApps`: CORS for the origins that the operator has
  * allowed, and errors in a form that makes an EventSource reconnect. The host applies it to every response, including its own errors.
  */
-import type { HttpAnswer, HttpRequest } from '@ottla/base/http'
+import type { HttpRequest, HttpResponse } from '@ottla/base/http'
 import { HttpError } from './http-error.ts'
 import { errorResponse, withHeaders } from './responses.ts'
 
@@ -37,8 +37,8 @@ export function failureEvent(json: string): string {
 /** Adds CORS handling to a response, and never rejects. `respond` is not called for a preflight request, which has no credentials. */
 export async function respondToWebApp(
   { method, headers }: Pick<HttpRequest, 'method' | 'headers'>,
-  { origins, respond }: { readonly origins: readonly string[]; readonly respond: () => Promise<HttpAnswer> },
-): Promise<HttpAnswer> {
+  { origins, respond }: { readonly origins: readonly string[]; readonly respond: () => Promise<HttpResponse> },
+): Promise<HttpResponse> {
   const { origin = '', accept } = headers
   const cors = origins.includes(origin) ? corsHeaders(origin) : null
   if (cors !== null && method === 'OPTIONS')
@@ -61,7 +61,7 @@ function corsHeaders(origin: string): Record<string, string> {
  * Converts a transient error into an event stream that ends immediately. An EventSource stops permanently after any status except 200, but
  * reconnects when a stream ends.
  */
-function reconnecting(response: HttpAnswer): HttpAnswer {
+function reconnecting(response: HttpResponse): HttpResponse {
   const { status, body } = response
   if (status !== 429 && status < 500) return response
   const json = body instanceof Uint8Array ? Buffer.from(body).toString() : String(body)

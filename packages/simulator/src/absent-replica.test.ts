@@ -16,7 +16,7 @@ const COMPACTED = {
 const HOUR_MS = 60 * 60 * 1000
 const DAY_MS = 24 * HOUR_MS
 
-function beginsAnew(cluster: SimulatedCluster, id: number): boolean {
+function startsFromScratch(cluster: SimulatedCluster, id: number): boolean {
   return cluster
     .logger(id)
     .lines.some(({ message }) => message.startsWith('A replica is refetching its partition from the start'))
@@ -51,7 +51,7 @@ for (const [name, offlineDays] of [
     await compact()
     await cluster.startBroker(2)
     await cluster.time.untilTrue(() => partition().isr.length === 2)
-    assert.equal(beginsAnew(cluster, 2), offlineDays > 3)
+    assert.equal(startsFromScratch(cluster, 2), offlineDays > 3)
     await cluster.stopBroker(1)
     await compact()
     assert.ok(!(await cluster.time.until(readValues(client, TOPIC))).includes('personal'))
@@ -88,7 +88,7 @@ test('replication continues after a leader change and after a restart of the new
     await cluster.time.untilTrue(() => partition().isr.length === 2)
   }
   await cluster.time.untilTrue(() => partition().isr.length === 3)
-  assert.ok(!beginsAnew(cluster, 3))
+  assert.ok(!startsFromScratch(cluster, 3))
   await cluster.time.until(producer[Symbol.asyncDispose]())
 })
 
@@ -129,7 +129,7 @@ test('a new replica refetches the log if it was interrupted mid-transaction and 
   await cluster.startBroker(3)
   await time.untilTrue(() => cluster.image.topicsByName.get(TOPIC)!.partitions[0]!.isr.includes(3))
   assert.equal(copy()!.log.producers.firstUnstableOffset, Infinity)
-  assert.ok(beginsAnew(cluster, 3))
+  assert.ok(startsFromScratch(cluster, 3))
   for (const producer of [plain, transactional]) await time.until(producer[Symbol.asyncDispose]())
 })
 
@@ -150,6 +150,6 @@ test('a restarted replica keeps its log if the new leader was rebuilt while the 
   await cluster.stopBroker(1)
   await cluster.startBroker(3)
   await cluster.time.untilTrue(() => isrOf().includes(3))
-  assert.ok(!beginsAnew(cluster, 3))
+  assert.ok(!startsFromScratch(cluster, 3))
   await cluster.time.until(producer[Symbol.asyncDispose]())
 })

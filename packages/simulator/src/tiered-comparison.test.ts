@@ -65,7 +65,7 @@ test('with unclean elections disabled, a leader that lacks disk space to save it
   await using w = await tieredFixture(REPLICAS)
   const freeSpace = w.cluster.fillDisk(2, 8_000_000)!
   await electWithUncommittedTail(w)
-  assert.match(String((w.held(2).remote as RemoteLog).trouble), /"t-0" is unavailable .* free bytes/)
+  assert.match(String((w.held(2).remote as RemoteLog).lastError), /"t-0" is unavailable .* free bytes/)
   assert.ok(hasLogged(w, 'tiering.log-restart-blocked'))
   freeSpace()
   await w.cluster.time.run(5000)

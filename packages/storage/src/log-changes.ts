@@ -56,8 +56,8 @@ export class LogChanges {
   get canShrink(): boolean {
     const { state, writer, segments } = this.#parts
     if (state.stage !== 'open') return false
-    const areSegmentsSure = !this.isPartlyTruncated && !this.#arePartlyRemoved && segments.count > 0
-    return state.failure === null || (writer.isFull && areSegmentsSure)
+    const areSegmentsIntact = !this.isPartlyTruncated && !this.#arePartlyRemoved && segments.count > 0
+    return state.failure === null || (writer.isFull && areSegmentsIntact)
   }
 
   /** Resolves when no change is in progress. */

@@ -58,7 +58,7 @@ function resume(options: LogOptions, logFiles: LogFiles, summary: LogSummary): O
   const segments = summary.segments.map((one) => Segment.remembered(logFiles, one))
   const active = segments.at(-1)!
   // A log without batches has no index files.
-  active.resumeIndexes(summary.activeIndexes, { areFilesSure: active.bytes > 0 })
+  active.resumeIndexes(summary.activeIndexes, { areFilesSynced: active.bytes > 0 })
   return {
     logFiles,
     segments,

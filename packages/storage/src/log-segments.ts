@@ -7,7 +7,7 @@ import { assert, firstIndex } from '@ottla/base'
 import type { CleanedSegment, SourceSegment } from './compaction/compaction-job.ts'
 import { hasCleanedFiles, renameCleanedToSwap, renameSwapToFinal } from './compaction/segment-swap.ts'
 import type { DelayedRemovals } from './files/delayed-removals.ts'
-import { unsureDuring } from './files/failed-sync-file.ts'
+import { markUnsyncedDuring } from './files/failed-sync-file.ts'
 import type { LogWriter } from './log-writer.ts'
 import type { LogFiles } from './segment/log-files.ts'
 import { Segment, type SegmentSummary } from './segment/segment.ts'
@@ -146,7 +146,7 @@ export class LogSegments {
     return this.using(active, async () => {
       active.activate()
       const truncate = (): Promise<void> => active.truncateTo(offset).then(() => logFiles.syncs.sync(active.file))
-      await unsureDuring(truncate, { disk: logFiles.disk, directory: logFiles.directory, offset })
+      await markUnsyncedDuring(truncate, { disk: logFiles.disk, directory: logFiles.directory, offset })
       this.#invalidateReads()
       return (await active.readEnd()).endOffset
     })

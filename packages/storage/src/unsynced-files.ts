@@ -42,14 +42,14 @@ export class UnsyncedFiles {
 
   /** Whether segment data is all that needs an fsync. */
   get areOnlySegments(): boolean {
-    return this.#files.length === 0 && !this.#areNamesChanged && this.#areEpochsSure
+    return this.#files.length === 0 && !this.#areNamesChanged && this.#areEpochsSynced
   }
 
   /**
    * Whether the checkpoint file has all epochs that recovery needs. Recovery reads the epochs that begin in the active segment from its
    * batches.
    */
-  get #areEpochsSure(): boolean {
+  get #areEpochsSynced(): boolean {
     const { leaderEpochs } = this.#options
     if (!leaderEpochs.isDirty) return true
     const newest = this.#segments.at(-1)

@@ -2,7 +2,7 @@
  * The schema registry of a test cluster, which all its brokers serve. It runs in the test's thread, and reaches the brokers over the
  * in-memory network, so the faults of a test do not apply to its own requests. Its code is loaded at the first request.
  */
-import type { HttpAnswer, HttpRequest } from '@ottla/base/http'
+import type { HttpRequest, HttpResponse } from '@ottla/base/http'
 import type { Logger } from '@ottla/base/logging'
 import { systemClock, systemTimers } from '@ottla/base/time'
 import type { HttpServices, SchemaIds } from '@ottla/broker/options'
@@ -40,7 +40,7 @@ export class TestRegistry implements HttpServices, AsyncDisposable {
     return this.#runtime !== null
   }
 
-  async answer(request: HttpRequest): Promise<HttpAnswer> {
+  async respond(request: HttpRequest): Promise<HttpResponse> {
     const { method, url, headers, isLocal, gone } = request
     if (!PATH.test(url)) return failure(404, 'A test cluster serves only /registry')
     const body = await request.body(BODY_BYTES_MAX)
@@ -95,6 +95,6 @@ export class TestRegistry implements HttpServices, AsyncDisposable {
   }
 }
 
-function failure(status: number, message: string): HttpAnswer {
+function failure(status: number, message: string): HttpResponse {
   return { status, contentType: 'application/json', body: JSON.stringify({ message }) }
 }

@@ -74,9 +74,9 @@ async function openWithDenied(
   denied: readonly Method<never, unknown>[],
 ): Promise<EtcdStore> {
   const channel = await openChannel(options.addresses)
-  const { ask } = channel
-  t.mock.method(channel, 'ask', function (this: EtcdChannel, ...[method, request, rest]: Parameters<typeof ask>) {
-    if (!denied.some(({ path }) => path === method.path)) return ask.call(this, method, request, rest)
+  const { call } = channel
+  t.mock.method(channel, 'call', function (this: EtcdChannel, ...[method, request, rest]: Parameters<typeof call>) {
+    if (!denied.some(({ path }) => path === method.path)) return call.call(this, method, request, rest)
     const denial = { code: GRPC_CODE.permissionDenied, details: 'etcdserver: permission denied' }
     return Promise.reject(new EtcdError(channel.endpoints, denial))
   })
@@ -238,7 +238,7 @@ test('retries a rejected request with a new token after a watch has discarded th
   await operator.changePassword(account, account.password)
   etcd.pause()
   const before = proxy.requestBytes
-  const pending = channel.ask(RANGE, { key }, TIMEOUT)
+  const pending = channel.call(RANGE, { key }, TIMEOUT)
   await waitUntil('the request to be sent', async () =>
     proxy.requestBytes > before ? { found: true } : { missing: 'the proxy has forwarded no request' },
   )

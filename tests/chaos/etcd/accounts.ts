@@ -87,6 +87,6 @@ export class Operator implements Disposable {
   }
 
   async #call(method: string, request: object): Promise<void> {
-    await this.#channel.ask(schema.method(`Auth/${method}`), request, TIMEOUT)
+    await this.#channel.call(schema.method(`Auth/${method}`), request, TIMEOUT)
   }
 }

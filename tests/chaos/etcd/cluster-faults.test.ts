@@ -200,15 +200,15 @@ async function createAt(client: Client, nodeId: number, name: string): Promise<v
 async function freeSpace(etcd: EtcdMember): Promise<void> {
   await compactAll(etcd)
   using channel = await openChannel([etcd.address])
-  await channel.ask(DEFRAGMENT, {}, TIMEOUT)
-  const { alarms } = await channel.ask(ALARM, { action: 0 }, TIMEOUT)
-  for (const { memberId, alarm } of alarms) await channel.ask(ALARM, { action: 2, memberId, alarm }, TIMEOUT)
+  await channel.call(DEFRAGMENT, {}, TIMEOUT)
+  const { alarms } = await channel.call(ALARM, { action: 0 }, TIMEOUT)
+  for (const { memberId, alarm } of alarms) await channel.call(ALARM, { action: 2, memberId, alarm }, TIMEOUT)
 }
 
 async function compactAll(etcd: EtcdMember): Promise<void> {
   using channel = await openChannel([etcd.address])
-  const { header } = await channel.ask(RANGE, { key: 'any', countOnly: true }, TIMEOUT)
-  await channel.ask(COMPACT, { revision: header!.revision }, TIMEOUT)
+  const { header } = await channel.call(RANGE, { key: 'any', countOnly: true }, TIMEOUT)
+  await channel.call(COMPACT, { revision: header!.revision }, TIMEOUT)
 }
 
 /** Checks that clients without an in-flight request to the unresponsive broker continue to make progress. */

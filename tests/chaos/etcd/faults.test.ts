@@ -83,9 +83,9 @@ test('connects to an etcd member after its host name resolves to a new address',
   const addresses = [{ address: '127.0.0.2', family: 4 }]
   t.mock.method(dns.promises, 'lookup', async () => addresses)
   using channel = await openChannel([`etcd.test:${etcd.port}`])
-  await assert.rejects(channel.ask(RANGE, { key: 'a' }, { timeoutMs: 500 }), StoreUnavailable)
+  await assert.rejects(channel.call(RANGE, { key: 'a' }, { timeoutMs: 500 }), StoreUnavailable)
   addresses[0]!.address = '127.0.0.1'
-  assert.deepEqual((await channel.ask(RANGE, { key: 'a' }, TIMEOUT)).kvs, [])
+  assert.deepEqual((await channel.call(RANGE, { key: 'a' }, TIMEOUT)).kvs, [])
 })
 
 test('a slow watcher gets a compaction error and reloads all keys', options, async () => {
@@ -102,7 +102,7 @@ test('a slow watcher gets a compaction error and reloads all keys', options, asy
   let last = start
   for (const value of ['1', '2', '3']) last = await committed(writer, 'a', value)
   using channel = await openChannel([etcd.address])
-  await channel.ask(COMPACT, { revision: last }, TIMEOUT)
+  await channel.call(COMPACT, { revision: last }, TIMEOUT)
   proxy.heal()
   await watching
   assert.deepEqual(events, [{ type: 'compacted' }])
@@ -138,13 +138,13 @@ test('writes have an unknown outcome until etcd’s corruption alarm is cleared'
   await using store = await openStore({ addresses: [etcd.address], logger })
   await committed(store, 'a', '1')
   using channel = await openChannel([etcd.address])
-  await channel.ask(ALARM, { action: RAISE, memberId: 1n, alarm: ALARM_CORRUPT }, TIMEOUT)
+  await channel.call(ALARM, { action: RAISE, memberId: 1n, alarm: ALARM_CORRUPT }, TIMEOUT)
   assert.deepEqual(await store.commit(put('a', '2')), { type: 'unknown' })
   await assert.rejects(store.lease(1_000), StoreUnavailable)
   assert.equal((await store.read('a')).entries[0]?.value, '1')
   const logged = logger.lines.filter(({ level }) => level === 'error')
   assert.deepEqual([logged.length, /corrupt data \(alarm CORRUPT\)/.test(logged[0]!.message)], [1, true])
-  await channel.ask(ALARM, { action: CLEAR, memberId: 1n, alarm: ALARM_CORRUPT }, TIMEOUT)
+  await channel.call(ALARM, { action: CLEAR, memberId: 1n, alarm: ALARM_CORRUPT }, TIMEOUT)
   await committed(store, 'a', '2')
 })
 

@@ -57,7 +57,7 @@ class StoresOfOneEtcd implements StoreFixture, AsyncDisposable {
 
   async endLease(store: MetadataStore, lease: Lease): Promise<void> {
     const entry = (await store.read('~leases/')).entries.find(({ revision }) => revision === lease.epoch)
-    await this.#channel.ask(LEASE_REVOKE, { id: BigInt(`0x${entry!.key.split('/')[1]}`) }, TIMEOUT)
+    await this.#channel.call(LEASE_REVOKE, { id: BigInt(`0x${entry!.key.split('/')[1]}`) }, TIMEOUT)
   }
 
   settle(): Promise<void> {
@@ -90,7 +90,7 @@ class StoresOfOneEtcd implements StoreFixture, AsyncDisposable {
   }
 
   async #revisionNow(): Promise<number> {
-    const { header } = await this.#channel.ask(RANGE, { key: 'any', countOnly: true }, TIMEOUT)
+    const { header } = await this.#channel.call(RANGE, { key: 'any', countOnly: true }, TIMEOUT)
     return header!.revision
   }
 
@@ -106,7 +106,7 @@ class StoresOfOneEtcd implements StoreFixture, AsyncDisposable {
       commit: async (request) => {
         const outcome = await store.commit(request)
         const revision = outcome.type === 'committed' ? outcome.revision - historyRevisionsMax : 0
-        if (revision > 0) await this.#channel.ask(COMPACT, { revision }, TIMEOUT).catch(() => {})
+        if (revision > 0) await this.#channel.call(COMPACT, { revision }, TIMEOUT).catch(() => {})
         return outcome
       },
     }

@@ -15,7 +15,7 @@ import { PROFILE_NAMES, type ProfileName } from './profiles.ts'
 import { Recording } from './recording.ts'
 import { runScenario } from './run.ts'
 import type { Scenario } from './scenario.ts'
-import { isAskedAboutTokens } from './scenarios/38-delegation-tokens.ts'
+import { appliesToTokens } from './scenarios/38-delegation-tokens.ts'
 import { SCENARIOS, versionsOf } from './scenarios/index.ts'
 import { isInTable } from './scenarios/rights.ts'
 import { type ServedVersions, servedByBoth, versionsTested } from './version-coverage.ts'
@@ -134,7 +134,7 @@ describe('consistency of the Kafka comparison scenarios', () => {
 
 function isDeniedOnce({ key }: AnyApi, right: string): boolean {
   const [operation, type] = right.split(' on ')
-  return isInTable(key, operation!, type!) || isAskedAboutTokens(key, operation!, type!)
+  return isInTable(key, operation!, type!) || appliesToTokens(key, operation!, type!)
 }
 
 /** Returns the API versions that both brokers support, including those that only some settings enable. */

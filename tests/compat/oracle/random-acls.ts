@@ -22,7 +22,7 @@ import { intendedFor } from './intended-differences.ts'
 import { Kafka } from './kafka.ts'
 import { Ottla } from './ottla.ts'
 import { ELSEWHERE, ELSEWHERE_HOST, runScenario } from './run.ts'
-import { ask, type Scenario, scenario } from './scenario.ts'
+import { call, type Scenario, scenario } from './scenario.ts'
 import { ALL_ACLS } from './scenarios/29-acls.ts'
 import { versionsOf } from './scenarios/index.ts'
 import { TABLE } from './scenarios/rights-table.ts'
@@ -94,9 +94,9 @@ function randomScenario(random: Random, name: string): { scenario: Scenario; ent
   const remoteStep = { ...request, options: { ...request.options, on: ELSEWHERE } }
   const steps = [
     ...before,
-    ask(CreateAcls, { creations: entries }, { version: 3 }),
+    call(CreateAcls, { creations: entries }, { version: 3 }),
     remoteStep,
-    ask(DeleteAcls, { filters: [ALL_ACLS] }, { version: 3 }),
+    call(DeleteAcls, { filters: [ALL_ACLS] }, { version: 3 }),
   ]
   const text = { covers: [], profile: 'guarded', topics: { a: {}, b: {} }, steps } as const
   return { scenario: scenario(request.api, name, text), entries }

@@ -5,7 +5,7 @@ import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
 import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
 import { CreatePartitions } from '@ottla/protocol/apis/37-create-partitions.ts'
-import { ask, type RequestStep } from './scenario.ts'
+import { call, type RequestStep } from './scenario.ts'
 
 export type NewTopic = RequestInputOf<typeof CreateTopics>['topics'][number]
 
@@ -13,7 +13,7 @@ export const create = (
   topics: readonly Partial<NewTopic>[],
   request: { validateOnly?: boolean; timeoutMs?: number } = {},
 ): RequestStep =>
-  ask(CreateTopics, {
+  call(CreateTopics, {
     topics: topics.map((topic) => ({
       name: '@a',
       numPartitions: 1,
@@ -27,7 +27,7 @@ export const create = (
   })
 
 export const remove = (names: readonly string[], timeoutMs = 5000): RequestStep =>
-  ask(DeleteTopics, ({ version }) => ({
+  call(DeleteTopics, ({ version }) => ({
     timeoutMs,
     topicNames: [...names],
     topics: version < 6 ? [] : names.map((name) => ({ name, topicId: ZERO_UUID })),
@@ -35,14 +35,14 @@ export const remove = (names: readonly string[], timeoutMs = 5000): RequestStep 
 
 /** Deletes topics with a fixed request version, regardless of the API that the scenario tests. */
 export const removed = (names: readonly string[]): RequestStep =>
-  ask(DeleteTopics, { topicNames: [...names], timeoutMs: 5000 }, { version: 5 })
+  call(DeleteTopics, { topicNames: [...names], timeoutMs: 5000 }, { version: 5 })
 
 export const metadataOf = (names: readonly string[]): RequestStep =>
-  ask(
+  call(
     Metadata,
     { topics: names.map((name) => ({ name, topicId: ZERO_UUID })), allowAutoTopicCreation: false },
     { version: 12 },
   )
 
 export const grown = (name: string, count: number): RequestStep =>
-  ask(CreatePartitions, { topics: [{ name, count, assignments: null }], timeoutMs: 5000, validateOnly: false })
+  call(CreatePartitions, { topics: [{ name, count, assignments: null }], timeoutMs: 5000, validateOnly: false })

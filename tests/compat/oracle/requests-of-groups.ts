@@ -16,7 +16,7 @@ import { IncrementalAlterConfigs } from '@ottla/protocol/apis/44-incremental-alt
 import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
 import { ConsumerGroupDescribe } from '@ottla/protocol/apis/69-consumer-group-describe.ts'
 import { idOf } from './requests-of-clients.ts'
-import { type At, ask, type RequestStep, type StepOptions } from './scenario.ts'
+import { type At, call, type RequestStep, type StepOptions } from './scenario.ts'
 
 /** A session timeout for members that stay for the whole scenario. */
 const LONG_MS = 30_000
@@ -44,7 +44,7 @@ export function join(text: JoinText = {}, options: StepOptions = {}): RequestSte
     protocolType,
     protocols: protocols.map(([name, metadata]) => ({ name, metadata: bytesOf(metadata, at) })),
   })
-  return ask(JoinGroup, request, options)
+  return call(JoinGroup, request, options)
 }
 
 /** The steps by which a dynamic member obtains a member id and joins, using the latest JoinGroup version. */
@@ -77,7 +77,7 @@ export function sync(text: SyncText = {}, options: StepOptions = {}): RequestSte
     })),
     ...fields,
   })
-  return ask(SyncGroup, request, options)
+  return call(SyncGroup, request, options)
 }
 
 /** The steps that create a group with a single member that has its assignment in the first generation. */
@@ -92,7 +92,7 @@ export function settled(text: JoinText = {}): RequestStep[] {
 }
 
 export function beat(text: Partial<RequestInputOf<typeof Heartbeat>> = {}, options: StepOptions = {}): RequestStep {
-  return ask(Heartbeat, { groupId: '@g', generationId: 1, memberId: '#0', ...text }, options)
+  return call(Heartbeat, { groupId: '@g', generationId: 1, memberId: '#0', ...text }, options)
 }
 
 type Leaving = RequestInputOf<typeof LeaveGroup>['members'] & {}
@@ -104,7 +104,7 @@ export function leave(
   options: StepOptions = {},
 ): RequestStep {
   const memberId = members[0]?.memberId ?? ''
-  return ask(LeaveGroup, { groupId: '@g', ...text, memberId, members: [...members] }, options)
+  return call(LeaveGroup, { groupId: '@g', ...text, memberId, members: [...members] }, options)
 }
 
 export type Committed = readonly [topic: string, partition: number, offset: number, metadata?: string | null]
@@ -126,7 +126,7 @@ export function commit(text: CommitText = {}, options: StepOptions = {}): Reques
       committedLeaderEpoch: leaderEpoch,
     })),
   }))
-  return ask(OffsetCommit, { groupId: '@g', memberId: '', topics, ...fields }, options)
+  return call(OffsetCommit, { groupId: '@g', memberId: '', topics, ...fields }, options)
 }
 
 export interface FetchOffsetsText {
@@ -150,14 +150,14 @@ export function fetchOffsets(text: FetchOffsetsText = {}, options: StepOptions =
           partitionIndexes: list.map(([, partition]) => partition),
         }))
   const groups = [{ groupId, memberId, memberEpoch, topics }]
-  return ask(OffsetFetch, { groupId, topics, groups, requireStable }, options)
+  return call(OffsetFetch, { groupId, topics, groups, requireStable }, options)
 }
 
 /** The committed offsets of a group, in a version that identifies topics by name. */
 export const committed = (groupId = '@g'): RequestStep => fetchOffsets({ groupId }, { version: 9 })
 
 export const described = (groupId = '@g', options: StepOptions = {}): RequestStep =>
-  ask(DescribeGroups, { groups: [groupId] }, { version: DescribeGroups.versions[1], ...options })
+  call(DescribeGroups, { groups: [groupId] }, { version: DescribeGroups.versions[1], ...options })
 
 /** Polls until the group has this state. Returns the description. */
 export const becomes = (groupState: string, options: StepOptions = {}): RequestStep => {
@@ -165,15 +165,15 @@ export const becomes = (groupState: string, options: StepOptions = {}): RequestS
   return described('@g', { until: until as never, ...options })
 }
 
-export const list = (text: Partial<RequestInputOf<typeof ListGroups>> = {}): RequestStep => ask(ListGroups, text)
+export const list = (text: Partial<RequestInputOf<typeof ListGroups>> = {}): RequestStep => call(ListGroups, text)
 
-export const listed = (): RequestStep => ask(ListGroups, {}, { version: ListGroups.versions[1] })
+export const listed = (): RequestStep => call(ListGroups, {}, { version: ListGroups.versions[1] })
 
 export type BeatText = Partial<RequestInputOf<typeof ConsumerGroupHeartbeat>>
 
 /** A heartbeat of member `@m` in the consumer protocol (KIP-848), without changes. */
 export function next(text: BeatText = {}, options: StepOptions = {}): RequestStep {
-  return ask(ConsumerGroupHeartbeat, { groupId: '@g', memberId: '@m', memberEpoch: 2, ...text }, options)
+  return call(ConsumerGroupHeartbeat, { groupId: '@g', memberId: '@m', memberEpoch: 2, ...text }, options)
 }
 
 /** A heartbeat with all fields, like a member's first heartbeat. */
@@ -189,7 +189,7 @@ export const owns = (
 })
 
 export const describedNext = (groupId = '@g', options: StepOptions = {}): RequestStep =>
-  ask(ConsumerGroupDescribe, { groupIds: [groupId], includeAuthorizedOperations: false }, options)
+  call(ConsumerGroupDescribe, { groupIds: [groupId], includeAuthorizedOperations: false }, options)
 
 export interface SubscriptionText {
   readonly topics?: readonly string[]
@@ -225,5 +225,5 @@ export function alterGroup(set: Readonly<Record<string, string>>, unset: readonl
     ...unset.map((name) => ({ name, value: null, configOperation: DELETE })),
   ]
   const resources = [{ resourceType: GROUP, resourceName: '@g', configs }]
-  return ask(IncrementalAlterConfigs, { resources, validateOnly: false })
+  return call(IncrementalAlterConfigs, { resources, validateOnly: false })
 }

@@ -16,7 +16,7 @@ import { DescribeTransactions } from '@ottla/protocol/apis/65-describe-transacti
 import { ListTransactions } from '@ottla/protocol/apis/66-list-transactions.ts'
 import { batch } from './batches.ts'
 import { idOf } from './requests-of-clients.ts'
-import { type At, ask, type RequestStep, type StepOptions } from './scenario.ts'
+import { type At, call, type RequestStep, type StepOptions } from './scenario.ts'
 
 const LONG_MS = 60_000
 /** The last versions in which a client adds partitions to its transactions itself. */
@@ -51,7 +51,7 @@ export interface InitText extends ProducerText {
 
 export function init(text: InitText = {}, options: StepOptions = {}): RequestStep {
   const { id = '@t', epoch = 0, timeoutMs = LONG_MS, isKnown = false } = text
-  return ask(
+  return call(
     InitProducerId,
     (at) => ({
       transactionalId: id,
@@ -83,7 +83,7 @@ export function add(text: AddText = {}, options: StepOptions = {}): RequestStep 
 
 /** An AddPartitionsToTxn request for several transactions. The client versions of the API carry only the first one. */
 export function addAll(texts: readonly AddText[], options: StepOptions = {}): RequestStep {
-  return ask(
+  return call(
     AddPartitionsToTxn,
     (at) => {
       const transactions = texts.map(
@@ -116,7 +116,7 @@ export function addOffsets(text: ProducerText & { groupId?: string } = {}, optio
     producerEpoch: epoch,
     groupId,
   })
-  return ask(AddOffsetsToTxn, request, options)
+  return call(AddOffsetsToTxn, request, options)
 }
 
 export interface SendText extends ProducerText {
@@ -133,7 +133,7 @@ export interface SendText extends ProducerText {
 export function send(text: SendText = {}, options: StepOptions = {}): RequestStep {
   const { id = '@t', epoch = 0, sequence = 0, topic = '@a', index = 0, transactional = true, acks = -1 } = text
   const { transactionalId = transactional ? id : null } = text
-  return ask(
+  return call(
     Produce,
     (at) => {
       const records = batch({
@@ -158,14 +158,14 @@ export function end(text: ProducerText & { committed?: boolean } = {}, options: 
     producerEpoch: epoch,
     committed,
   })
-  return ask(EndTxn, request, options)
+  return call(EndTxn, request, options)
 }
 
 export const abort = (text: ProducerText = {}, options: StepOptions = {}): RequestStep =>
   end({ ...text, committed: false }, options)
 
 export const described = (...ids: readonly string[]): RequestStep =>
-  ask(DescribeTransactions, { transactionalIds: ids.length === 0 ? ['@t'] : [...ids] })
+  call(DescribeTransactions, { transactionalIds: ids.length === 0 ? ['@t'] : [...ids] })
 
 type States = { transactionStates: { transactionState: string }[] }
 
@@ -184,10 +184,10 @@ export const expired = (): RequestStep => ({
 })
 
 export const listed = (text: Partial<RequestInputOf<typeof ListTransactions>> = {}): RequestStep =>
-  ask(ListTransactions, { stateFilters: [], producerIdFilters: [], ...text })
+  call(ListTransactions, { stateFilters: [], producerIdFilters: [], ...text })
 
 export const producers = (partitions: Partitions = [['@a', 0]]): RequestStep =>
-  ask(DescribeProducers, {
+  call(DescribeProducers, {
     topics: grouped(partitions).map(([name, partitionIndexes]) => ({ name, partitionIndexes })),
   })
 
@@ -218,7 +218,7 @@ export function mark(texts: readonly MarkText[] = [{}], options: StepOptions = {
       }),
     ),
   })
-  return ask(WriteTxnMarkers, request, options)
+  return call(WriteTxnMarkers, request, options)
 }
 
 export interface TxnCommitText extends ProducerText {
@@ -241,7 +241,7 @@ export function commitOffsets(text: TxnCommitText = {}, options: StepOptions = {
       committedMetadata,
     })),
   }))
-  return ask(
+  return call(
     TxnOffsetCommit,
     (at) => ({
       transactionalId: id,

@@ -14,7 +14,7 @@ import { RawConnection } from '../../support/raw-connection.ts'
 import { SymbolTable } from './id-symbols.ts'
 import { normalised } from './normalise.ts'
 import { requestBytes } from './requests.ts'
-import { ask, type RawStep, type RequestStep, type Scenario, type StepOptions } from './scenario.ts'
+import { call, type RawStep, type RequestStep, type Scenario, type StepOptions } from './scenario.ts'
 
 /** A broker under test. */
 export interface Target {
@@ -100,18 +100,20 @@ class Run implements Disposable {
       configs: Object.entries(configs).map(([name, value]) => ({ name, value })),
     }))
     const on = SETUP
-    const made = (await this.#request(ask(CreateTopics, { topics }, { on, version: 7 }))) as { topics: object[] }
+    const made = (await this.#request(call(CreateTopics, { topics }, { on, version: 7 }))) as { topics: object[] }
     const rejected = made.topics.filter((topic) => (topic as { errorCode: string }).errorCode !== 'NONE')
     if (rejected.length > 0)
       throw new Error(`Cannot create the topics of "${this.#scenario.name}": ${JSON.stringify(rejected)}`)
     const wanted = { topics: topics.map(({ name }) => ({ name })), allowAutoTopicCreation: false }
-    await this.#request(ask(Metadata, wanted, { on, version: 12, until: allLed as never }))
+    await this.#request(call(Metadata, wanted, { on, version: 12, until: allLed as never }))
     // Metadata may name a leader shortly before that broker has become the leader.
     const ends = setups.map(([name, { partitions = 1 }]) => ({
       name: `@${name}`,
       partitions: Array.from({ length: partitions }, (_, partitionIndex) => ({ partitionIndex, timestamp: -1 })),
     }))
-    await this.#request(ask(ListOffsets, { replicaId: -1, topics: ends }, { on, version: 7, until: allFound as never }))
+    await this.#request(
+      call(ListOffsets, { replicaId: -1, topics: ends }, { on, version: 7, until: allFound as never }),
+    )
     // New topics propagate to the coordinators last, and no request reveals when they have arrived.
     if (['groups', 'shares', 'transactions', 'guarded'].includes(this.#scenario.profile ?? 'plain'))
       await wait(this.#target.propagationMs)
@@ -123,7 +125,7 @@ class Run implements Disposable {
     if (!['plain', 'groups', 'shares', 'transactions', 'guarded'].includes(profile) || Object.keys(topics).length === 0)
       return
     const topicNames = Object.keys(topics).map((name) => `@${name}`)
-    await this.#request(ask(DeleteTopics, { topicNames, timeoutMs: 10_000 }, { on: SETUP, version: 5 }))
+    await this.#request(call(DeleteTopics, { topicNames, timeoutMs: 10_000 }, { on: SETUP, version: 5 }))
   }
 
   async #request(step: RequestStep): Promise<unknown> {

@@ -50,7 +50,7 @@ export interface StepOptions {
 }
 
 export interface RequestStep {
-  readonly kind: 'ask'
+  readonly kind: 'requestObject'
   readonly api: AnyApi
   readonly request: unknown
   readonly options: StepOptions
@@ -102,17 +102,17 @@ export function scenario(api: AnyApi, name: string, text: ScenarioText): Scenari
 }
 
 /** Creates a request step. If the request is a function, it is called with the version and the values from earlier responses. */
-export function ask<A extends AnyApi>(
+export function call<A extends AnyApi>(
   api: A,
   request: RequestInputOf<A> | ((at: At) => RequestInputOf<A>),
   options: StepOptions = {},
 ): RequestStep {
-  return { kind: 'ask', api, request, options }
+  return { kind: 'requestObject', api, request, options }
 }
 
 /** Creates a step that awaits the pending response to an earlier request on this connection. */
 export function awaitResponse(api: AnyApi, on: string): RequestStep {
-  return { kind: 'ask', api, request: {}, options: { on, reply: 'earlier' } }
+  return { kind: 'requestObject', api, request: {}, options: { on, reply: 'earlier' } }
 }
 
 /** Sends these bytes. The outcome is the responses, or that the connection is closed. */

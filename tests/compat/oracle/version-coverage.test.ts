@@ -3,12 +3,12 @@ import { describe, test } from 'node:test'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
 import { CLOSED, NOTHING } from './run.ts'
-import { ask, raw, type Step, scenario } from './scenario.ts'
+import { call, raw, type Step, scenario } from './scenario.ts'
 import { servedByBoth, versionsTested } from './version-coverage.ts'
 
 const GOOD = { topics: [{ name: '@a', errorCode: 'NONE' }] }
 const REJECTED = { topics: [{ name: '@a', errorCode: 'NONE' }, { topicConfigErrorCode: 'TOPIC_AUTHORIZATION_FAILED' }] }
-const OWN = ask(Metadata, { topics: [] })
+const OWN = call(Metadata, { topics: [] })
 
 /** Whether version 9 counts as tested with a valid and with an invalid request. */
 function coverageOf(step: Step, outcome: unknown): [well: boolean, badly: boolean] {
@@ -29,8 +29,8 @@ describe('coverage of API versions', () => {
   })
 
   test('ignores steps that use another API or another version', () => {
-    assert.deepEqual(coverageOf(ask(ApiVersions, {} as never), GOOD), [false, false])
-    assert.deepEqual(coverageOf(ask(Metadata, { topics: [] }, { version: 12 }), GOOD), [false, false])
+    assert.deepEqual(coverageOf(call(ApiVersions, {} as never), GOOD), [false, false])
+    assert.deepEqual(coverageOf(call(Metadata, { topics: [] }, { version: 12 }), GOOD), [false, false])
     assert.deepEqual(coverageOf(raw(Buffer.alloc(0)), CLOSED), [false, false])
   })
 

@@ -58,7 +58,7 @@ export function versionsTested(api: AnyApi, scenarios: readonly Scenario[], outc
 function ownOutcomes(api: AnyApi, { steps }: Scenario, outcomes: readonly unknown[]): unknown[] {
   return outcomes.flatMap((outcome, i) => {
     const step = steps[i]!
-    if (step.kind === 'ask') return step.api === api && step.options.version === undefined ? [outcome] : []
+    if (step.kind === 'requestObject') return step.api === api && step.options.version === undefined ? [outcome] : []
     const replies = step.options.replies ?? []
     return replies.some((form) => form.api === api && form.version === undefined) ? (outcome as unknown[]) : []
   })

@@ -11,7 +11,7 @@ import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
 import { InitProducerId } from '@ottla/protocol/apis/22-init-producer-id.ts'
 import type { ProfileName } from './profiles.ts'
 import { runScenario, type Target } from './run.ts'
-import { ask, scenario } from './scenario.ts'
+import { call, scenario } from './scenario.ts'
 
 const GROUP_ID_NOT_FOUND = errorCode('GROUP_ID_NOT_FOUND')
 
@@ -30,10 +30,10 @@ const isReady = (reply: { errorCode: number }) => reply.errorCode === 0
 const WARM_UP = scenario(CreateTopics, 'warm up', {
   covers: [],
   steps: [
-    ask(InitProducerId, { transactionalId: null, transactionTimeoutMs: 1000 }, { until: isReady }),
-    ask(CreateTopics, { topics: [INTERNAL], timeoutMs: 5000 }),
-    ask(ListGroups, {}, { until: isReady }),
-    ask(DescribeGroups, { groups: ['nobody'] }, { until: isLoaded as never }),
+    call(InitProducerId, { transactionalId: null, transactionTimeoutMs: 1000 }, { until: isReady }),
+    call(CreateTopics, { topics: [INTERNAL], timeoutMs: 5000 }),
+    call(ListGroups, {}, { until: isReady }),
+    call(DescribeGroups, { groups: ['nobody'] }, { until: isLoaded as never }),
   ],
 })
 
@@ -43,8 +43,8 @@ const WITH_TRANSACTIONS: readonly ProfileName[] = ['transactions', 'impatient', 
 const WARM_UP_TRANSACTIONS = scenario(FindCoordinator, 'warm up transactions', {
   covers: [],
   steps: [
-    ask(FindCoordinator, { key: 'warm-up', keyType: 1 }, { version: 3, until: isReady }),
-    ask(InitProducerId, { transactionalId: 'warm-up', transactionTimeoutMs: 1000 }, { until: isReady }),
+    call(FindCoordinator, { key: 'warm-up', keyType: 1 }, { version: 3, until: isReady }),
+    call(InitProducerId, { transactionalId: 'warm-up', transactionTimeoutMs: 1000 }, { until: isReady }),
   ],
 })
 
@@ -52,7 +52,7 @@ const WARM_UP_TRANSACTIONS = scenario(FindCoordinator, 'warm up transactions', {
 const WARM_UP_SHARES = scenario(FindCoordinator, 'warm up share groups', {
   covers: [],
   steps: [
-    ask(
+    call(
       FindCoordinator,
       { coordinatorKeys: ['warm-up:b3R0bGFfdW5rbm93bl9pZA:0'], keyType: 2 },
       {

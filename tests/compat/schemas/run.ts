@@ -58,7 +58,12 @@ async function compare(serializer: ForeignSerializer, steps: Step[]): Promise<st
     }
     if (!isConfluent || !SCHEMA_CASES.includes(of)) continue
     const { schema: path } = readMark(Buffer.from(written.bytes, 'hex'), partOf(topic, written))
-    recordings.push({ by: name, name: of.name, ...written, schema: await connection.ask({ path: `/schemas/${path}` }) })
+    recordings.push({
+      by: name,
+      name: of.name,
+      ...written,
+      schema: await connection.requestObject({ path: `/schemas/${path}` }),
+    })
   }
   return `${all.length} records in both directions`
 }
@@ -70,7 +75,7 @@ async function registerImports(
   const references = []
   for (const { name, text } of imports) {
     const path = `/subjects/${encodeURIComponent(name)}/versions`
-    const { version } = await connection.ask({ path, body: { schemaType: type, schema: text } })
+    const { version } = await connection.requestObject({ path, body: { schemaType: type, schema: text } })
     references.push({ name, subject: name, version: Number(version) })
   }
   return references

@@ -41,7 +41,7 @@ function valueAt(n: number): object | null {
 }
 
 async function openSession(narrows: boolean): Promise<SqlSession> {
-  const registry = { isAssumed: true, advice: '', ask: () => assert.fail('No record has a schema') }
+  const registry = { isAssumed: true, advice: '', requestObject: () => assert.fail('No record has a schema') }
   const quiet = { onProgress: () => {}, onNotice: () => {} }
   return await SqlSession.open({ client, registry, memory: '1GB', isStrict: false, narrows, ...quiet })
 }

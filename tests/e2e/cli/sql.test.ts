@@ -68,7 +68,7 @@ function encoder(subject: string, type: 'AVRO' | 'PROTOBUF', schema: string | ob
 }
 
 async function openSession(options: Partial<Parameters<typeof SqlSession.open>[0]>): Promise<SqlSession> {
-  const noRegistry = { isAssumed: true, advice: '', ask: () => assert.fail('No record has a schema') }
+  const noRegistry = { isAssumed: true, advice: '', requestObject: () => assert.fail('No record has a schema') }
   const quiet = { onProgress: () => {}, onNotice: () => {} }
   return await SqlSession.open({
     client,
@@ -309,14 +309,14 @@ test('Protobuf and JSON Schema produce typed columns, and the query fails if the
 test('a schema with a missing reference is reported for values and keys, and does not affect other schemas', async () => {
   const [usable, unusable] = [1, 2].map((id) => withId(id, Buffer.alloc(0), Buffer.from('\x02a')))
   await fill('dangling', [unusable!, { key: usable!, value: '{}' }, { key: unusable!, value: '{}' }])
-  const ask = async ({ path }: { path: string }) => {
+  const requestObject = async ({ path }: { path: string }) => {
     if (path.startsWith('/subjects/gone/')) throw new SchemaRegistryError('Not found', 'unknown')
     if (path.startsWith('/schemas/ids/1')) return { schema: '"string"' }
     return { schema: '"Gone"', references: [{ name: 'Gone', subject: 'gone', version: 1 }] }
   }
   const notices: string[] = []
   using session = await openSession({
-    registry: { isAssumed: false, advice: '', ask },
+    registry: { isAssumed: false, advice: '', requestObject },
     onNotice: (text) => notices.push(text),
   })
   const result = await session.run('select _key from dangling order by _offset', { signal })
@@ -331,8 +331,8 @@ test('a duplicate key resolves to its last value in a Protobuf map that is decla
     message M { repeated XEntry x = 1; message XEntry { option map_entry = true; string key = 1; int32 value = 2; } }`
   const entries = Buffer.from(['0a050a01611001', '0a050a01621002', '0a050a01611003'].join(''), 'hex')
   await fill('merged', [withId(1, Buffer.from([0]), entries)])
-  const ask = async () => ({ schemaType: 'PROTOBUF', schema })
-  using session = await openSession({ registry: { isAssumed: false, advice: '', ask } })
+  const requestObject = async () => ({ schemaType: 'PROTOBUF', schema })
+  using session = await openSession({ registry: { isAssumed: false, advice: '', requestObject } })
   const result = await session.run('select x from merged', { signal })
   assert.ok(typeof result !== 'string')
   assert.deepEqual((await Array.fromAsync(result.rows('text', { signal }))).flat(2), ['{a=3, b=2}'])

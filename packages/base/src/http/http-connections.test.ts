@@ -5,9 +5,9 @@ import { test } from 'node:test'
 import { deferred } from '../deferred.ts'
 import { NodeNetwork } from '../network/node-network.ts'
 import { HttpConnections } from './http-connections.ts'
-import type { HttpAnswer, NodeHttpOptions } from './http-server.ts'
+import type { HttpResponse, NodeHttpOptions } from './http-server.ts'
 
-const text = (body: HttpAnswer['body']): HttpAnswer => ({ status: 200, contentType: 'text/plain', body })
+const text = (body: HttpResponse['body']): HttpResponse => ({ status: 200, contentType: 'text/plain', body })
 
 /** A listener that reads the first bytes of each connection, and then passes the connection to the HTTP server. */
 async function open(options: NodeHttpOptions) {
@@ -40,7 +40,7 @@ async function open(options: NodeHttpOptions) {
 
 test('serves several requests with bodies on one connection, and passes the caller’s identity to the handler', async () => {
   await using opened = await open({
-    answer: async ({ method, isLocal, remoteAddress, principal, body }) => {
+    respond: async ({ method, isLocal, remoteAddress, principal, body }) => {
       return text(`${method} ${isLocal} ${remoteAddress} ${principal} ${(await body(3_000_000))?.length}`)
     },
   })
@@ -63,7 +63,7 @@ test('a streamed response applies backpressure, and ends when the client disconn
       ended.resolve(parts)
     }
   }
-  await using opened = await open({ answer: () => text(endless()) })
+  await using opened = await open({ respond: () => text(endless()) })
   const leave = new AbortController()
   const reply = await fetch(opened.url, { signal: leave.signal })
   await reply.body!.getReader().read()
@@ -73,7 +73,7 @@ test('a streamed response applies backpressure, and ends when the client disconn
 })
 
 test('disconnects a client that does not send its headers', { timeout: 10_000 }, async () => {
-  await using opened = await open({ answer: () => text('never'), headersMsMax: 100 })
+  await using opened = await open({ respond: () => text('never'), headersMsMax: 100 })
   const client = connect(opened.port, '127.0.0.1')
   client.write('GET / HTTP/1.1\r\nHost: a\r\n')
   const [reply] = await once(client, 'data')
@@ -86,7 +86,7 @@ test('disposing the server closes connections even while a response is in progre
     yield 'begun'
     await deferred<void>().promise
   }
-  const opened = await open({ answer: () => text(waiting()) })
+  const opened = await open({ respond: () => text(waiting()) })
   const reply = await fetch(opened.url)
   const reader = reply.body!.getReader()
   await reader.read()
@@ -98,7 +98,7 @@ test('disposing the server closes connections even while a response is in progre
 test('closeIdle closes only idle connections', { timeout: 10_000 }, async () => {
   const [requested, held] = [deferred<void>(), deferred<void>()]
   await using opened = await open({
-    answer: async ({ url }) => {
+    respond: async ({ url }) => {
       if (url === '/slow') {
         requested.resolve()
         await held.promise

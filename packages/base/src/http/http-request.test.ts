@@ -6,12 +6,12 @@ import { deferred } from '../deferred.ts'
 import { NetworkError } from '../network/network.ts'
 import { selfSigned, testClientTls } from '../testing/certificates.ts'
 import { httpRequest } from './http-request.ts'
-import { type HttpAnswer, HttpServer } from './http-server.ts'
+import { type HttpResponse, HttpServer } from './http-server.ts'
 import { ProviderUrlError, providerUrl } from './provider-url.ts'
 
-const serve = (cannedResponse: HttpAnswer) =>
-  HttpServer.listen({ host: '127.0.0.1', port: 0, answer: () => cannedResponse })
-const plain = (status: number, body: string): HttpAnswer => ({ status, contentType: 'text/plain', body })
+const serve = (cannedResponse: HttpResponse) =>
+  HttpServer.listen({ host: '127.0.0.1', port: 0, respond: () => cannedResponse })
+const plain = (status: number, body: string): HttpResponse => ({ status, contentType: 'text/plain', body })
 
 test('returns the status and body of a response, including an error response', async () => {
   for (const expected of [plain(200, 'käse'), plain(503, 'later')]) {

@@ -6,13 +6,19 @@ import { test } from 'node:test'
 import { aborted, deferred } from '../deferred.ts'
 import { selfSigned, testServerTls } from '../testing/certificates.ts'
 import { FakeTime } from '../testing/fake-time.ts'
-import { type HttpAnswer, type HttpHandler, HttpServer, STALL_TIMEOUT_MS, WAITING_REQUESTS_MAX } from './http-server.ts'
+import {
+  type HttpHandler,
+  type HttpResponse,
+  HttpServer,
+  STALL_TIMEOUT_MS,
+  WAITING_REQUESTS_MAX,
+} from './http-server.ts'
 import { isTooSlow } from './http-server-body.ts'
 
-const text = (body: HttpAnswer['body'], status = 200): HttpAnswer => ({ status, contentType: 'text/plain', body })
+const text = (body: HttpResponse['body'], status = 200): HttpResponse => ({ status, contentType: 'text/plain', body })
 
 async function open(handler: HttpHandler) {
-  const server = await HttpServer.listen({ host: '127.0.0.1', port: 0, answer: handler })
+  const server = await HttpServer.listen({ host: '127.0.0.1', port: 0, respond: handler })
   const sendRequest = (path: string, init: RequestInit = {}) => fetch(`http://127.0.0.1:${server.port}${path}`, init)
   return { server, sendRequest, [Symbol.asyncDispose]: () => server[Symbol.asyncDispose]() }
 }
@@ -77,7 +83,7 @@ test('rejects a request whose body stalls', async () => {
   const time = new FakeTime()
   const handler: HttpHandler = async ({ body }) => text(`${(await body(1_000_000))?.length}`)
   const clocks = { clock: time, timers: time }
-  await using server = await HttpServer.listen({ host: '127.0.0.1', port: 0, answer: handler, time: clocks })
+  await using server = await HttpServer.listen({ host: '127.0.0.1', port: 0, respond: handler, time: clocks })
   using client = await talk(server.port)
   client.socket.write('POST / HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\nContent-Length: 9\r\n\r\n')
   await client.waitForText('100 Continue')
@@ -103,7 +109,7 @@ test('closes a new connection when few file descriptors are left', async () => {
   await using server = await HttpServer.listen({
     host: '127.0.0.1',
     port: 0,
-    answer: handler,
+    respond: handler,
     filesMax: () => filesMax,
   })
   const sendRequest = async () => await (await fetch(`http://127.0.0.1:${server.port}/`)).text()
@@ -125,7 +131,7 @@ test('idle connections hold a bounded number of file descriptors, and do not loc
   await using server = await HttpServer.listen({
     host: '127.0.0.1',
     port: 0,
-    answer: handler,
+    respond: handler,
     filesMax: () => filesMax,
   })
   const url = `http://127.0.0.1:${server.port}`
@@ -208,7 +214,7 @@ test('disconnects a client that stops reading a response, but not a client that 
     requested.resolve(gone)
     return text(Buffer.alloc(100_000_000))
   }
-  const options = { host: '127.0.0.1', port: 0, answer: handler, time: { clock: time, timers: time } }
+  const options = { host: '127.0.0.1', port: 0, respond: handler, time: { clock: time, timers: time } }
   await using server = await HttpServer.listen(options)
   const client = connect(server.port, '127.0.0.1').pause()
   client.write('GET / HTTP/1.1\r\nHost: a\r\n\r\n')
@@ -267,7 +273,7 @@ test('with TLS, new connections use a reloaded certificate, and plaintext reques
   const [first, second] = [selfSigned('first'), selfSigned('second')]
   let tls = testServerTls(first)
   const handler: HttpHandler = async ({ isLocal, body }) => text(`${isLocal} ${await body(9)}`)
-  await using server = await HttpServer.listen({ host: '127.0.0.1', port: 0, answer: handler, tls: () => tls })
+  await using server = await HttpServer.listen({ host: '127.0.0.1', port: 0, respond: handler, tls: () => tls })
   const sendRequest = async (ca: string): Promise<string> => await requestWithTls(server.port, ca)
   const requested = await Promise.all([sendRequest(first.chain), sendRequest(first.chain)])
   assert.deepEqual(requested, ['true ', 'true '])
@@ -280,7 +286,7 @@ test('with TLS, new connections use a reloaded certificate, and plaintext reques
 test('an idle connection does not block the shutdown of a TLS server', { timeout: 5_000 }, async () => {
   const identity = selfSigned('silent')
   const tls = testServerTls(identity)
-  const server = await HttpServer.listen({ host: '127.0.0.1', port: 0, answer: () => text('hello'), tls: () => tls })
+  const server = await HttpServer.listen({ host: '127.0.0.1', port: 0, respond: () => text('hello'), tls: () => tls })
   const idleSocket = connect(server.port, '127.0.0.1')
   await once(idleSocket, 'connect')
   // The server accepts connections in the order in which they arrive.

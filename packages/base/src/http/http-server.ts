@@ -29,7 +29,7 @@ const TAKEN_BYTES_MIN = 16 * 1024
  */
 const WITHOUT_CONTENT: readonly number[] = [204, 304]
 
-export interface HttpAnswer {
+export interface HttpResponse {
   readonly status: number
   readonly contentType: string
   readonly headers?: Readonly<Record<string, string>>
@@ -57,13 +57,13 @@ export interface HttpRequest {
   body(bytesMax: number, admit?: (bytes: number) => boolean): Promise<Buffer | null>
 }
 
-export type HttpHandler = (request: HttpRequest) => HttpAnswer | Promise<HttpAnswer>
+export type HttpHandler = (request: HttpRequest) => HttpResponse | Promise<HttpResponse>
 
 export interface HttpServerOptions {
   readonly host: string
   /** The port to listen on. Port 0 selects a free port. */
   readonly port: number
-  readonly answer: HttpHandler
+  readonly respond: HttpHandler
   /** Returns the TLS settings, and is called for each connection. Absent for plaintext HTTP. */
   readonly tls?: () => ServerTls
   /** Overrides the timeout for the request headers, for tests. */
@@ -83,7 +83,7 @@ const CONNECTIONS_MAX = 1_000
 const FILES_DIVISOR = 8
 /** The abort reason of the `gone` signal. It is shared because the default reason would capture a stack trace for each request. */
 const RESPONSE_ENDED = new DOMException('The response has ended', 'AbortError')
-const FAILED: HttpAnswer = { status: 500, contentType: 'text/plain', body: 'Internal server error\n' }
+const FAILED: HttpResponse = { status: 500, contentType: 'text/plain', body: 'Internal server error\n' }
 
 export class HttpServer implements AsyncDisposable {
   readonly port: number
@@ -154,7 +154,7 @@ export class HttpServer implements AsyncDisposable {
   }
 }
 
-export type NodeHttpOptions = Pick<HttpServerOptions, 'answer' | 'tls' | 'time' | 'headersMsMax'>
+export type NodeHttpOptions = Pick<HttpServerOptions, 'respond' | 'tls' | 'time' | 'headersMsMax'>
 
 /** Creates a Node HTTP server that never listens. The caller passes it accepted connections. */
 export async function nodeHttpServer(options: NodeHttpOptions): Promise<Server> {
@@ -183,7 +183,7 @@ async function newNodeServer(options: NodeHttpOptions): Promise<Server> {
 }
 
 async function serve(
-  { answer: handler, time = REAL_TIME }: NodeHttpOptions,
+  { respond: handler, time = REAL_TIME }: NodeHttpOptions,
   message: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
@@ -270,7 +270,7 @@ class ResponseSender {
     closeAtStandstill(response, time)
   }
 
-  async send({ status, contentType, headers = {}, body }: HttpAnswer): Promise<void> {
+  async send({ status, contentType, headers = {}, body }: HttpResponse): Promise<void> {
     const [response, isHead] = [this.#response, this.#isHead]
     const isWhole = typeof body === 'string' || body instanceof Uint8Array
     const length = isWhole && !WITHOUT_CONTENT.includes(status) ? { 'content-length': Buffer.byteLength(body) } : {}

@@ -1,5 +1,5 @@
 /** HTTP clients and servers. */
 export { HttpConnections } from './http-connections.ts'
 export { type HttpClient, type HttpReply, httpRequest, type OutgoingRequest } from './http-request.ts'
-export { type HttpAnswer, type HttpHandler, type HttpRequest, HttpServer } from './http-server.ts'
+export { type HttpHandler, type HttpRequest, type HttpResponse, HttpServer } from './http-server.ts'
 export { ProviderUrlError, providerUrl } from './provider-url.ts'

@@ -8,8 +8,8 @@ import { renderGrowth } from './growth-report.ts'
 test('shows results for each size side by side, with the ratio between the two largest sizes in the last column', () => {
   const rows = growthGroup().rows.filter(({ name }) => /(100|1,000|10,000) topics$/.test(name))
   const results = rows.map((row, index): RowResult => {
-    const figures = Object.fromEntries(row.figures.map(({ name }) => [name, name === 'start ms' ? 10 ** index : 7]))
-    return { row, samples: [sampleOf('ottla', figures)], failures: [], skipped: null }
+    const metrics = Object.fromEntries(row.metrics.map(({ name }) => [name, name === 'start ms' ? 10 ** index : 7]))
+    return { row, samples: [sampleOf('ottla', metrics)], failures: [], skipped: null }
   })
   const lines = renderGrowth(results).split('\n')
   assert.equal(lines[0], '| topics | 100 | 1,000 | 10,000 | last ÷ the one before |')

@@ -1,9 +1,9 @@
 /** The comparison with Apache Kafka as a Markdown table. */
 import { judge, type MetricLine, metricLines } from '../comparison.ts'
-import type { ContestantName } from '../contestants/contestant.ts'
 import { markdownTable, numberText } from '../report.ts'
 import type { RowResult } from '../row.ts'
 import { rowTitle } from '../row-title.ts'
+import type { SystemName } from '../systems/system-under-test.ts'
 
 /** Informational metrics. They appear once per workload, in the last columns. */
 const CPU = 'broker CPU s/GB'
@@ -36,13 +36,13 @@ function rowLines(result: RowResult): string[][] {
   ])
 }
 
-export function medianText({ summaries }: MetricLine, name: ContestantName): string {
+export function medianText({ summaries }: MetricLine, name: SystemName): string {
   const summary = summaries.get(name)
   return summary === undefined ? '–' : numberText(summary.median)
 }
 
 /** Formats one broker's result: the median, and the spread if there were several runs. */
-export function summaryText(line: MetricLine, name: ContestantName): string {
+export function summaryText(line: MetricLine, name: SystemName): string {
   const spread = line.summaries.get(name)?.spread ?? 0
   return spread === 0 ? medianText(line, name) : `${medianText(line, name)} (${Math.round(spread * 100)} %)`
 }

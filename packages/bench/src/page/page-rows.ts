@@ -6,7 +6,7 @@ import type { Group, Row } from '../row.ts'
 import { rowTitle } from '../row-title.ts'
 
 /** Per-workload overrides, which let slow workloads run with fewer repetitions or against fewer brokers. */
-interface Choice extends Pick<Row, 'repeatMax' | 'contestants'> {
+interface Choice extends Pick<Row, 'repeatMax' | 'systems'> {
   readonly titles: RegExp
   /**
    * Whether the workload uses its full duration. Most workloads use their quick durations, because several short alternating runs vary less
@@ -25,7 +25,7 @@ const CHOICES: readonly Choice[] = [
   { titles: /^latency of 1 KB at 1000\/s, acks=all/ },
   { titles: /^floor: /, repeatMax: 2 },
   { titles: /^replicated librdkafka produce 1 KB, acks=all, 6 partitions, three brokers \(synced\)$/, repeatMax: 1 },
-  { titles: /^production: /, repeatMax: 1, contestants: ['ottla', 'kafka'], isLong: true },
+  { titles: /^production: /, repeatMax: 1, systems: ['ottla', 'kafka'], isLong: true },
   {
     titles: /^race: (?!confluent)\S+ (writes singly, 100 B|writes in batches, 1 KB|reads record by record, 100 B), not/,
     repeatMax: 1,

@@ -18,8 +18,8 @@ const VALUES = { ottla: 3, kafka: 5, earlier: 777 }
 function reportWith(changes: Record<string, Partial<RowResult>> = {}): Report {
   const names = ['ottla', 'kafka', 'earlier'] as const
   const results = rows.map((row) => {
-    const samples = (row.contestants ?? names).map((name) =>
-      sampleOf(name, Object.fromEntries(row.figures.map((metric) => [metric.name, VALUES[name]]))),
+    const samples = (row.systems ?? names).map((name) =>
+      sampleOf(name, Object.fromEntries(row.metrics.map((metric) => [metric.name, VALUES[name]]))),
     )
     const change = Object.entries(changes).find(([start]) => row.name.startsWith(start))?.[1]
     return { row, samples, failures: [], skipped: null, ...change }
@@ -52,7 +52,7 @@ test('shows no rate and no ratio for a system that exceeds the latency limit at 
 })
 
 test('results.md lists workloads that failed or did not run, without local file paths', () => {
-  const failures = [{ contestant: 'kafka' as const, repetition: 1, reason: '/var/tmp/x/production failed: no\nmore' }]
+  const failures = [{ system: 'kafka' as const, repetition: 1, reason: '/var/tmp/x/production failed: no\nmore' }]
   const page = renderPage(reportWith({ production: { samples: [], failures }, replicated: { samples: [] } }))
   assert.match(page, /^- A run of kafka failed: production.*: `production failed: no`$/m)
   assert.match(page, /^- Not measured: replicated/m)

@@ -73,10 +73,10 @@ const REASON_LENGTH_MAX = 200
 export function renderPage(report: Report): string {
   const results = report.results.map(({ samples, failures, ...rest }) => ({
     ...rest,
-    samples: samples.filter(({ contestant }) => contestant !== 'earlier'),
-    failures: failures.filter(({ contestant }) => contestant !== 'earlier'),
+    samples: samples.filter(({ system }) => system !== 'earlier'),
+    failures: failures.filter(({ system }) => system !== 'earlier'),
   }))
-  const entries = report.contestants.filter(({ name }) => name !== 'earlier').map(entryLine)
+  const entries = report.systems.filter(({ name }) => name !== 'earlier').map(entryLine)
   const setup = list([machineLine(report.machine), ...entries])
   const sections = SECTIONS.flatMap((section) => sectionParts(section, results.filter(section.has)))
   return [INTRODUCTION, setup, LEGEND, ...sections].join('\n')
@@ -94,7 +94,7 @@ function sectionParts({ heading, text, render }: Section, results: readonly RowR
 
 function runsText(results: readonly RowResult[]): string {
   const counts = results.flatMap(({ samples }) =>
-    Array.from(Map.groupBy(samples, ({ contestant }) => contestant).values(), ({ length }) => length),
+    Array.from(Map.groupBy(samples, ({ system }) => system).values(), ({ length }) => length),
   )
   const [least, most] = [Math.min(...counts), Math.max(...counts)]
   if (most === 1) return 'Each row was run once, so small differences are not significant.'
@@ -110,7 +110,7 @@ function gapsOf({ row, samples, failures, skipped }: RowResult): string[] {
       .slice(0, REASON_LENGTH_MAX)}\``
   if (skipped !== null) return [`Skipped: ${rowTitle(row)}: ${brief(skipped)}`]
   if (samples.length === 0 && failures.length === 0) return [`Not measured: ${rowTitle(row)}`]
-  return failures.map(({ contestant, reason }) => `A run of ${contestant} failed: ${rowTitle(row)}: ${brief(reason)}`)
+  return failures.map(({ system, reason }) => `A run of ${system} failed: ${rowTitle(row)}: ${brief(reason)}`)
 }
 
 function productionTable(result: RowResult): string {

@@ -27,14 +27,14 @@ export function mergeReports(saved: Report, fresh: Report): Report {
   const results = saved.results.map(
     (old) => fresh.results.find(({ row, samples }) => rowTitle(row) === rowTitle(old.row) && samples.length > 0) ?? old,
   )
-  const added = fresh.contestants.filter(({ name }) => !saved.contestants.some((entry) => entry.name === name))
-  return { ...saved, contestants: [...saved.contestants, ...added], results }
+  const added = fresh.systems.filter(({ name }) => !saved.systems.some((entry) => entry.name === name))
+  return { ...saved, systems: [...saved.systems, ...added], results }
 }
 
 /** Throws UsageError if the setups differ, because the page must describe one machine and one version of each broker. */
-export function checkSameSetup(saved: Report, fresh: Pick<Report, 'machine' | 'contestants'>): void {
-  const setupOf = ({ machine, contestants }: typeof fresh): string => {
-    const versions = contestants.filter(({ name }) => name !== 'earlier').map(({ description }) => description)
+export function checkSameSetup(saved: Report, fresh: Pick<Report, 'machine' | 'systems'>): void {
+  const setupOf = ({ machine, systems }: typeof fresh): string => {
+    const versions = systems.filter(({ name }) => name !== 'earlier').map(({ description }) => description)
     return [machine.cpu, `${machine.cores} cores`, machine.fileSystem, ...versions].join('; ')
   }
   if (setupOf(saved) !== setupOf(fresh))

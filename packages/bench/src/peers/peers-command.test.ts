@@ -5,10 +5,10 @@ import { parsePeersArguments, renderPeers } from './peers-command.ts'
 
 test('lists page-cache results before fsync results, and shows a dash for a missing measurement', () => {
   const lines = renderPeers([
-    { system: 'ottla', durability: 'synced', figures: { written: 1, read: 5 } },
-    { system: 'ottla', durability: 'cached', figures: { written: 2, read: 6 } },
-    { system: 'ottla', durability: 'cached', figures: { written: 4, read: 6 } },
-    { system: 'rabbitmq', durability: 'cached', figures: { written: 3 } },
+    { system: 'ottla', durability: 'synced', metrics: { written: 1, read: 5 } },
+    { system: 'ottla', durability: 'cached', metrics: { written: 2, read: 6 } },
+    { system: 'ottla', durability: 'cached', metrics: { written: 4, read: 6 } },
+    { system: 'rabbitmq', durability: 'cached', metrics: { written: 3 } },
   ]).split('\n')
   assert.deepEqual(lines, [
     '|  | ottla, cached | rabbitmq, cached | ottla, synced |',

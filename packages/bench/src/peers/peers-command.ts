@@ -7,11 +7,11 @@ import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { UsageError } from '../arguments.ts'
 import { type GeneratorResult, numberOf, runCommand, runGenerator } from '../child.ts'
-import type { BenchPorts, Durability } from '../contestants/contestant.ts'
 import { describeMachine } from '../machine.ts'
 import { sampleProcess } from '../process-sample.ts'
 import { numberText } from '../report.ts'
 import { summarize } from '../statistics.ts'
+import type { BenchPorts, Durability } from '../systems/system-under-test.ts'
 import { type PeerSystem, type Server, SYSTEMS, type SystemName } from './servers.ts'
 
 export const PEERS_USAGE = `Usage: npm run bench -- peers [--repeat N] [--only NAMES] [--data DIR]
@@ -22,7 +22,7 @@ export const PEERS_USAGE = `Usage: npm run bench -- peers [--repeat N] [--only N
 interface Sample {
   readonly system: SystemName
   readonly durability: Durability
-  readonly figures: Readonly<Record<string, number>>
+  readonly metrics: Readonly<Record<string, number>>
 }
 
 interface Context {
@@ -95,43 +95,43 @@ async function measureAll(systems: readonly PeerSystem[], repeat: number, contex
           context.progress(`${title}: left out, ${obstacle}`)
           continue
         }
-        const figures = await measureSystem(system, durability, context)
-        samples.push({ system: system.name, durability, figures })
-        context.progress(`${title}: ${JSON.stringify(figures)}`)
+        const metrics = await measureSystem(system, durability, context)
+        samples.push({ system: system.name, durability, metrics })
+        context.progress(`${title}: ${JSON.stringify(metrics)}`)
       }
     }
   }
   return samples
 }
 
-async function measureSystem(system: PeerSystem, durability: Durability, context: Context): Promise<Sample['figures']> {
+async function measureSystem(system: PeerSystem, durability: Durability, context: Context): Promise<Sample['metrics']> {
   const { ports, program } = context
   const directory = `${context.directory}/${system.name}`
   ports.disk.makeDirectory(directory)
   try {
     await using server = await system.start({ ports, directory }, durability)
-    const figures: Record<string, number> = {}
+    const metrics: Record<string, number> = {}
     const run = async (act: string, stream: string, numbers: readonly number[]): Promise<GeneratorResult> =>
       await runGenerator(program, [system.name, server.address, act, stream, ...numbers.map(String)], {
         timeoutMs: RUN_MS_MAX,
       })
     await run('write', 'warm', [1000, WARM_UP_SECONDS])
     const single = await run('latency', 'single', [1000, LATENCY_SECONDS])
-    figures['1 KB at 1,000/s, p50 ms'] = numberOf(single, 'p50Ms')
-    figures['1 KB at 1,000/s, p99 ms'] = numberOf(single, 'p99Ms')
+    metrics['1 KB at 1,000/s, p50 ms'] = numberOf(single, 'p50Ms')
+    metrics['1 KB at 1,000/s, p99 ms'] = numberOf(single, 'p99Ms')
     for (const { stream, bytes, text } of SIZES) {
       const before = cpuSecondsOf(server, ports)
       const written = await run('write', stream, [bytes, WRITE_SECONDS])
       const records = numberOf(written, 'records')
-      figures[`${text} written, records/s`] = records / numberOf(written, 'seconds')
-      figures[`${text} written, server CPU s/M`] = ((cpuSecondsOf(server, ports) - before) / records) * 1e6
-      figures[`${text} written, client CPU s/M`] = (numberOf(written, 'cpuSeconds') / records) * 1e6
+      metrics[`${text} written, records/s`] = records / numberOf(written, 'seconds')
+      metrics[`${text} written, server CPU s/M`] = ((cpuSecondsOf(server, ports) - before) / records) * 1e6
+      metrics[`${text} written, client CPU s/M`] = (numberOf(written, 'cpuSeconds') / records) * 1e6
       if (!system.reads) continue
       const read = await run('read', stream, [records, 0])
-      figures[`${text} read, records/s`] = records / numberOf(read, 'seconds')
+      metrics[`${text} read, records/s`] = records / numberOf(read, 'seconds')
     }
-    figures['resident MB'] = (sampleProcess(ports.disk, server.pid)?.residentBytes ?? Number.NaN) / MEGABYTE
-    return figures
+    metrics['resident MB'] = (sampleProcess(ports.disk, server.pid)?.residentBytes ?? Number.NaN) / MEGABYTE
+    return metrics
   } finally {
     await ports.disk.removeTree(directory)
   }
@@ -146,9 +146,9 @@ export function renderPeers(samples: readonly Sample[]): string {
   const columns = [...Map.groupBy(samples, ({ system, durability }) => `${system}, ${durability}`)].toSorted(
     ([, [left]], [, [right]]) => left!.durability.localeCompare(right!.durability),
   )
-  const names = new Set(samples.flatMap(({ figures }) => Object.keys(figures)))
+  const names = new Set(samples.flatMap(({ metrics }) => Object.keys(metrics)))
   const cellOf = (own: readonly Sample[], name: string): string => {
-    const values = own.flatMap(({ figures }) => figures[name] ?? [])
+    const values = own.flatMap(({ metrics }) => metrics[name] ?? [])
     return values.length === 0 ? '–' : numberText(summarize(values).median)
   }
   const lines = Array.from(names, (name) => [name, ...columns.map(([, own]) => cellOf(own, name))])

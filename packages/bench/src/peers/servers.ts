@@ -9,8 +9,8 @@ import { openClient } from '@ottla/client'
 import { createTopics } from '@ottla/client/admin'
 import { freePorts } from '../../../../tests/support/etcd-process.ts'
 import { CommandError, runCommand } from '../child.ts'
-import type { BenchPorts, Durability } from '../contestants/contestant.ts'
-import { OTTLA, startOttla } from '../contestants/ottla.ts'
+import { OTTLA, startOttla } from '../systems/ottla.ts'
+import type { BenchPorts, Durability } from '../systems/system-under-test.ts'
 
 export type SystemName = 'ottla' | 'nats' | 'redis' | 'rabbitmq'
 

@@ -10,8 +10,8 @@ test('shows the clients side by side, and compares Ottla’s client with the bes
   const rows = raceGroup().rows.filter(({ name }) => /(ottla|kafkajs|kafka-ts) reads .+ 100 B, not/.test(name))
   const results = rows.map((row): RowResult => {
     const perSecond = rate[row.name.split(' ')[1]!]!
-    const figures = { 'messages/s': perSecond, 'client CPU s/M': 3000 / perSecond, 'client peak MB': 100 }
-    return { row, samples: [sampleOf('ottla', figures)], failures: [], skipped: null }
+    const metrics = { 'messages/s': perSecond, 'client CPU s/M': 3000 / perSecond, 'client peak MB': 100 }
+    return { row, samples: [sampleOf('ottla', metrics)], failures: [], skipped: null }
   })
   const lines = renderRace(results).split('\n')
   assert.equal(lines[0], '| messages/s | ottla | kafkajs | kafka-ts | ottla: times the best other |')

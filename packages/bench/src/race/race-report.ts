@@ -15,9 +15,9 @@ export function isRace({ row }: RowResult): boolean {
 export function renderRace(results: readonly RowResult[]): string {
   const ran = results.filter((result) => isRace(result) && result.samples.length > 0)
   const racers = [...new Set(ran.map((result) => partOf(result, 'racer')))]
-  const metrics = ran[0]?.row.figures ?? []
+  const definitions = ran[0]?.row.metrics ?? []
   const byWorkload = Map.groupBy(ran, (result) => partOf(result, 'workload'))
-  const tables = metrics.map(({ name }) => {
+  const tables = definitions.map(({ name }) => {
     const lines = Array.from(byWorkload, ([workload, own]) => lineOf(workload, mediansOf(own, name), { racers, name }))
     const head = [name, ...racers, 'ottla: times the best other']
     return markdownTable([head, ...lines])
@@ -32,7 +32,7 @@ function partOf({ row }: RowResult, part: 'racer' | 'workload'): string {
 function mediansOf(results: readonly RowResult[], metric: string): Medians {
   return new Map(
     results.flatMap((result) => {
-      const summary = summariesOf(result.samples, ({ figures }) => figures[metric] ?? null).get('ottla')
+      const summary = summariesOf(result.samples, ({ metrics }) => metrics[metric] ?? null).get('ottla')
       return summary === undefined ? [] : [[partOf(result, 'racer'), summary.median]]
     }),
   )

@@ -1,9 +1,9 @@
 /** Benchmarks for Ottla's client: the throughput of a TypeScript application, with the broker and the client on one core each. */
 import { NODE26 } from '../../../../tests/support/processes.ts'
 import { numberOf, runGenerator } from '../child.ts'
-import type { Durability } from '../contestants/contestant.ts'
 import { sourceFile } from '../paths.ts'
 import type { Group, Outcome, Row, RowRun } from '../row.ts'
+import type { Durability } from '../systems/system-under-test.ts'
 
 interface ClientLoad {
   readonly acks: '1' | 'all'
@@ -33,10 +33,10 @@ export function clientGroup(): Group {
 function produceRow(load: ClientLoad, durability: Durability): Row {
   return {
     name: `our client produces ${sizeText(load)}, acks=${load.acks}, ${PARTITIONS} partitions`,
-    figures: [{ name: load.bytes === SMALL.bytes ? 'messages/s' : 'MB/s' }],
+    metrics: [{ name: load.bytes === SMALL.bytes ? 'messages/s' : 'MB/s' }],
     durability,
     partitions: PARTITIONS,
-    contestants: ['ottla'],
+    systems: ['ottla'],
     quick: durability === 'synced',
     run: async (run) => await runClient(run, load),
   }
@@ -45,10 +45,10 @@ function produceRow(load: ClientLoad, durability: Durability): Row {
 function consumeRow(load: ClientLoad): Row {
   return {
     name: `our client consumes ${sizeText(load)}, ${PARTITIONS} partitions`,
-    figures: [{ name: load.bytes === SMALL.bytes ? 'messages/s' : 'MB/s' }],
+    metrics: [{ name: load.bytes === SMALL.bytes ? 'messages/s' : 'MB/s' }],
     durability: 'cached',
     partitions: PARTITIONS,
-    contestants: ['ottla'],
+    systems: ['ottla'],
     quick: true,
     prepare: async (run) => void (await runClient(run, load)),
     run: async (run) => await runClient(run, load, '--consume'),
@@ -66,7 +66,7 @@ async function runClient(run: RowRun, load: ClientLoad, ...mode: string[]): Prom
   const bytes = numberOf(result, 'bytes')
   const seconds = numberOf(result, 'seconds')
   return {
-    figures: { 'messages/s': messages / seconds, 'MB/s': bytes / seconds / 1e6 },
+    metrics: { 'messages/s': messages / seconds, 'MB/s': bytes / seconds / 1e6 },
     messages,
     bytes,
     loadCpuPerMillion: (numberOf(result, 'cpuSeconds') / messages) * 1e6,

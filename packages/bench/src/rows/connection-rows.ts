@@ -3,9 +3,9 @@
  * scheduled send time to its acknowledgement, at a steady rate. The other measures the throughput at full speed.
  */
 import { numberOf } from '../child.ts'
-import type { Durability } from '../contestants/contestant.ts'
 import { latencyMs, readLatencies } from '../latency-histogram.ts'
 import type { Group, Outcome, Row, RowRun } from '../row.ts'
+import type { Durability } from '../systems/system-under-test.ts'
 import { produceAtFullSpeed, RAW_VALUE_BYTES, runRaw } from './raw-load.ts'
 
 const CONNECTIONS = 1000
@@ -32,7 +32,7 @@ export function connectionsGroup(): Group {
 function pacedRow({ acks, durability }: Kind): Row {
   return {
     name: `${CONNECTIONS} connections at ${RATE}/s of 1 record of ${RAW_VALUE_BYTES} B, acks=${acksText(acks)}`,
-    figures: [
+    metrics: [
       { name: 'p99 ms', required: REQUIRED },
       { name: 'p50 ms' },
       { name: 'p99.9 ms' },
@@ -51,7 +51,7 @@ function fullSpeedRow({ acks, durability }: Kind): Row {
   const load = { acks, recordCount: 1, connections: CONNECTIONS, partitions: PARTITIONS, depth: 1 }
   return {
     name: `${CONNECTIONS} connections × 1 of 1 record of ${RAW_VALUE_BYTES} B, acks=${acksText(acks)}`,
-    figures: [{ name: 'requests/s' }],
+    metrics: [{ name: 'requests/s' }],
     durability,
     required: REQUIRED,
     partitions: PARTITIONS,
@@ -70,7 +70,7 @@ async function pace(run: RowRun, acks: 1 | -1): Promise<Outcome> {
   const latencies = readLatencies(run.ports.disk, samples)
   const messages = numberOf(result, 'allRequests')
   return {
-    figures: {
+    metrics: {
       'p99 ms': latencyMs(latencies, 99),
       'p50 ms': latencyMs(latencies, 50),
       'p99.9 ms': latencyMs(latencies, 99.9),

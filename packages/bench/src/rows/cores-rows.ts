@@ -5,10 +5,10 @@
 import { availableParallelism } from 'node:os'
 import { openClient } from '@ottla/client'
 import { createTopics } from '@ottla/client/admin'
-import { CONTESTANTS } from '../contestants/all.ts'
-import { startOttla } from '../contestants/ottla.ts'
 import { sampleProcess } from '../process-sample.ts'
 import type { Group, Outcome, Row, RowRun } from '../row.ts'
+import { SYSTEM_NAMES } from '../systems/all.ts'
+import { startOttla } from '../systems/ottla.ts'
 import { produceAtFullSpeed, RAW_VALUE_BYTES, type RawLoad } from './raw-load.ts'
 
 /** The number of connections per broker. */
@@ -31,8 +31,8 @@ function coresRow(recordCount: number, brokers: number): Row {
   return {
     name: `cores: raw produce of ${records} of ${RAW_VALUE_BYTES} B, acks=1, ${brokers === 1 ? '1 broker' : `${brokers} brokers`}`,
     durability: 'cached',
-    contestants: ['ottla'],
-    figures: [{ name: 'requests/s' }, { name: 'brokers CPU s/M' }],
+    systems: ['ottla'],
+    metrics: [{ name: 'requests/s' }, { name: 'brokers CPU s/M' }],
     needs: 'raw-produce',
     quick: true,
     run: async (run) => await measure(run, load, brokers),
@@ -53,8 +53,8 @@ async function measure(run: RowRun, load: RawLoad & { readonly depth: number }, 
   const sum = (of: (outcome: Outcome) => number) => outcomes.reduce((all, one) => all + of(one), 0)
   const messages = sum((outcome) => outcome.messages)
   return {
-    figures: {
-      'requests/s': sum(({ figures }) => figures['requests/s']!),
+    metrics: {
+      'requests/s': sum(({ metrics }) => metrics['requests/s']!),
       'brokers CPU s/M': (used / messages) * MILLION,
     },
     messages,
@@ -68,7 +68,7 @@ async function partOf(run: RowRun, bootstrap: string, brokerId: number): Promise
   const topic = `${run.topic}-${brokerId}`
   await using client = await openClient({ bootstrap })
   const assignments = Array.from({ length: CONNECTIONS }, () => [brokerId])
-  const configs = CONTESTANTS.ottla.topicConfigs.cached
+  const configs = SYSTEM_NAMES.ottla.topicConfigs.cached
   const [created] = await createTopics(client, [{ name: topic, assignments, configs }])
   if (created?.error != null) throw created.error
   return { ...run, bootstrap, topic }

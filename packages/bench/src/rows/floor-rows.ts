@@ -8,9 +8,6 @@ import { createTopics } from '@ottla/client/admin'
 import { NODE26 } from '../../../../tests/support/processes.ts'
 import { waitUntil } from '../../../../tests/support/wait-until.ts'
 import { numberOf, runCommand } from '../child.ts'
-import { CONTESTANTS } from '../contestants/all.ts'
-import type { Durability } from '../contestants/contestant.ts'
-import { createTls, startOttlaListening, type Tls } from '../contestants/tls.ts'
 import { batchOfValues, encodeProduce, produceErrorAt } from '../frames.ts'
 import { GeneratorSession } from '../generator-session.ts'
 import { programOf } from '../generators.ts'
@@ -19,6 +16,9 @@ import { sourceFile } from '../paths.ts'
 import { cpuSecondsOf } from '../process-cpu.ts'
 import type { Group, Metric, Outcome, Row, RowRun } from '../row.ts'
 import { summarize } from '../statistics.ts'
+import { SYSTEM_NAMES } from '../systems/all.ts'
+import type { Durability } from '../systems/system-under-test.ts'
+import { createTls, startOttlaListening, type Tls } from '../systems/tls.ts'
 import { supplyWarmPages } from '../warm-pages.ts'
 
 interface Load {
@@ -114,14 +114,14 @@ function rowOf(load: Load): Row {
   })
   return {
     name: `floor: ${load.name}`,
-    figures: [
+    metrics: [
       { name: `CPU ${unit}` },
       ...FLOORS.map((floor) => ({ name: `floor in ${floor} ${unit}`, required: null })),
       ...ratios,
       { name: allocatedName(load) },
     ],
     durability: load.durability,
-    contestants: ['ottla', 'earlier'],
+    systems: ['ottla', 'earlier'],
     // Only the C reference server is listed, because the other binaries of these workloads need no additional libraries.
     needs: 'floor',
     quick: true,
@@ -156,12 +156,12 @@ async function measure(run: RowRun, load: Load): Promise<Outcome> {
     [`floor in ${floor} ${load.unit}`, median((round) => round[i + 1]! / units)],
     [`against ${floor} ×`, median((round) => round[0]! / round[i + 1]!)],
   ])
-  const figures = {
+  const metrics = {
     [`CPU ${load.unit}`]: median((round) => round[0]! / units),
     [allocatedName(load)]: allocated / (rounds * batches),
     ...Object.fromEntries(floors),
   }
-  return { figures, messages: 0, bytes: 0, loadCpuPerMillion: null }
+  return { metrics, messages: 0, bytes: 0, loadCpuPerMillion: null }
 }
 
 /** Runs one round against all servers, and returns the CPU time of each in seconds. */
@@ -176,16 +176,16 @@ async function runRound({ ports }: RowRun, servers: readonly Driven[], { request
 }
 
 async function startBroker(run: RowRun, { load, tls, stack }: Scene): Promise<Server> {
-  const { topic, directory, contestant } = run
+  const { topic, directory, system } = run
   const environment = {
     NODE_OPTIONS: `--import ${JSON.stringify(sourceFile('load/allocation-probe.ts'))}`,
     OTTLA_BENCH_ALLOCATED: probeFile(run),
   }
-  const places = { ...run.ports, version: contestant.name, watchesLoop: false, dataDirectory: `${directory}/${topic}` }
+  const places = { ...run.ports, version: system.name, watchesLoop: false, dataDirectory: `${directory}/${topic}` }
   const { broker, address } = await startOttlaListening({ ...places, environment }, tls)
   stack.use(broker)
   await using client = await openClient({ bootstrap: broker.bootstrap })
-  const configs = CONTESTANTS[contestant.name].topicConfigs[load.durability]
+  const configs = SYSTEM_NAMES[system.name].topicConfigs[load.durability]
   const topics = [{ name: topic, partitions: load.partitions, replicationFactor: 1, configs }]
   for (const { error } of await createTopics(client, topics)) if (error !== null) throw error
   return { pid: broker.pid, address }

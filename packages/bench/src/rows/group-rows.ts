@@ -31,7 +31,7 @@ export function groupsGroup(): Group {
 function manyRow(protocol: Protocol): Row {
   return {
     name: `${GROUPS.full} groups of ${MEMBERS} members, ${NAMES[protocol]}`,
-    figures: [
+    metrics: [
       { name: 'heartbeats/s', required: null },
       { name: 'rejoins', required: null },
       { name: 'all joined after ms', required: null },
@@ -51,7 +51,7 @@ function manyRow(protocol: Protocol): Row {
 function largeRow(protocol: Protocol): Row {
   return {
     name: `a group of ${LARGE.members} members over ${LARGE.partitions} partitions, ${NAMES[protocol]}`,
-    figures: [
+    metrics: [
       { name: 'assigned after ms', required: null },
       { name: 'all joined after ms', required: null },
       { name: 'heartbeat max ms', required: null },
@@ -83,7 +83,7 @@ async function hold({ bootstrap, topic }: RowRun, load: Hold): Promise<Outcome> 
   const lost = numberOf(result, 'lost')
   if (lost > 0) throw new Error(`${lost} members lost their session`)
   return {
-    figures: {
+    metrics: {
       'heartbeats/s': numberOf(result, 'heartbeats') / numberOf(result, 'seconds'),
       rejoins: numberOf(result, 'rejoins'),
       'all joined after ms': numberOf(result, 'joinSeconds') * 1000,

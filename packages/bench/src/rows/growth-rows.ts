@@ -3,13 +3,14 @@
  * and memory must grow at most linearly, and a request for a single entity must cost the same at every size. growth/ defines what is
  * created and which requests are measured. These benchmarks run only on request: `npm run bench -- --only growth`.
  */
-import { type OttlaBroker, startOttla } from '../contestants/ottla.ts'
+
 import { diskSpaceProblem } from '../disk-space.ts'
 import { type Crowd, crowdOf, DIMENSIONS, type Dimension, join, make } from '../growth/dimensions.ts'
 import { GROUP, MEMBER, OPERATIONS, type Operation, type Surrounding, TOPIC } from '../growth/operations.ts'
 import { cpuSecondsOf } from '../process-cpu.ts'
 import { sampleProcess } from '../process-sample.ts'
 import type { Group, Outcome, Row, RowRun } from '../row.ts'
+import { type OttlaBroker, startOttla } from '../systems/ottla.ts'
 
 const SETTLE_MS = 1000
 const REST_MS = { full: 3000, quick: 1000 }
@@ -38,9 +39,9 @@ function growthRow(dimension: Dimension, size: number): Row {
   ]
   return {
     name: `growth: ${size.toLocaleString('en-US')} ${dimension.name}`,
-    figures: names.map((name) => ({ name, required: null })),
+    metrics: names.map((name) => ({ name, required: null })),
     durability: null,
-    contestants: ['ottla'],
+    systems: ['ottla'],
     quick: false,
     obstacle: (surroundings) => {
       return dimension.bytesEach === undefined ? null : diskSpaceProblem(surroundings, size * dimension.bytesEach)
@@ -51,9 +52,9 @@ function growthRow(dimension: Dimension, size: number): Row {
 
 async function measure(run: RowRun, dimension: Dimension, size: number): Promise<Outcome> {
   const place = { ...run.ports, dataDirectory: `${run.directory}/${run.topic}` }
-  const figures = await measureLive(run, await startOttla({ ...place, keepsData: true }), { dimension, size })
+  const metrics = await measureLive(run, await startOttla({ ...place, keepsData: true }), { dimension, size })
   await using again = await startOttla({ ...place, watchesLoop: false })
-  return { figures: { ...figures, 'start ms': again.readyMs }, messages: 0, bytes: 0, loadCpuPerMillion: null }
+  return { metrics: { ...metrics, 'start ms': again.readyMs }, messages: 0, bytes: 0, loadCpuPerMillion: null }
 }
 
 async function measureLive(
@@ -102,15 +103,15 @@ async function measureOperations(
     await ports.timers.sleep(REST_MS[kind])
     return REST_MS[kind]
   })
-  const figures: Record<string, number> = { 'CPU time of a second at rest ms': rest * 1e6 }
+  const metrics: Record<string, number> = { 'CPU time of a second at rest ms': rest * 1e6 }
   const nowMs = (): number => ports.clock.monotonicMs()
   const surrounding = { ...crowd, httpUrl, memberEpoch, nowMs: ports.clock.wallMs() }
   for (const operation of OPERATIONS) {
     await repeat(operation, surrounding, { nowMs, forMs: OPERATION_MS[kind] })
     const cpuSeconds = await cpuOf(() => repeat(operation, surrounding, { nowMs, forMs: OPERATION_MS[kind] }))
-    figures[operation.metric] = cpuSeconds * MICROSECONDS
+    metrics[operation.metric] = cpuSeconds * MICROSECONDS
   }
-  return figures
+  return metrics
 }
 
 /** Runs the operation in a loop, and resolves with the number of iterations. */

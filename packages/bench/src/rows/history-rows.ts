@@ -30,7 +30,7 @@ const PACED_REQUIRED = 0.95
 export function historyGroup({ gigabytes }: HistoryOptions): Group {
   const row: Row = {
     name: `history of ${gigabytes} GB of 1 KB read beside ${PRODUCED_MEGABYTES_PER_SECOND} MB/s, acks=1, ${PARTITIONS} partitions`,
-    figures: [
+    metrics: [
       { name: 'cold MB/s' },
       { name: 'warm MB/s' },
       { name: 'cold produced MB/s', required: PACED_REQUIRED },
@@ -58,7 +58,7 @@ async function readTwice(run: RowRun, messages: number): Promise<Outcome> {
   const warm = await read(run, messages)
   const all = cold.messages + warm.messages
   return {
-    figures: {
+    metrics: {
       'cold MB/s': cold.consumedMegabytesPerSecond,
       'warm MB/s': warm.consumedMegabytesPerSecond,
       'cold produced MB/s': cold.producedMegabytesPerSecond,

@@ -7,11 +7,11 @@
  * waiting, and only for Ottla.
  */
 import { numberOf, runGenerator } from '../child.ts'
-import type { Durability } from '../contestants/contestant.ts'
 import { fetchErrorAt, fetchFrame, fetchOffsetAt, fetchRecordsAt, produceErrorAt, produceFrame } from '../frames.ts'
 import { programOf } from '../generators.ts'
 import { latencyMs, readLatencies } from '../latency-histogram.ts'
 import type { Group, Metric, Outcome, Row, RowRun } from '../row.ts'
+import type { Durability } from '../systems/system-under-test.ts'
 
 const RATE = 1000
 const VALUE_BYTES = 1024
@@ -42,12 +42,12 @@ interface Load {
   readonly spins: boolean
 }
 
-function latencyRow(load: Load, figures: readonly Metric[]): Row {
+function latencyRow(load: Load, metrics: readonly Metric[]): Row {
   const { acks, durability, spins } = load
   return {
     name: `latency of 1 KB at ${RATE}/s, acks=${acks === 1 ? 1 : 'all'}${spins ? ', the generator spinning' : ''}`,
-    figures: [
-      ...figures,
+    metrics: [
+      ...metrics,
       { name: 'p90 ms' },
       { name: 'p99.9 ms' },
       { name: 'max ms', required: null },
@@ -58,7 +58,7 @@ function latencyRow(load: Load, figures: readonly Metric[]): Row {
     durability,
     partitions: 1,
     needs: 'latency',
-    ...(spins ? { contestants: ['ottla'] as const } : {}),
+    ...(spins ? { systems: ['ottla'] as const } : {}),
     quick: acks === 1 || durability === 'synced',
     run: async (run) => await measureLatency(run, load),
   }
@@ -74,7 +74,7 @@ export async function measureLatency(run: RowRun, { acks, spins }: Omit<Load, 'd
   const latencies = readLatencies(run.ports.disk, samples)
   const messages = RATE * (warmUp + seconds)
   return {
-    figures: {
+    metrics: {
       ...Object.fromEntries(Object.entries(PERCENTILES).map(([name, share]) => [name, latencyMs(latencies, share)])),
       'acknowledged p50 ms': numberOf(result, 'acknowledged.p50'),
       'acknowledged p99 ms': numberOf(result, 'acknowledged.p99'),

@@ -1,8 +1,8 @@
 /** Runs the librdkafka load generator, and converts its output into a benchmark result. */
 import { CommandError, numberOf, runGenerator } from '../child.ts'
-import type { Durability } from '../contestants/contestant.ts'
 import { programOf } from '../generators.ts'
 import type { Outcome, RowRun } from '../row.ts'
+import type { Durability } from '../systems/system-under-test.ts'
 import { supplyWarmPages } from '../warm-pages.ts'
 
 export interface Size {
@@ -108,7 +108,7 @@ async function runLibrdkafka(run: RowRun, argv: readonly string[]): Promise<Outc
   const bytes = numberOf(result, 'bytes')
   const seconds = numberOf(result, 'seconds')
   return {
-    figures: { 'messages/s': messages / seconds, 'MB/s': bytes / seconds / MEGABYTE },
+    metrics: { 'messages/s': messages / seconds, 'MB/s': bytes / seconds / MEGABYTE },
     messages,
     bytes,
     loadCpuPerMillion: (numberOf(result, 'cpuSeconds') / messages) * 1e6,

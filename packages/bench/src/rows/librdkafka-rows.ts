@@ -100,7 +100,7 @@ function produceRow(
 ): Row {
   return {
     name: produceName(load),
-    figures: [figure],
+    metrics: [figure],
     durability: load.durability,
     partitions: load.partitions,
     needs: 'librdkafka',
@@ -125,7 +125,7 @@ function consumeRow(size: Size, partitions: number): Row {
   const messagesOf = ({ quick }: RowRun): number => CONSUMED_MESSAGES.get(size)! * (quick ? QUICK_SHARE : 1)
   return {
     name: `librdkafka consume ${size.name}, ${partitionsText(partitions)}`,
-    figures: [{ name: size.figure }],
+    metrics: [{ name: size.figure }],
     durability: 'cached',
     partitions,
     needs: 'librdkafka',

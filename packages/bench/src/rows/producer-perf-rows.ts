@@ -34,7 +34,7 @@ function perfRow(size: Size, { acks, durability }: Acknowledged): Row {
   return {
     name: `kafka-producer-perf-test ${size.name}, acks=${acks}, ${PARTITIONS} partitions`,
     // The latencies are informational: the producer's queue is always full, so they are determined by the throughput.
-    figures: [{ name: size.figure }, { name: 'p50 ms', required: null }, { name: 'p99 ms', required: null }],
+    metrics: [{ name: size.figure }, { name: 'p50 ms', required: null }, { name: 'p99 ms', required: null }],
     durability,
     partitions: PARTITIONS,
     quick: durability === 'synced',
@@ -54,7 +54,7 @@ async function measure(run: RowRun, size: Size, acks: string): Promise<Outcome> 
   if (code !== 0 || result?.records !== records) throw new CommandError(`${TOOL} failed: ${stdout}${stderr}`)
   const { recordsPerSecond, p50Ms, p99Ms } = result
   return {
-    figures: {
+    metrics: {
       'messages/s': recordsPerSecond,
       'MB/s': (recordsPerSecond * size.bytes) / MEGABYTE,
       'p50 ms': p50Ms,

@@ -7,9 +7,6 @@ import { openClient } from '@ottla/client'
 import { createTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { numberOf, runCommand } from '../child.ts'
-import { CONTESTANTS } from '../contestants/all.ts'
-import { assignmentsOf, BROKER_IDS, missingEtcd, startThreeBrokers } from '../contestants/three-brokers.ts'
-import { createTls, type ListeningBroker, type Tls } from '../contestants/tls.ts'
 import { batchOfValues, encodeProduce, produceErrorAt } from '../frames.ts'
 import { GeneratorSession } from '../generator-session.ts'
 import { programOf } from '../generators.ts'
@@ -17,6 +14,9 @@ import { valuesOf } from '../load/race/values.ts'
 import { sampleProcess } from '../process-sample.ts'
 import { type Step, searchRate } from '../rate-search.ts'
 import type { Group, Outcome, Row, RowRun } from '../row.ts'
+import { SYSTEM_NAMES } from '../systems/all.ts'
+import { assignmentsOf, BROKER_IDS, missingEtcd, startThreeBrokers } from '../systems/three-brokers.ts'
+import { createTls, type ListeningBroker, type Tls } from '../systems/tls.ts'
 import { propertyArgs } from './librdkafka-load.ts'
 
 interface MeasuredStep extends Step {
@@ -48,7 +48,7 @@ export function productionGroup(): Group {
   const details = ['p99 ms', 'p50 ms', 'brokers CPU s/M', 'brokers resident MB', ...SEARCH.rates.map(curveName)]
   const row: Row = {
     name: `production: ${BROKER_IDS.length} brokers, TLS, ${PRODUCERS} producers, ${PARTITIONS} partitions, fan-out of ${GROUPS}, default durability`,
-    figures: [{ name: HIGHEST_RATE, required: REQUIRED }, ...details.map((name) => ({ name, required: null }))],
+    metrics: [{ name: HIGHEST_RATE, required: REQUIRED }, ...details.map((name) => ({ name, required: null }))],
     durability: null,
     needs: 'production',
     quick: true,
@@ -69,7 +69,7 @@ async function measure(run: RowRun): Promise<Outcome> {
   await createTopic(run, brokers[0]!.broker.bootstrap)
   const generator = stack.use(await startGenerator(run, brokers, tls))
   const measureStep = async (rate: number) => await runStep(run, rate, { generator, brokers })
-  const { full, quick } = CONTESTANTS[run.contestant.name].warmUpSeconds
+  const { full, quick } = SYSTEM_NAMES[run.system.name].warmUpSeconds
   const endMs = run.ports.clock.monotonicMs() + (run.quick ? quick : full * FULL_WARM_UP_FACTOR) * 1000
   while (run.ports.clock.monotonicMs() < endMs) {
     await measureStep(WARM_UP_RATE)
@@ -80,7 +80,7 @@ async function measure(run: RowRun): Promise<Outcome> {
   const { highest, curve } = await searchRate(measureStep, { ...SEARCH, bisections })
   const step = highest ?? curve[0]!
   const sustained = curve.filter(({ isOverloaded }) => !isOverloaded)
-  const figures = {
+  const metrics = {
     [HIGHEST_RATE]: highest?.rate ?? 0,
     'p99 ms': step.p99Ms,
     'p50 ms': step.p50Ms,
@@ -88,7 +88,7 @@ async function measure(run: RowRun): Promise<Outcome> {
     'brokers resident MB': sumOf(run, brokers, 'residentBytes') / 1e6,
     ...Object.fromEntries(sustained.map(({ rate, p99Ms }) => [curveName(rate), p99Ms])),
   }
-  return { figures, messages: 0, bytes: 0, loadCpuPerMillion: step.loadCpuPerMillion }
+  return { metrics, messages: 0, bytes: 0, loadCpuPerMillion: step.loadCpuPerMillion }
 }
 
 /**
@@ -140,7 +140,7 @@ async function runStep(
     loadCpuPerMillion: numberOf(result, 'cpuSeconds') / millions,
   }
   const latency = `p50 ${step.p50Ms.toFixed(1)} ms, p99 ${step.p99Ms.toFixed(1)} ms`
-  run.progress(`     ${run.contestant.name} at ${rate} records/s: ${step.isOverloaded ? 'overloaded' : latency}`)
+  run.progress(`     ${run.system.name} at ${rate} records/s: ${step.isOverloaded ? 'overloaded' : latency}`)
   return step
 }
 

@@ -47,10 +47,10 @@ function row(racer: Racer, load: Workload): Row {
   const what = `${bytes === LARGE_BYTES ? '1 KB' : `${bytes} B`}, ${codec === 'none' ? 'not compressed' : codec}`
   return {
     name: `race: ${racer} ${produce === undefined ? 'reads' : 'writes'} ${produce ?? 'record by record'}, ${what}`,
-    figures: ['messages/s', 'client CPU s/M', 'client peak MB'].map((name) => ({ name, required: null })),
+    metrics: ['messages/s', 'client CPU s/M', 'client peak MB'].map((name) => ({ name, required: null })),
     durability: 'cached',
     partitions: PARTITIONS,
-    contestants: ['ottla'],
+    systems: ['ottla'],
     quick: false,
     ...(racer === 'ottla' ? {} : { needs: racer }),
     ...(produce === undefined ? { prepare: async (run: RowRun) => await fill(run, load) } : {}),
@@ -74,13 +74,13 @@ async function race(run: RowRun, racer: Racer, load: Workload): Promise<Outcome>
   const result = await runGenerator(NODE26, [...argumentsOf(run, racer, load), ...act], { timeoutMs: RUN_MS_MAX })
   const messages = numberOf(result, 'messages')
   const cpuPerMillion = (numberOf(result, 'cpuSeconds') / messages) * 1e6
-  const figures = {
+  const metrics = {
     'messages/s': messages / numberOf(result, 'seconds'),
     'client CPU s/M': cpuPerMillion,
     'client peak MB': numberOf(result, 'peakBytes') / MEGABYTE,
   }
   const all = numberOf(result, 'allMessages')
-  return { figures, messages: all, bytes: all * load.bytes, loadCpuPerMillion: null }
+  return { metrics, messages: all, bytes: all * load.bytes, loadCpuPerMillion: null }
 }
 
 function argumentsOf(run: RowRun, racer: Racer, load: Workload): string[] {

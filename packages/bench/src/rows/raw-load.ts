@@ -50,7 +50,7 @@ export async function produceAtFullSpeed(
   const perSecond = requests / numberOf(result, 'seconds')
   const messages = numberOf(result, 'allRequests') * load.recordCount
   return {
-    figures: { 'requests/s': perSecond, 'messages/s': perSecond * load.recordCount },
+    metrics: { 'requests/s': perSecond, 'messages/s': perSecond * load.recordCount },
     messages,
     bytes: messages * RAW_VALUE_BYTES,
     loadCpuPerMillion: (numberOf(result, 'cpuSeconds') / (requests * load.recordCount)) * 1e6,

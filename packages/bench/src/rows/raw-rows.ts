@@ -1,7 +1,7 @@
 /** Benchmarks with prebuilt Produce requests, which measure broker throughput with negligible client overhead. */
 
-import type { Durability } from '../contestants/contestant.ts'
 import type { Group, Row, Target } from '../row.ts'
+import type { Durability } from '../systems/system-under-test.ts'
 import { produceAtFullSpeed, RAW_VALUE_BYTES, type RawLoad } from './raw-load.ts'
 
 interface Traits {
@@ -46,7 +46,7 @@ function rawRow(
   return {
     ...traits,
     name: `raw produce of ${records} of ${RAW_VALUE_BYTES} B, acks=${acks === 1 ? 1 : 'all'}, ${CONNECTIONS} connections × ${depth}`,
-    figures: [{ name: recordCount === 1 ? 'requests/s' : 'messages/s', ...(target === undefined ? {} : { target }) }],
+    metrics: [{ name: recordCount === 1 ? 'requests/s' : 'messages/s', ...(target === undefined ? {} : { target }) }],
     partitions: CONNECTIONS,
     needs: 'raw-produce',
     run: async (run) => await produceAtFullSpeed(run, load, run.quick ? SECONDS.quick : SECONDS.full),

@@ -8,12 +8,12 @@
 import { openClient } from '@ottla/client'
 import { createTopics, deleteTopics } from '@ottla/client/admin'
 import { runCommand } from '../child.ts'
-import { CONTESTANTS } from '../contestants/all.ts'
-import type { Durability, LiveBroker } from '../contestants/contestant.ts'
-import { startOttla } from '../contestants/ottla.ts'
-import { assignmentsOf, BROKER_IDS, missingEtcd, startThreeBrokers } from '../contestants/three-brokers.ts'
 import { sampleProcess } from '../process-sample.ts'
 import type { Group, Outcome, Row, RowRun, Surroundings } from '../row.ts'
+import { SYSTEM_NAMES } from '../systems/all.ts'
+import { startOttla } from '../systems/ottla.ts'
+import type { Durability, LiveBroker } from '../systems/system-under-test.ts'
+import { assignmentsOf, BROKER_IDS, missingEtcd, startThreeBrokers } from '../systems/three-brokers.ts'
 import { measureLatency } from './latency-rows.ts'
 import { LARGE, type ProduceLoad, partitionsText, produce, type Size, SMALL } from './librdkafka-load.ts'
 
@@ -58,7 +58,7 @@ function produceRow(size: Size, setting: Setting): Row {
   return {
     ...rowOf(setting, (run, cluster) => measureProduce(run, cluster, load)),
     name: `replicated librdkafka produce ${size.name}, acks=all, ${partitionsText(partitions)}, ${layout}`,
-    figures: [{ name: size.figure }, { name: 'first broker CPU s/GB' }, { name: 'other brokers CPU s/GB' }],
+    metrics: [{ name: size.figure }, { name: 'first broker CPU s/GB' }, { name: 'other brokers CPU s/GB' }],
     needs: 'librdkafka',
   }
 }
@@ -68,17 +68,17 @@ function latencyRow(setting: Setting): Row {
   return {
     ...rowOf(setting, (run) => measureLatency(run, { acks: -1, spins: false })),
     name: `replicated latency of 1 KB at 1000/s, acks=all, ${setting.layout}`,
-    figures: names.map((name) => ({ name })),
+    metrics: names.map((name) => ({ name })),
     needs: 'latency',
   }
 }
 
-function rowOf(setting: Setting, act: Act): Omit<Row, 'name' | 'figures'> {
+function rowOf(setting: Setting, act: Act): Omit<Row, 'name' | 'metrics'> {
   const { layout, durability } = setting
   return {
     durability,
     // Kafka runs only with three brokers here, because other benchmarks already compare single brokers.
-    contestants: layout === 'three brokers' ? ['ottla', 'earlier', 'kafka'] : ['ottla', 'earlier'],
+    systems: layout === 'three brokers' ? ['ottla', 'earlier', 'kafka'] : ['ottla', 'earlier'],
     quick: true,
     obstacle: (surroundings: Surroundings) => (layout === 'three brokers' ? missingEtcd(surroundings) : null),
     run: async (run: RowRun): Promise<Outcome> => {
@@ -94,7 +94,7 @@ function rowOf(setting: Setting, act: Act): Omit<Row, 'name' | 'figures'> {
 
 /** Starts the cluster. Its data is removed when the brokers stop. */
 async function start(layout: Layout, run: RowRun, stack: AsyncDisposableStack): Promise<Cluster> {
-  const version = run.contestant.name
+  const version = run.system.name
   const places = { ...run.ports, version, watchesLoop: false, dataDirectory: `${run.directory}/${run.topic}` }
   if (layout === 'three brokers')
     return clusterOf((await startThreeBrokers(run, { stack, tls: null })).map(({ broker }) => broker))
@@ -112,8 +112,8 @@ function clusterOf(brokers: readonly LiveBroker[]): Cluster {
 }
 
 /** Runs short versions of the workload until the brokers are warmed up. */
-async function warmUp({ topic, quick, contestant, ports }: RowRun, load: (topic: string) => Promise<unknown>) {
-  const seconds = CONTESTANTS[contestant.name].warmUpSeconds[quick ? 'quick' : 'full']
+async function warmUp({ topic, quick, system, ports }: RowRun, load: (topic: string) => Promise<unknown>) {
+  const seconds = SYSTEM_NAMES[system.name].warmUpSeconds[quick ? 'quick' : 'full']
   const endMs = ports.clock.monotonicMs() + seconds * 1000
   for (let i = 0; ports.clock.monotonicMs() < endMs; i++) await load(`${topic}-warm-${i}`)
 }
@@ -129,7 +129,7 @@ async function onTopic(
     'file.delete.delay.ms': '0',
     // Require all replicas, so that a slow follower cannot drop out of the ISR and be excluded from the measurement.
     'min.insync.replicas': `${replicas.length}`,
-    ...CONTESTANTS[run.contestant.name].topicConfigs[setting.durability],
+    ...SYSTEM_NAMES[run.system.name].topicConfigs[setting.durability],
   }
   await using client = await openClient({ bootstrap })
   const [created] = await createTopics(client, [{ name: topic, assignments, configs }])
@@ -152,5 +152,5 @@ async function measureProduce(run: RowRun, { pids }: Cluster, load: ProduceLoad)
     'first broker CPU s/GB': first!,
     'other brokers CPU s/GB': others.reduce((sum, one) => sum + one, 0),
   }
-  return { ...outcome, figures: { ...outcome.figures, ...cpu } }
+  return { ...outcome, metrics: { ...outcome.metrics, ...cpu } }
 }

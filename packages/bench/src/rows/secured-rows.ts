@@ -2,13 +2,13 @@
 
 import { openClient } from '@ottla/client'
 import { createAcls, createTopics } from '@ottla/client/admin'
-import { CONTESTANTS } from '../contestants/all.ts'
-import type { LiveBroker } from '../contestants/contestant.ts'
-import { startKafkaWith } from '../contestants/kafka.ts'
-import { startOttla } from '../contestants/ottla.ts'
-import { createTls, startOttlaListening } from '../contestants/tls.ts'
 import { sampleProcess } from '../process-sample.ts'
 import type { Group, Outcome, Row, RowRun } from '../row.ts'
+import { SYSTEM_NAMES } from '../systems/all.ts'
+import { startKafkaWith } from '../systems/kafka.ts'
+import { startOttla } from '../systems/ottla.ts'
+import type { LiveBroker } from '../systems/system-under-test.ts'
+import { createTls, startOttlaListening } from '../systems/tls.ts'
 import { consume, LARGE, produce, SMALL } from './librdkafka-load.ts'
 
 const SECURITY = ['no security', 'access control lists', 'TLS'] as const
@@ -39,7 +39,7 @@ export function securedGroup(): Group {
 function row(security: Security): Row {
   return {
     name: `secured librdkafka, acks=all, ${PARTITIONS} partitions, ${security}`,
-    figures: ['produce 100 B messages/s', 'produce 1 KB MB/s', 'consume 1 KB MB/s', 'broker CPU s/GB'].map((name) => ({
+    metrics: ['produce 100 B messages/s', 'produce 1 KB MB/s', 'consume 1 KB MB/s', 'broker CPU s/GB'].map((name) => ({
       name,
     })),
     durability: 'cached',
@@ -54,7 +54,7 @@ async function measure(run: RowRun, security: Security): Promise<Outcome> {
   const place = await start(run, security, stack)
   if (security === 'access control lists') await addAcls(place.broker, run.topic)
   const { clock } = run.ports
-  const seconds = CONTESTANTS[run.contestant.name].warmUpSeconds[run.quick ? 'quick' : 'full']
+  const seconds = SYSTEM_NAMES[run.system.name].warmUpSeconds[run.quick ? 'quick' : 'full']
   const endMs = clock.monotonicMs() + seconds * 1000
   for (let i = 0; clock.monotonicMs() < endMs; i++)
     await loads({ ...run, quick: true, isWarmUp: true }, place, `warm-${i}`)
@@ -76,10 +76,10 @@ async function loads(run: RowRun, { broker, bootstrap, properties }: Place, name
   const read = await consume(large, { ...load, messages })
   const bytes = written.bytes + read.bytes
   return {
-    figures: {
-      'produce 100 B messages/s': small.figures['messages/s']!,
-      'produce 1 KB MB/s': written.figures['MB/s']!,
-      'consume 1 KB MB/s': read.figures['MB/s']!,
+    metrics: {
+      'produce 100 B messages/s': small.metrics['messages/s']!,
+      'produce 1 KB MB/s': written.metrics['MB/s']!,
+      'consume 1 KB MB/s': read.metrics['MB/s']!,
       'broker CPU s/GB': (cpuSeconds() - before) / (bytes / GIGABYTE),
     },
     messages: written.messages + read.messages,
@@ -89,7 +89,7 @@ async function loads(run: RowRun, { broker, bootstrap, properties }: Place, name
 }
 
 async function start(run: RowRun, security: Security, stack: AsyncDisposableStack): Promise<Place> {
-  const version = run.contestant.name
+  const version = run.system.name
   const places = { ...run.ports, version, watchesLoop: false, dataDirectory: `${run.directory}/${run.topic}` }
   const isKafka = version === 'kafka'
   if (security !== 'TLS') {
@@ -110,7 +110,7 @@ async function start(run: RowRun, security: Security, stack: AsyncDisposableStac
 
 async function makeTopic(run: RowRun, { bootstrap }: LiveBroker, topic: string): Promise<void> {
   await using client = await openClient({ bootstrap })
-  const configs = CONTESTANTS[run.contestant.name].topicConfigs.cached
+  const configs = SYSTEM_NAMES[run.system.name].topicConfigs.cached
   const [created] = await createTopics(client, [{ name: topic, partitions: PARTITIONS, replicationFactor: 1, configs }])
   if (created?.error != null) throw created.error
 }

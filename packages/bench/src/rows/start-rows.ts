@@ -4,11 +4,11 @@ import { openClient } from '@ottla/client'
 import { createTopics } from '@ottla/client/admin'
 import { NODE26 } from '../../../../tests/support/processes.ts'
 import { numberOf, runGenerator } from '../child.ts'
-import type { LiveBroker } from '../contestants/contestant.ts'
 import { sourceFile } from '../paths.ts'
 import { sampleProcess } from '../process-sample.ts'
 import type { Group, Outcome, Row, RowRun } from '../row.ts'
 import { summarize } from '../statistics.ts'
+import type { LiveBroker } from '../systems/system-under-test.ts'
 
 interface Start {
   readonly index: number
@@ -37,7 +37,7 @@ function emptyRow(): Row {
   return {
     ...START_ROW,
     name: 'start of a broker on an empty directory',
-    figures: [
+    metrics: [
       { name: 'ready after ms', target: { atMost: 400 } },
       { name: 'idle MB', target: { atMost: 100 } },
       { name: IDLE_CPU },
@@ -51,7 +51,7 @@ function topicsRow(): Row {
   return {
     ...START_ROW,
     name: `start of a broker with ${TOPICS} topics`,
-    figures: [{ name: 'ready after ms' }, { name: 'idle MB' }, { name: IDLE_CPU }],
+    metrics: [{ name: 'ready after ms' }, { name: 'idle MB' }, { name: IDLE_CPU }],
     run: async (run) => {
       const start = async (keepsData: boolean) => await run.startBroker('topics', { keepsData })
       await makeTopics(start)
@@ -63,15 +63,15 @@ function topicsRow(): Row {
 function memoryRow(): Row {
   return {
     name: 'Broker.start in memory, in a program that has loaded it',
-    figures: [{ name: 'first ms', target: { atMost: 50 } }, { name: 'later ms' }],
+    metrics: [{ name: 'first ms', target: { atMost: 50 } }, { name: 'later ms' }],
     durability: null,
-    contestants: ['ottla'],
+    systems: ['ottla'],
     quick: true,
     run: async () => {
       const argv = [sourceFile('load/in-memory-start.ts')]
       const result = await runGenerator(NODE26, argv, { timeoutMs: RUN_MS_MAX })
-      const figures = { 'first ms': numberOf(result, 'firstMs'), 'later ms': numberOf(result, 'laterMs') }
-      return { figures, messages: 0, bytes: 0, loadCpuPerMillion: null }
+      const metrics = { 'first ms': numberOf(result, 'firstMs'), 'later ms': numberOf(result, 'laterMs') }
+      return { metrics, messages: 0, bytes: 0, loadCpuPerMillion: null }
     },
   }
 }
@@ -86,12 +86,12 @@ async function measureStarts(run: RowRun, start: (which: Start) => Promise<LiveB
     readyMs.push(broker.readyMs)
     if (i === starts) idle = await watchIdle(run, broker.pid)
   }
-  const figures = {
+  const metrics = {
     'ready after ms': summarize(readyMs).median,
     'idle MB': idle.residentBytes / MEGABYTE,
     [IDLE_CPU]: idle.cpuMs,
   }
-  return { figures, messages: 0, bytes: 0, loadCpuPerMillion: null }
+  return { metrics, messages: 0, bytes: 0, loadCpuPerMillion: null }
 }
 
 /** Measures an idle broker's memory and its CPU time per second. The CPU time is NaN if the system does not report it. */

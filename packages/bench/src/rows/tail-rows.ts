@@ -20,7 +20,7 @@ const PACED_REQUIRED = 0.95
 export function tailGroup(): Group {
   const row = {
     name: `${CONSUMERS} consumers at the tail of ${MEGABYTES_PER_SECOND} MB/s of 1 KB, acks=1, ${PARTITIONS} partitions`,
-    figures: [
+    metrics: [
       { name: 'delivered MB/s', required: PACED_REQUIRED },
       { name: 'produced MB/s', required: PACED_REQUIRED },
       { name: 'acknowledged p50 ms' },
@@ -40,7 +40,7 @@ async function measure(run: RowRun): Promise<Outcome> {
   const result = await runMixed(run, loadOf(run.quick ? SECONDS.quick : SECONDS.full), samples)
   const latencies = readLatencies(run.ports.disk, samples)
   return {
-    figures: {
+    metrics: {
       'delivered MB/s': result.consumedMegabytesPerSecond,
       'produced MB/s': result.producedMegabytesPerSecond,
       'acknowledged p50 ms': latencyMs(latencies, 50),

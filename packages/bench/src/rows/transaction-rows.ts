@@ -5,11 +5,11 @@
  */
 import { NODE26 } from '../../../../tests/support/processes.ts'
 import { numberOf, runGenerator } from '../child.ts'
-import type { Durability } from '../contestants/contestant.ts'
 import { programOf } from '../generators.ts'
 import { latencyMs, readLatencies } from '../latency-histogram.ts'
 import { sourceFile } from '../paths.ts'
 import type { Group, Outcome, Row, RowRun } from '../row.ts'
+import type { Durability } from '../systems/system-under-test.ts'
 
 interface Load {
   readonly messages: number
@@ -45,7 +45,7 @@ function row(load: Load, durability: Durability): Row {
   const kind = flushes ? 'transactions left out, flushes' : 'transactions'
   return {
     name: `${kind} of ${sizeText(load)}`,
-    figures: [{ name: 'messages/s' }, { name: 'committed p50 ms' }, { name: 'committed p99 ms' }],
+    metrics: [{ name: 'messages/s' }, { name: 'committed p50 ms' }, { name: 'committed p99 ms' }],
     durability,
     partitions,
     needs: 'transactions',
@@ -63,7 +63,7 @@ function clientRow(load: Load): Row {
   const share = { name: 'share of the rate without', ...(load.producers === 1 ? {} : { target: { atLeast: 0.8 } }) }
   return {
     name: `transactions by our client of ${sizeText(load)}`,
-    figures: [
+    metrics: [
       { name: 'messages/s' },
       { name: 'without messages/s' },
       share,
@@ -85,7 +85,7 @@ async function measureClient(run: RowRun, { messages, producers }: Load): Promis
   const result = await runGenerator(NODE26, argv, { timeoutMs: RUN_MS_MAX })
   const written = numberOf(result, 'messages')
   return {
-    figures: {
+    metrics: {
       'messages/s': numberOf(result, 'with.rate'),
       'without messages/s': numberOf(result, 'without.rate'),
       'share of the rate without': numberOf(result, 'share'),
@@ -109,7 +109,7 @@ async function measure(run: RowRun, { messages, producers, partitions, flushes =
   const latencies = readLatencies(run.ports.disk, samples)
   const written = numberOf(result, 'messages')
   return {
-    figures: {
+    metrics: {
       'messages/s': written / numberOf(result, 'seconds'),
       'committed p50 ms': latencyMs(latencies, 50),
       'committed p99 ms': latencyMs(latencies, 99),

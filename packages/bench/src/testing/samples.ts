@@ -1,23 +1,20 @@
 /** Workloads and samples for the report tests. */
-import type { ContestantName } from '../contestants/contestant.ts'
+
 import type { Report } from '../report.ts'
 import type { Row, Sample } from '../row.ts'
+import type { SystemName } from '../systems/system-under-test.ts'
 
-export function rowOf(name: string, figures: Row['figures'], durability: Row['durability'] = null): Row {
-  const outcome = { figures: {}, messages: 0, bytes: 0, loadCpuPerMillion: null }
-  return { name, figures, durability, quick: true, run: async () => outcome }
+export function rowOf(name: string, metrics: Row['metrics'], durability: Row['durability'] = null): Row {
+  const outcome = { metrics: {}, messages: 0, bytes: 0, loadCpuPerMillion: null }
+  return { name, metrics, durability, quick: true, run: async () => outcome }
 }
 
-export function sampleOf(
-  contestant: ContestantName,
-  figures: Sample['figures'],
-  measured: Partial<Sample> = {},
-): Sample {
+export function sampleOf(system: SystemName, metrics: Sample['metrics'], measured: Partial<Sample> = {}): Sample {
   const nothing = { brokerCpuPerMillion: null, brokerCpuPerGigabyte: null, loadCpuPerMillion: null }
   return {
-    contestant,
+    system,
     repetition: 1,
-    figures,
+    metrics,
     latencies: null,
     residentBytes: null,
     loopDelay: null,
@@ -36,12 +33,12 @@ const MACHINE: Report['machine'] = {
   load: [0.1, 0.2, 0.3],
 }
 
-export function reportOf(names: readonly ContestantName[], results: Report['results']): Report {
-  const contestants = names.map((name) => ({
+export function reportOf(names: readonly SystemName[], results: Report['results']): Report {
+  const systems = names.map((name) => ({
     name,
     description: `${name} 1.0`,
     settings: ['its defaults'],
     topicConfigs: { synced: { 'flush.messages': '1' }, cached: {} },
   }))
-  return { machine: MACHINE, contestants, quick: false, repeat: 3, results }
+  return { machine: MACHINE, systems, quick: false, repeat: 3, results }
 }

@@ -144,7 +144,7 @@ for (const isDisabled of [false, true]) {
     const lookup = deferred<null>()
     let isAvailable = false
     const schemaIds = { check: ({ id }: { id: unknown }) => (id === 1 || isAvailable ? null : lookup.promise) }
-    const services = { schemaIds, answer: () => assert.fail(), metrics: async () => '' }
+    const services = { schemaIds, respond: () => assert.fail(), metrics: async () => '' }
     await using fixture = await BrokerFixture.start({ services })
     const [admin, client] = [await fixture.connect(), await fixture.connect({ allowsDelay: true })]
     await fixture.createTopic(admin, 't', { configs: { 'confluent.value.schema.validation': 'true' } })
@@ -174,7 +174,7 @@ test('a new producer’s batches are not reordered if the leader is reelected wh
   const lookups = [deferred<null>(), deferred<null>()]
   let isAvailable = false
   const schemaIds = { check: ({ id }: { id: unknown }) => (isAvailable ? null : lookups[Number(id) - 1]!.promise) }
-  const services = { schemaIds, answer: () => assert.fail(), metrics: async () => '' }
+  const services = { schemaIds, respond: () => assert.fail(), metrics: async () => '' }
   await using fixture = await BrokerFixture.start({ services })
   const [admin, client] = [await fixture.connect(), await fixture.connect({ allowsDelay: true })]
   await fixture.createTopic(admin, 't', { configs: { 'confluent.value.schema.validation': 'true' } })

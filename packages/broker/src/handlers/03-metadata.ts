@@ -194,7 +194,7 @@ class MissingTopics {
       for (let from = 0; from < names.length; from += CREATED_AT_ONCE_MAX) {
         const some = names.slice(from, from + CREATED_AT_ONCE_MAX)
         const commands = some.map((name) => automaticTopic(name, config(), image().brokers.size))
-        const outcomes = await controller.createTopics(commands, { validateOnly: false, payer: quotaEntity })
+        const outcomes = await controller.createTopics(commands, { validateOnly: false, quotaEntity: quotaEntity })
         for (const [i, rejection] of outcomes.entries()) {
           if (rejection instanceof ProtocolError) rejected.push({ name: some[i]!, rejection })
         }

@@ -37,7 +37,7 @@ async function commit(
 ): Promise<Response> {
   try {
     const caller = callerOf(context)
-    const { topics } = await groups.ask<Response>(request.groupId, (machine, ticket, nowMs) =>
+    const { topics } = await groups.submit<Response>(request.groupId, (machine, ticket, nowMs) =>
       machine.commitOffsets({ request, caller, ticket }, nowMs),
     )
     return { topics: merged(checked, codesOf(topics)) }

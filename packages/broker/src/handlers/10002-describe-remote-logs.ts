@@ -29,12 +29,12 @@ export function describeRemoteLogs(parts: Pick<BrokerParts, 'partitions'>): Serv
 }
 
 function describe({ index: partition, log, remote }: Partition): Response['partitions'][number] {
-  const stats = remote?.figures
+  const stats = remote?.stats
   return {
     partition,
     localBytes: log.bytes,
     remoteBytes: remote?.isKnown === true ? stats!.bytes : -1,
     waitingBytes: stats?.waitingBytes ?? 0,
-    error: remote === null ? STORELESS : ((remote.reader.missing?.error ?? remote.trouble)?.message ?? null),
+    error: remote === null ? STORELESS : ((remote.reader.missing?.error ?? remote.lastError)?.message ?? null),
   }
 }

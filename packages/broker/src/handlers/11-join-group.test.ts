@@ -134,7 +134,7 @@ async function phaseOf(client: RawClient): Promise<string | undefined> {
 test('Heartbeat succeeds while the coordinator is loading, but propagates other coordinator errors', async () => {
   const member = { groupId: 'g', memberId: 'm', generationId: 1 }
   const responseTo = (error: 'COORDINATOR_LOAD_IN_PROGRESS' | 'NOT_COORDINATOR') => {
-    const groups = { ask: async () => Promise.reject(new ProtocolError(error)) }
+    const groups = { submit: async () => Promise.reject(new ProtocolError(error)) }
     return call(heartbeat({ groups } as never), { version: 4, request: member })
   }
   assert.equal((await responseTo('COORDINATOR_LOAD_IN_PROGRESS')).errorCode, 0)

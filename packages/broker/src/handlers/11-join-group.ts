@@ -22,7 +22,7 @@ export function joinGroup({ groups }: Pick<BrokerParts, 'groups'>): ServedApi<ty
         return rejectWith('INVALID_SESSION_TIMEOUT')
       }
       const caller = callerOf(context)
-      return groups.ask(groupId, (machine, ticket, nowMs) => machine.join({ request, caller, ticket }, nowMs))
+      return groups.submit(groupId, (machine, ticket, nowMs) => machine.join({ request, caller, ticket }, nowMs))
     },
     // Builds the error response, both for this handler's errors and for the coordinator's.
     ({ memberId }, { code, version }) => joinRejection(version, errorName(code), memberId),

@@ -19,7 +19,7 @@ export function heartbeat({ groups }: Pick<BrokerParts, 'groups'>): ServedApi<ty
       const error = memberRejection(context, groupId)
       if (error !== null) return rejectWith(error)
       const caller = callerOf(context)
-      const reply = groups.ask<Response>(groupId, (machine, ticket, nowMs) =>
+      const reply = groups.submit<Response>(groupId, (machine, ticket, nowMs) =>
         machine.heartbeat({ request, caller, ticket }, nowMs),
       )
       return reply.catch(wellWhileLoading)

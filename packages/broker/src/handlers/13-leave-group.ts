@@ -12,7 +12,7 @@ export function leaveGroup({ groups }: Pick<BrokerParts, 'groups'>): ServedApi<t
       const error = memberRejection(context, groupId)
       if (error !== null) return rejectWith(error)
       const caller = callerOf(context)
-      return groups.ask(groupId, (machine, ticket, nowMs) => machine.leave({ request, caller, ticket }, nowMs))
+      return groups.submit(groupId, (machine, ticket, nowMs) => machine.leave({ request, caller, ticket }, nowMs))
     },
     (_, { code }) => ({ errorCode: code }),
     neverLogged,

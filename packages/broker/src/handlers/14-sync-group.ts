@@ -22,7 +22,7 @@ export function syncGroup({ groups }: Pick<BrokerParts, 'groups'>): ServedApi<ty
       const error = memberRejection(context, groupId)
       if (error !== null) return rejectWith(error)
       const caller = callerOf(context)
-      return groups.ask(groupId, (machine, ticket, nowMs) => machine.sync({ request, caller, ticket }, nowMs))
+      return groups.submit(groupId, (machine, ticket, nowMs) => machine.sync({ request, caller, ticket }, nowMs))
     },
     (_, { code }) => syncRejection(errorName(code)),
     neverLogged,

@@ -47,8 +47,8 @@ export function apiVersions(
     }
     const mismatch = addressMismatch(parts, request)
     if (mismatch !== null) return { errorCode: errorCode(mismatch), apiKeys: [] }
-    const { toldCaller } = request
-    const caller = toldCaller.length === 0 ? null : verifyPrincipal(parts.image(), toldCaller)
+    const { forwardedPrincipal } = request
+    const caller = forwardedPrincipal.length === 0 ? null : verifyPrincipal(parts.image(), forwardedPrincipal)
     if (caller !== null) context.speakFor(caller)
     const { features } = parts.image()
     return {

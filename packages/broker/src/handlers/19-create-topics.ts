@@ -46,7 +46,10 @@ async function create(
   const topics = [...new Map(request.topics.map((topic) => [topic.name, topic])).values()]
   const rejections = new Map(topics.map((topic) => [topic.name, rejection(context, topic, twice)]))
   const accepted = topics.filter(({ name }) => rejections.get(name) === null)
-  const options = { validateOnly: request.validateOnly, payer: quotaEntityOf(context, { strictSince: STRICT_SINCE }) }
+  const options = {
+    validateOnly: request.validateOnly,
+    quotaEntity: quotaEntityOf(context, { strictSince: STRICT_SINCE }),
+  }
   const outcomes = await parts.controllerAs(context).createTopics(accepted.map(commandOf), options)
   context.pauseFor(pauseOf(outcomes))
   const byName = new Map(accepted.map(({ name }, i) => [name, outcomes[i]!]))

@@ -54,7 +54,7 @@ async function remove(parts: Parts, context: RequestContext, request: Request): 
     .filter((outcome): outcome is TopicImage => !(outcome instanceof ProtocolError))
   const outcomes = await parts.controllerAs(context).deleteTopics(
     doomed.map(({ id }) => id),
-    { payer: quotaEntityOf(context, { strictSince: STRICT_SINCE }) },
+    { quotaEntity: quotaEntityOf(context, { strictSince: STRICT_SINCE }) },
   )
   context.pauseFor(pauseOf(outcomes))
   const byId = new Map(doomed.map(({ id }, i) => [id, outcomes[i]!]))

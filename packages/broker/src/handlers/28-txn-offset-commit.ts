@@ -65,7 +65,7 @@ async function commit(
           protocol: protocolOf(context.apiVersion),
         })
     const caller = callerOf(context)
-    const { topics } = await groups.ask<CommitReply>(request.groupId, (machine, ticket, nowMs) =>
+    const { topics } = await groups.submit<CommitReply>(request.groupId, (machine, ticket, nowMs) =>
       machine.commitInTransaction({ request: { ...request, guard }, caller, ticket }, nowMs),
     )
     const codes = topics.flatMap(({ partitions }) => partitions.map((partition) => partition.errorCode))

@@ -42,7 +42,10 @@ async function grow(
     count,
     assignments: assignments?.map(({ brokerIds }) => brokerIds) ?? null,
   }))
-  const options = { validateOnly: request.validateOnly, payer: quotaEntityOf(context, { strictSince: STRICT_SINCE }) }
+  const options = {
+    validateOnly: request.validateOnly,
+    quotaEntity: quotaEntityOf(context, { strictSince: STRICT_SINCE }),
+  }
   const outcomes = await parts.controllerAs(context).createPartitions(commands, options)
   context.pauseFor(pauseOf(outcomes))
   const byName = new Map(accepted.map(({ name }, i) => [name, outcomes[i]!]))

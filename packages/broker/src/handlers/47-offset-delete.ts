@@ -35,7 +35,7 @@ async function remove(
   checked: readonly CheckedTopic<Request['topics'][number]>[],
 ): Promise<Response> {
   if (request.groupId === '') throw new ProtocolError('INVALID_GROUP_ID')
-  const reply = await groups.ask<DeleteReply>(request.groupId, (machine, ticket) =>
+  const reply = await groups.submit<DeleteReply>(request.groupId, (machine, ticket) =>
     machine.deleteOffsets(request, ticket),
   )
   if (reply.errorCode !== NONE) return { errorCode: reply.errorCode, topics: [] }

@@ -62,12 +62,12 @@ const DENIED_TOPIC = ['TOPIC_AUTHORIZATION_FAILED']
 const DENIED_CLUSTER = 'CLUSTER_AUTHORIZATION_FAILED'
 
 /** The expected result of each command when User:nobody sends it. Every new command needs an entry here. */
-const COMMANDS: { readonly [method in ControllerMethod]: { args: unknown[]; told: unknown } } = {
-  createTopics: { args: [[{ ...TOPIC, name: 'new' }], { validateOnly: false }], told: DENIED_TOPIC },
-  deleteTopics: { args: [['ID OF t']], told: DENIED_TOPIC },
+const COMMANDS: { readonly [method in ControllerMethod]: { args: unknown[]; signed: unknown } } = {
+  createTopics: { args: [[{ ...TOPIC, name: 'new' }], { validateOnly: false }], signed: DENIED_TOPIC },
+  deleteTopics: { args: [['ID OF t']], signed: DENIED_TOPIC },
   createPartitions: {
     args: [[{ name: 't', count: 2, assignments: null }], { validateOnly: false }],
-    told: DENIED_TOPIC,
+    signed: DENIED_TOPIC,
   },
   alterConfigs: {
     args: [
@@ -79,28 +79,31 @@ const COMMANDS: { readonly [method in ControllerMethod]: { args: unknown[]; told
       ],
       { validateOnly: false },
     ],
-    told: ['TOPIC_AUTHORIZATION_FAILED', 'GROUP_AUTHORIZATION_FAILED', DENIED_CLUSTER, DENIED_CLUSTER],
+    signed: ['TOPIC_AUTHORIZATION_FAILED', 'GROUP_AUTHORIZATION_FAILED', DENIED_CLUSTER, DENIED_CLUSTER],
   },
-  createAcls: { args: [[{}]], told: [DENIED_CLUSTER] },
-  deleteAcls: { args: [[{}]], told: DENIED_CLUSTER },
-  alterQuotas: { args: [[{ entity: [], changes: [] }], { validateOnly: false }], told: [DENIED_CLUSTER] },
-  alterScramUsers: { args: [[{ user: 'ann', mechanism: 'SCRAM-SHA-256', credential: null }]], told: [DENIED_CLUSTER] },
+  createAcls: { args: [[{}]], signed: [DENIED_CLUSTER] },
+  deleteAcls: { args: [[{}]], signed: DENIED_CLUSTER },
+  alterQuotas: { args: [[{ entity: [], changes: [] }], { validateOnly: false }], signed: [DENIED_CLUSTER] },
+  alterScramUsers: {
+    args: [[{ user: 'ann', mechanism: 'SCRAM-SHA-256', credential: null }]],
+    signed: [DENIED_CLUSTER],
+  },
   createToken: {
     args: [{ owner: 'User:ann', requester: UNAUTHORIZED.principal, renewers: [], lifetimeMs: -1 }],
-    told: 'DELEGATION_TOKEN_AUTHORIZATION_FAILED',
+    signed: 'DELEGATION_TOKEN_AUTHORIZATION_FAILED',
   },
   alterToken: {
     args: [{ id: 'ID OF TOKEN', requester: UNAUTHORIZED.principal, action: 'expire', periodMs: -1 }],
-    told: 'DELEGATION_TOKEN_OWNER_MISMATCH',
+    signed: 'DELEGATION_TOKEN_OWNER_MISMATCH',
   },
-  updateFeatures: { args: [[], { validateOnly: false }], told: DENIED_CLUSTER },
-  allocateProducerIds: { args: [], told: DENIED_CLUSTER },
-  alterPartitions: { args: [{ brokerId: 2, brokerEpoch: 1, partitions: [] }], told: DENIED_CLUSTER },
-  electLeaders: { args: [{ election: 'preferred', partitions: null }], told: DENIED_CLUSTER },
-  alterReassignments: { args: [{ allowsFactorChange: true, partitions: [] }], told: DENIED_CLUSTER },
-  listReassignments: { args: [null], told: DENIED_CLUSTER },
-  unregisterBroker: { args: [2], told: DENIED_CLUSTER },
-  reportFailedLogs: { args: [{ brokerId: 2, brokerEpoch: 1, logs: [] }], told: DENIED_CLUSTER },
+  updateFeatures: { args: [[], { validateOnly: false }], signed: DENIED_CLUSTER },
+  allocateProducerIds: { args: [], signed: DENIED_CLUSTER },
+  alterPartitions: { args: [{ brokerId: 2, brokerEpoch: 1, partitions: [] }], signed: DENIED_CLUSTER },
+  electLeaders: { args: [{ election: 'preferred', partitions: null }], signed: DENIED_CLUSTER },
+  alterReassignments: { args: [{ allowsFactorChange: true, partitions: [] }], signed: DENIED_CLUSTER },
+  listReassignments: { args: [null], signed: DENIED_CLUSTER },
+  unregisterBroker: { args: [2], signed: DENIED_CLUSTER },
+  reportFailedLogs: { args: [{ brokerId: 2, brokerEpoch: 1, logs: [] }], signed: DENIED_CLUSTER },
 }
 
 /** A controller with ACLs, a topic `t`, and a delegation token for User:ann. Broker 3 also has an authorizer; broker 2 has none. */
@@ -154,10 +157,10 @@ function resultOf({ errorCode, responseData }: Awaited<ReturnType<typeof forward
 test('the controller denies all forwarded commands of an unauthorized client, even if the forwarding broker allowed them', async () => {
   await using fixture = await guarded()
   const { revision } = fixture.one.image()
-  for (const [method, { args, told }] of Object.entries(COMMANDS)) {
+  for (const [method, { args, signed }] of Object.entries(COMMANDS)) {
     for (const from of [2, 3]) {
       const received = await fixture.send(from, method as ControllerMethod, { args, caller: UNAUTHORIZED })
-      assert.deepEqual(received, told, `${method} forwarded by broker ${from}`)
+      assert.deepEqual(received, signed, `${method} forwarded by broker ${from}`)
     }
   }
   assert.equal(fixture.one.image().revision, revision)

@@ -20,7 +20,7 @@ export function consumerGroupHeartbeat(parts: Pick<BrokerParts, 'groups'>): Serv
       const error = rejection(parts, context, request)
       if (error !== null) return rejectWith(error)
       const caller = callerOf(context)
-      return parts.groups.ask(request.groupId, (machine, ticket, nowMs) =>
+      return parts.groups.submit(request.groupId, (machine, ticket, nowMs) =>
         machine.consumerHeartbeat({ request, caller, ticket }, nowMs),
       )
     },

@@ -20,7 +20,9 @@ export function shareGroupHeartbeat(parts: Pick<BrokerParts, 'groups'>): ServedA
       const error = rejection(parts, context, request)
       if (error !== null) return rejectWith(error)
       const caller = callerOf(context)
-      return parts.groups.ask(request.groupId, (machine, ticket) => machine.shareHeartbeat({ request, caller, ticket }))
+      return parts.groups.submit(request.groupId, (machine, ticket) =>
+        machine.shareHeartbeat({ request, caller, ticket }),
+      )
     },
     (_, { code, message }) => ({ errorCode: code, errorMessage: message, memberEpoch: 0, heartbeatIntervalMs: 0 }),
     neverLogged,

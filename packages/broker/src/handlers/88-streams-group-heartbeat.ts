@@ -58,7 +58,7 @@ async function beat(
 ): Promise<StreamsHeartbeatReply> {
   const { groupId } = request
   const caller = callerOf(context)
-  const { reply, missingTopics } = await groups.ask<StreamsHeartbeatOutcome>(groupId, (machine, ticket) =>
+  const { reply, missingTopics } = await groups.submit<StreamsHeartbeatOutcome>(groupId, (machine, ticket) =>
     machine.streamsHeartbeat({ request, caller, ticket }, handleHeartbeat),
   )
   if (missingTopics.length === 0) return reply
@@ -133,7 +133,7 @@ class InternalTopics {
       const quotaEntity = quotaEntityOf(context, { strictSince: 0 })
       for (let from = 0; from < topics.length; from += CREATED_AT_ONCE_MAX) {
         const some = topics.slice(from, from + CREATED_AT_ONCE_MAX)
-        const outcomes = await controller.createTopics(some, { validateOnly: false, payer: quotaEntity })
+        const outcomes = await controller.createTopics(some, { validateOnly: false, quotaEntity: quotaEntity })
         for (const [at, outcome] of outcomes.entries()) this.#note(some[at]!.name, outcome, retryMs)
       }
     } finally {

@@ -58,7 +58,7 @@ const OBJECTS_SHARE = 1 / 3
 interface Basis {
   readonly schemaIds: HttpServices['schemaIds']
   readonly ports: BrokerPorts
-  readonly life: BrokerLifetime
+  readonly lifetime: BrokerLifetime
   readonly storage: BrokerStorage
   readonly current: CurrentImage
   readonly brokerId: number
@@ -118,7 +118,7 @@ export interface Assembly extends Basis, Handling, Logs {
 /** Creates the broker's components. Rejects with StoreUnavailable, StoreBroken, DocumentError or UnsupportedFeatureError. */
 export async function assemble(
   storage: BrokerStorage,
-  { ports, life, schemaIds }: Pick<Basis, 'ports' | 'life' | 'schemaIds'>,
+  { ports, lifetime, schemaIds }: Pick<Basis, 'ports' | 'lifetime' | 'schemaIds'>,
 ): Promise<Assembly> {
   const { store } = storage
   const { clock, timers, logger } = ports
@@ -126,7 +126,7 @@ export async function assemble(
   const [config, image] = [() => current.config, () => current.image]
   const { nodeId: brokerId } = storage.config
   const incarnation = randomUuid(ports.random)
-  const basis: Basis = { ports, life, schemaIds, storage, current, brokerId, incarnation, config, image }
+  const basis: Basis = { ports, lifetime, schemaIds, storage, current, brokerId, incarnation, config, image }
   const limits = new ConnectionLimits()
   const quotas = new ClientQuotas({ windows: () => current.config.clientQuotaWindows })
   const acls = AclAuthorizer.for(storage.config, logger)
@@ -151,7 +151,7 @@ export async function assemble(
     previousIncarnation: () => previousIncarnation,
     isController: () => controller.isActive,
     session: { isLive: () => session.isLive, confirm },
-    ask: async (places, which) => {
+    queryLeaders: async (places, which) => {
       const byTopic = Map.groupBy(places, ({ topicId }) => topicId)
       const requested = new Map(Array.from(byTopic, ([topicId, own]) => [topicId, own.map(({ index }) => index)]))
       const offsetOf = await handling.leaders.of(requested, which)
@@ -179,21 +179,21 @@ export async function assemble(
     },
   })
   const { partitions, remoteStorage } = logs
-  const watcher = life.parts.use(await openWatcher(basis))
+  const watcher = lifetime.parts.use(await openWatcher(basis))
   const previousIncarnation: string | undefined = watcher.image.brokers.get(brokerId)?.incarnation
-  const controller = life.parts.use(makeController(basis, { watcher, quotas, network, partitions }))
-  const revocation = new SessionRevocation({ store, watcher, logger, isStopping: () => life.isStopping })
+  const controller = lifetime.parts.use(makeController(basis, { watcher, quotas, network, partitions }))
+  const revocation = new SessionRevocation({ store, watcher, logger, isStopping: () => lifetime.isStopping })
   const unresponsiveLeaders = new UnresponsiveLeaders({ brokerId, store, watcher, logger, lease: () => session.lease })
-  life.parts.use(session)
-  const afterClients = life.parts.use(new AsyncDisposableStack())
-  const forwarding: ForwardingClient = life.parts.use(makeForwarding(basis, { watcher, controller, network }))
+  lifetime.parts.use(session)
+  const afterClients = lifetime.parts.use(new AsyncDisposableStack())
+  const forwarding: ForwardingClient = lifetime.parts.use(makeForwarding(basis, { watcher, controller, network }))
   const made = { ...logs, listeners, controller, forwarding, network, quotas, authorizer }
   const handling: Handling = makeHandling(basis, made)
   const { groups, transactions, shares, links } = handling
   // Links to other clusters run only while the broker is serving.
   const linksOfServing: ImageReceiver = {
     publish: (newest) => {
-      if (life.isServing) links.publish(newest)
+      if (lifetime.isServing) links.publish(newest)
     },
   }
   const aclReceivers: ImageReceiver[] = [
@@ -225,17 +225,20 @@ export async function assemble(
 }
 
 function makeLogs(
-  { ports, life, storage, brokerId, incarnation, config, image }: Basis,
+  { ports, lifetime, storage, brokerId, incarnation, config, image }: Basis,
   {
     makeRemoteStorage,
     previousIncarnation,
     hasTopic,
     isController,
     session,
-    ask,
+    queryLeaders,
     ...links
   }: Pick<PartitionsOptions, 'cluster' | 'onOpened'> &
-    Pick<ObjectRemoteStorageOptions, 'hasTopic' | 'previousIncarnation' | 'isController' | 'session' | 'ask'> & {
+    Pick<
+      ObjectRemoteStorageOptions,
+      'hasTopic' | 'previousIncarnation' | 'isController' | 'session' | 'queryLeaders'
+    > & {
       readonly makeRemoteStorage: MakeRemoteStorage | null
     },
 ): Logs {
@@ -248,7 +251,7 @@ function makeLogs(
   const cacheBytesMax = makeRemoteStorage === null ? 0 : Math.floor(shares.replyBytes * OBJECTS_SHARE)
   const replyBytes = new ByteBudget('replies', shares.replyBytes - cacheBytesMax)
   const openSegments = new OpenSegments({ filesMax, replyBytes })
-  const partitions: Partitions = life.parts.use(
+  const partitions: Partitions = lifetime.parts.use(
     new Partitions({
       ...links,
       disk,
@@ -266,7 +269,7 @@ function makeLogs(
       metadataDirectory: isAlone ? directories[0] : undefined,
       onGone: (partition) => cleaner.forget(partition),
       onFailure: (error) =>
-        life.fail(
+        lifetime.fail(
           'This broker cannot continue because its log directories have failed. Check the disk, and restart the broker',
           error,
         ),
@@ -285,31 +288,34 @@ function makeLogs(
       previousIncarnation,
       isController,
       session,
-      ask,
+      queryLeaders,
       partitions: () => partitions.all(),
       deleteRecords: (topicId, index, offset) => partitions.deleteRecords(partitions.find(topicId, index)!, offset),
     }) ?? null
-  if (remoteStorage !== null) life.parts.use(remoteStorage)
-  life.parts.use(new IdleLogUnloader({ timers, openSegments, tail }))
-  const threads = life.parts.use(ports.openThreads(ports))
+  if (remoteStorage !== null) lifetime.parts.use(remoteStorage)
+  lifetime.parts.use(new IdleLogUnloader({ timers, openSegments, tail }))
+  const threads = lifetime.parts.use(ports.openThreads(ports))
   const mapBytesMax = (): number => memoryPools(config(), ports.memoryBytesMax()).compactionBytes
-  const cleaner: LogCleaner = life.parts.use(
+  const cleaner: LogCleaner = lifetime.parts.use(
     new LogCleaner({ partitions, threads, clock, timers, logger, probes, config, mapBytesMax }),
   )
   return { partitions, remoteStorage, cleaner, tail, replyBytes }
 }
 
-function openWatcher({ life, storage, current }: Basis): Promise<MetadataWatcher> {
+function openWatcher({ lifetime, storage, current }: Basis): Promise<MetadataWatcher> {
   return MetadataWatcher.open({
     store: storage.store,
     onImage: (image) => current.publish(image),
     onFailure: (error) =>
-      life.fail('This broker cannot continue because it cannot apply the cluster metadata. Restart the broker', error),
+      lifetime.fail(
+        'This broker cannot continue because it cannot apply the cluster metadata. Restart the broker',
+        error,
+      ),
   })
 }
 
 function makeController(
-  { ports, life, storage, brokerId, config, image }: Basis,
+  { ports, lifetime, storage, brokerId, config, image }: Basis,
   { watcher, quotas, network, partitions }: Pick<Assembly, 'watcher' | 'partitions'> & Peers & { quotas: ClientQuotas },
 ): Controller {
   const mutations = new MutationQuotas({ quotas, windows: () => config().mutationQuotaWindows, clock: ports.clock })
@@ -330,7 +336,7 @@ function makeController(
       network,
     }),
     onFailure: (error) =>
-      life.fail(
+      lifetime.fail(
         'This broker cannot continue because the metadata store has failed. Check the store, and restart the broker',
         error,
       ),
@@ -359,7 +365,7 @@ function makeForwarding(
 }
 
 function makeHandling(
-  { ports, life, schemaIds, brokerId, config, image }: Basis,
+  { ports, lifetime, schemaIds, brokerId, config, image }: Basis,
   parts: Logs &
     Pick<Assembly, 'listeners' | 'controller'> &
     Peers & { forwarding: ForwardingClient; quotas: ClientQuotas; authorizer: Authorizer },
@@ -408,13 +414,13 @@ function makeHandling(
   const served = servedApis({
     ...shared,
     late,
-    inspector: life.parts.use(new BatchInspector({ ...ports, schemaIds, threads: ports.openThreads(ports) })),
+    inspector: lifetime.parts.use(new BatchInspector({ ...ports, schemaIds, threads: ports.openThreads(ports) })),
     replyBytes,
     fetchSessions,
     deletedTopics,
     mirrors: () => links.mirrors(),
     verifyLink: (request) => links.verify(request),
-    health: life.health,
+    health: lifetime.health,
     controllerAs: ({ principal, clientAddress: address }) =>
       respondOnceOpened(forwarding.clientFor({ principal, address }), partitions),
     groups,

@@ -21,7 +21,7 @@ const OF_TOKENS = ['expected.audience', 'expected.issuer', 'sub.claim.name'].map
 
 /** Registers the broker. It stays fenced until `Registration.serve` starts its session. */
 export async function register(parts: Assembly): Promise<Registration> {
-  const { ports, life, storage, brokerId, partitions, session, watcher, afterClients, config, image } = parts
+  const { ports, lifetime, storage, brokerId, partitions, session, watcher, afterClients, config, image } = parts
   const { random, logger } = ports
   const { directories, store } = storage
   const { clusterId } = image()
@@ -43,7 +43,7 @@ export async function register(parts: Assembly): Promise<Registration> {
       for (const partition of partitions.all()) partition.update(partition.image)
     },
     onFailure: (error) =>
-      life.fail(
+      lifetime.fail(
         'This broker cannot continue because it has lost its cluster membership. Check whether another broker uses its id',
         error,
       ),
@@ -108,7 +108,7 @@ function logsIn(directories: readonly LogDirectory[], disk: Disk): NonNullable<R
 /** Resolves when every log has been opened or has failed to open. */
 export async function openLogs({
   ports,
-  life,
+  lifetime,
   storage,
   brokerId,
   current,
@@ -133,7 +133,7 @@ export async function openLogs({
     if (partitions.closedWhole && !areEmpty.includes(false)) endUse(directories, brokerEpoch, ports.logger)
   })
   current.giveTo(withLogs)
-  await life.step(partitions.opened())
+  await lifetime.step(partitions.opened())
   ports.probes?.reach('broker.logs-opened')
   await partitions.renameStrays()
   partitions.health.keepCheckpoints(current.config.int('log.flush.offset.checkpoint.interval.ms'))
@@ -144,7 +144,7 @@ export async function openLogs({
 
 /** Starts publishing the data generation number, which lets the cluster detect a later restart with stale data. */
 export async function beginGeneration(parts: Assembly): Promise<void> {
-  const { ports, life, storage, brokerId, session, watcher, partitions } = parts
+  const { ports, lifetime, storage, brokerId, session, watcher, partitions } = parts
   const { store, directories } = storage
   const generations = new DataGenerations({
     ...ports,
@@ -155,7 +155,7 @@ export async function beginGeneration(parts: Assembly): Promise<void> {
     directories,
     missing: () => partitions.missing.awaited,
   })
-  await life.step(life.parts.use(generations).begin())
+  await lifetime.step(lifetime.parts.use(generations).begin())
 }
 
 interface ReturnedData {

@@ -86,7 +86,7 @@ export class BrokerListeners implements AsyncDisposable {
         limits,
         requests,
         ...memory,
-        ...(services && { http: (request) => services.answer(request, wanted.name) }),
+        ...(services && { http: (request) => services.respond(request, wanted.name) }),
         pool,
         turn,
         clock,

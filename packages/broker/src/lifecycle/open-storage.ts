@@ -37,15 +37,15 @@ export interface BrokerStorage {
 
 export async function openStorage(
   { config }: LoadedConfig,
-  { ports, life }: { readonly ports: BrokerPorts; readonly life: BrokerLifetime },
+  { ports, lifetime }: { readonly ports: BrokerPorts; readonly lifetime: BrokerLifetime },
 ): Promise<BrokerStorage> {
   const { disk, random } = ports
   const syncs = new SyncQueue(disk, { directories: config.logDirs })
-  const directories = config.logDirs.map((path) => life.parts.use(LogDirectory.open(disk, path, { random, syncs })))
-  const store = life.parts.use(await ports.openStore(directories[0]!.path, config))
+  const directories = config.logDirs.map((path) => lifetime.parts.use(LogDirectory.open(disk, path, { random, syncs })))
+  const store = lifetime.parts.use(await ports.openStore(directories[0]!.path, config))
   const isAlone = !store.isShared
   const nodeId = config.isNodeIdGiven ? null : await nodeIdOf(directories, { store, isAlone, random })
-  const afterLogs = life.parts.use(new AsyncDisposableStack())
+  const afterLogs = lifetime.parts.use(new AsyncDisposableStack())
   return {
     directories,
     syncs,

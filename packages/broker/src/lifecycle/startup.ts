@@ -39,28 +39,28 @@ export async function startServing(
   {
     loaded,
     ports,
-    life,
-  }: { readonly loaded: LoadedConfig; readonly ports: BrokerPorts; readonly life: BrokerLifetime },
+    lifetime,
+  }: { readonly loaded: LoadedConfig; readonly ports: BrokerPorts; readonly lifetime: BrokerLifetime },
 ): Promise<Serving> {
   const users = await usersToAdd(options, ports)
-  const storage = await openStorage(loaded, { ports, life })
-  const parts = await assemble(storage, { ports, life, schemaIds: options.services?.schemaIds })
+  const storage = await openStorage(loaded, { ports, lifetime })
+  const parts = await assemble(storage, { ports, lifetime, schemaIds: options.services?.schemaIds })
   if (users.length > 0) await addFirstUsers(users, { ...ports, store: storage.store, watcher: parts.watcher })
   await listen(parts, options)
   const httpPort = options.http === undefined ? null : await serveHttp(options, parts)
-  const registration = await life.step(register(parts))
+  const registration = await lifetime.step(register(parts))
   await openLogs(parts)
   await beginGeneration(parts)
   // The broker joins the controller election only now, because a controller that is still recovering its logs would block every other
   // broker.
   parts.controller.stand()
-  await life.step(registration.serve())
+  await lifetime.step(registration.serve())
   // This runs first at shutdown, so that other brokers take over the partitions while this broker still serves them.
-  life.parts.defer(() => registration.leave(LEAVE_TIMEOUT_MS))
+  lifetime.parts.defer(() => registration.leave(LEAVE_TIMEOUT_MS))
   parts.listeners.serve()
-  life.serves()
+  lifetime.serves()
   parts.links.publish(parts.current.image)
-  life.parts.use(parts.links)
+  lifetime.parts.use(parts.links)
   const { current, brokerId, listeners, requests, partitions, groups, transactions, shares } = parts
   return { current, brokerId, listeners, requests, partitions, groups, transactions, shares, httpPort }
 }
@@ -73,9 +73,9 @@ async function usersToAdd({ addScram = [] }: StartOptions, { random }: BrokerPor
 
 /** Binds the listeners early, so that startup fails immediately if an address is in use. */
 async function listen(parts: Assembly, { services }: StartOptions): Promise<void> {
-  const { ports, life, current, listeners, requests, frames, replyBytes } = parts
+  const { ports, lifetime, current, listeners, requests, frames, replyBytes } = parts
   current.giveTo(parts.withoutLogs)
-  life.parts.use(listeners)
+  lifetime.parts.use(listeners)
   await listeners.open(requests, { frames, replyBytes, ...(services && { services }) })
   const bytesMax = ports.memoryBytesMax()
   if (isMemoryShort(bytesMax)) {
@@ -86,28 +86,28 @@ async function listen(parts: Assembly, { services }: StartOptions): Promise<void
   }
   // These components are disposed before the listeners, because a listener waits for its pending responses, and disposing the groups
   // completes the pending joins.
-  life.parts.use(parts.lines)
-  life.parts.use(parts.groups)
-  life.parts.use(parts.transactions.coordinator)
-  life.parts.use(parts.shares)
-  life.parts.use(parts.shareStates)
-  life.parts.use(parts.shareOffsets)
+  lifetime.parts.use(parts.lines)
+  lifetime.parts.use(parts.groups)
+  lifetime.parts.use(parts.transactions.coordinator)
+  lifetime.parts.use(parts.shares)
+  lifetime.parts.use(parts.shareStates)
+  lifetime.parts.use(parts.shareOffsets)
 }
 
 /** Starts the HTTP endpoint, and returns its port. */
 async function serveHttp({ http, services }: StartOptions, parts: Assembly): Promise<number> {
   // The server is loaded lazily, because most embedded brokers have no HTTP endpoint.
   const { AdminServer } = await import('../metrics/server.ts')
-  const { ports, life, storage, current, listeners, frames, replyBytes, limits } = parts
+  const { ports, lifetime, storage, current, listeners, frames, replyBytes, limits } = parts
   const { host, port, tls, console: handler } = http!
   const server = await AdminServer.open({
     ...ports,
     host,
     port,
-    ...(services && { otherPaths: (request) => services.answer(request), otherMetrics: () => services.metrics() }),
+    ...(services && { otherPaths: (request) => services.respond(request), otherMetrics: () => services.metrics() }),
     ...(handler && { otherPaths: handler }),
     ...(tls === true && { certificates: await listeners.httpCertificates() }),
-    isReady: () => life.isServing,
+    isReady: () => lifetime.isServing,
     byPartition: () => current.config.boolean('metrics.partitions'),
     sources: {
       requests: parts.requests,
@@ -115,7 +115,7 @@ async function serveHttp({ http, services }: StartOptions, parts: Assembly): Pro
       cleaner: parts.cleaner,
       groups: parts.groups,
       mirrors: () => parts.links.mirrors(),
-      health: life.health,
+      health: lifetime.health,
       late: parts.late,
       fetchSessions: parts.fetchSessions,
       remoteStorage: parts.remoteStorage,
@@ -128,7 +128,7 @@ async function serveHttp({ http, services }: StartOptions, parts: Assembly): Pro
       controller: parts.controller,
     },
   })
-  return life.parts.use(server).port
+  return lifetime.parts.use(server).port
 }
 
 interface FirstUsersOptions {

@@ -52,7 +52,7 @@ export class LinkReconciler implements AsyncDisposable {
   readonly #failures: LinkFailures
   readonly #wakeUps = new Notifier()
   #isWoken = false
-  #known: { readonly topicsById: MetadataImage['topicsById']; readonly asked: readonly TopicImage[] } | null = null
+  #known: { readonly topicsById: MetadataImage['topicsById']; readonly requested: readonly TopicImage[] } | null = null
 
   constructor(options: LinkReconcilerOptions) {
     this.#options = options
@@ -116,10 +116,12 @@ export class LinkReconciler implements AsyncDisposable {
   get #promoting(): readonly TopicImage[] {
     const { topicsById } = this.#options.image()
     if (this.#known?.topicsById !== topicsById) {
-      const asked = topicsById.values().filter((topic) => topic.configs.has('mirror.promote') && this.#isOurs(topic))
-      this.#known = { topicsById, asked: [...asked] }
+      const requested = topicsById
+        .values()
+        .filter((topic) => topic.configs.has('mirror.promote') && this.#isOurs(topic))
+      this.#known = { topicsById, requested: [...requested] }
     }
-    return this.#known.asked
+    return this.#known.requested
   }
 
   async #follow(): Promise<void> {

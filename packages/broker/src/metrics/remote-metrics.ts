@@ -49,7 +49,7 @@ export function remoteMetrics(partitions: Iterable<Partition>): string {
     if (remote === null) continue
     const stats = topics.get(topicName) ?? []
     topics.set(topicName, stats)
-    stats.push(remote.figures)
+    stats.push(remote.stats)
   }
   if (topics.size === 0) return ''
   const sums = (stat: StatName, labels: { readonly [name: string]: string } = {}): Sample[] =>
@@ -73,7 +73,7 @@ export function remoteMetrics(partitions: Iterable<Partition>): string {
     metric('ottla_remote_log_segments', sums('segments')),
     metric('ottla_remote_copy_lag_bytes', sums('waitingBytes')),
     metric('ottla_remote_copy_lag_segments', sums('waitingSegments')),
-    metric('ottla_remote_full_partitions', sums('waitingForRoom')),
+    metric('ottla_remote_full_partitions', sums('waitingForSpace')),
     metric('ottla_remote_quarantined_objects', sums('quarantinedObjects')),
     metric('ottla_remote_quarantined_bytes', sums('quarantinedBytes')),
     metric('ottla_remote_missing_offsets', sums('missingOffsets')),

@@ -4,7 +4,7 @@
  */
 
 import { deferred } from '@ottla/base'
-import { type HttpAnswer, type HttpHandler, HttpServer } from '@ottla/base/http'
+import { type HttpHandler, type HttpResponse, HttpServer } from '@ottla/base/http'
 import { EventLoopDelay, LongestTurn, processStats } from '@ottla/base/metrics'
 import { type Clock, PerTurnQueue, type Timers } from '@ottla/base/time'
 import type { ServerTls } from '@ottla/base/tls'
@@ -34,24 +34,24 @@ interface AdminRoute {
   readonly path: string
   /** The description of the path in docs/reference/http-api.md. */
   readonly summary: string
-  readonly answer: (broker: { isReady: () => boolean; metrics: () => AsyncIterable<string> }) => HttpAnswer
+  readonly respond: (broker: { isReady: () => boolean; metrics: () => AsyncIterable<string> }) => HttpResponse
 }
 
 export const ADMIN_ROUTES: readonly AdminRoute[] = [
   {
     path: '/live',
     summary: 'Liveness probe: 200 while the process responds',
-    answer: () => text(200, 'live\n'),
+    respond: () => text(200, 'live\n'),
   },
   {
     path: '/ready',
     summary: 'Readiness probe: 200 while the broker serves clients, otherwise 503',
-    answer: ({ isReady }) => (isReady() ? text(200, 'ready\n') : text(503, 'not ready\n')),
+    respond: ({ isReady }) => (isReady() ? text(200, 'ready\n') : text(503, 'not ready\n')),
   },
   {
     path: '/metrics',
     summary: "All metrics, in Prometheus' text format",
-    answer: ({ metrics }) => ({ status: 200, contentType: 'text/plain; version=0.0.4', body: metrics() }),
+    respond: ({ metrics }) => ({ status: 200, contentType: 'text/plain; version=0.0.4', body: metrics() }),
   },
 ]
 
@@ -82,10 +82,10 @@ export class AdminServer implements AsyncDisposable {
       const route = ADMIN_ROUTES.find((one) => one.path === path)
       if (route === undefined) return otherPaths(request)
       const isRead = request.method === 'GET' || request.method === 'HEAD'
-      return isRead ? route.answer({ isReady, metrics }) : METHOD_NOT_ALLOWED
+      return isRead ? route.respond({ isReady, metrics }) : METHOD_NOT_ALLOWED
     }
     const server = stack.use(
-      await HttpServer.listen({ host, port, answer: handler, ...(certificates && { tls: certificates }) }),
+      await HttpServer.listen({ host, port, respond: handler, ...(certificates && { tls: certificates }) }),
     )
     return new AdminServer(server.port, stack.move())
   }
@@ -97,12 +97,12 @@ export class AdminServer implements AsyncDisposable {
 
 const METHOD_NOT_ALLOWED = text(405, 'Only GET and HEAD are supported\n')
 
-function onlyPages({ method }: { readonly method: string }): HttpAnswer {
+function onlyPages({ method }: { readonly method: string }): HttpResponse {
   if (method !== 'GET' && method !== 'HEAD') return METHOD_NOT_ALLOWED
   return text(404, 'Not found. The paths are /live, /ready and /metrics\n')
 }
 
-function text(status: number, body: string): HttpAnswer {
+function text(status: number, body: string): HttpResponse {
   return { status, contentType: 'text/plain', body }
 }
 

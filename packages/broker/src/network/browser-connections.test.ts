@@ -30,7 +30,7 @@ const echo = async ({ method }: { method: string }, listener: string) => {
   return { status: 200, contentType: 'text/plain', body: `${method} at ${listener}` }
 }
 
-const serviceWith = <Answer>(answer: Answer) => ({ answer, metrics: async () => '' })
+const serviceWith = <Answer>(respond: Answer) => ({ respond, metrics: async () => '' })
 
 test('serves HTTP on the Kafka port, regardless of how the first bytes are fragmented', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0, services: serviceWith(echo) })
@@ -88,8 +88,8 @@ test('shutdown does not wait for open HTTP connections', { timeout: 20_000 }, as
     started.resolve()
     await deferred<void>().promise
   }
-  const answer = async () => ({ status: 200, contentType: 'text/plain', body: endless() })
-  const broker = await Broker.start({ storage: 'memory', port: 0, services: serviceWith(answer) })
+  const respond = async () => ({ status: 200, contentType: 'text/plain', body: endless() })
+  const broker = await Broker.start({ storage: 'memory', port: 0, services: serviceWith(respond) })
   const page = talk(broker.port, ['GET / HTTP/1.0\r\n\r\n'])
   await started.promise
   await broker[Symbol.asyncDispose]()

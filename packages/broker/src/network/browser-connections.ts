@@ -73,5 +73,5 @@ function notFound(text: string): Buffer {
 
 async function openHttp(handler: HttpHandler): Promise<HttpConnections> {
   const { HttpConnections } = await import('@ottla/base/http')
-  return await HttpConnections.open({ answer: handler })
+  return await HttpConnections.open({ respond: handler })
 }

@@ -156,7 +156,7 @@ export class SaslAuthenticator {
     const { header, request } = read(SaslAuthenticate, reader)
     this.#checkMechanism(exchange)
     try {
-      const { answer: authBytes, sessionLifetimeMs } = this.#next(client, exchange, request.authBytes)
+      const { respond: authBytes, sessionLifetimeMs } = this.#next(client, exchange, request.authBytes)
       return encoded(SaslAuthenticate, header, { errorCode: 0, errorMessage: '', authBytes, sessionLifetimeMs })
     } catch (error) {
       this.#log(client, exchange, error)
@@ -169,10 +169,10 @@ export class SaslAuthenticator {
   #bareToken(client: ClientIdentity, exchange: Exchange, { buffer, start, end }: Frame): Dispatched {
     this.#checkMechanism(exchange)
     try {
-      const { answer } = this.#next(client, exchange, buffer.subarray(start, end))
+      const { respond } = this.#next(client, exchange, buffer.subarray(start, end))
       const size = Buffer.alloc(4)
-      size.writeInt32BE(answer.length)
-      return { reply: { parts: [size, answer], release: null } }
+      size.writeInt32BE(respond.length)
+      return { reply: { parts: [size, respond], release: null } }
     } catch (error) {
       this.#log(client, exchange, error)
       return this.#reject({ reply: null })
@@ -187,10 +187,10 @@ export class SaslAuthenticator {
   }
 
   /** Runs the next step of the SASL exchange. Throws SaslError if authentication fails. */
-  #next(client: ClientIdentity, exchange: Exchange, token: Buffer): { answer: Buffer; sessionLifetimeMs: number } {
+  #next(client: ClientIdentity, exchange: Exchange, token: Buffer): { respond: Buffer; sessionLifetimeMs: number } {
     const { challenge, user, endMs, isTokenAuthenticated = false, failure } = exchange.steps.next(token)
     if (failure !== undefined) this.#log(client, exchange, failure)
-    if (user === null) return { answer: challenge, sessionLifetimeMs: 0 }
+    if (user === null) return { respond: challenge, sessionLifetimeMs: 0 }
     const principal = `User:${user}`
     const before = this.#session
     if (before !== null && before.principal !== principal) {
@@ -208,7 +208,7 @@ export class SaslAuthenticator {
     client.isTokenAuthenticated = isTokenAuthenticated
     client.isLoggingIn = false
     if (before === null) this.#options.loggedIn()
-    return { answer: challenge, sessionLifetimeMs: lifetimeMs ?? 0 }
+    return { respond: challenge, sessionLifetimeMs: lifetimeMs ?? 0 }
   }
 
   /** Returns the session lifetime, or null if the session does not expire. */

@@ -170,7 +170,7 @@ export class Partition implements FollowedPartition, TieredPartition {
     this.#highWatermark = new HighWatermark(log, isAlone ? log.logEndOffset : Math.min(known, log.logEndOffset))
     this.logStart.openTiers(options.remoteStartOffset ?? null)
     this.#mayBeRestored = options.isReopened === true || this.leaderEpoch > 0 || log.logEndOffset > 0
-    if (this.#mayBeRestored) this.remote?.comparison.doubt()
+    if (this.#mayBeRestored) this.remote?.comparison.markUnverified()
     this.#takeRole()
   }
 
@@ -330,7 +330,7 @@ export class Partition implements FollowedPartition, TieredPartition {
     const comparison = this.remote?.comparison
     const keepsRole = wasBelowImportedEpoch && comparison?.isUnproven === true
     if (!keepsRole) this.#endLeaderRole()
-    if (!keepsRole || comparison.isVerified) comparison?.doubt()
+    if (!keepsRole || comparison.isVerified) comparison?.markUnverified()
   }
 
   #endLeaderRole(): void {
@@ -340,7 +340,7 @@ export class Partition implements FollowedPartition, TieredPartition {
 
   /** Prepares to compare the log with the remote manifest. Called on each role change, and when tiering is enabled. */
   #prepareComparison(highWatermark?: number): void {
-    if (this.#mayLackCommitted) this.remote?.comparison.doubt()
+    if (this.#mayLackCommitted) this.remote?.comparison.markUnverified()
     if (this.isLeader) this.remote?.comparison.elected(highWatermark)
   }
 
@@ -455,7 +455,7 @@ export class Partition implements FollowedPartition, TieredPartition {
     // uploaded segments.
     if (before.remote === null && this.isTiered) {
       // The log may have been restored from a backup that was taken before tiering was enabled.
-      if (this.#mayBeRestored) this.remote?.comparison.doubt()
+      if (this.#mayBeRestored) this.remote?.comparison.markUnverified()
       // The leader of a partition that was not tiered until now has been serving producers, so any of its records may have been
       // acknowledged.
       this.#prepareComparison(this.#log.logEndOffset)

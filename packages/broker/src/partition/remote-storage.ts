@@ -136,8 +136,8 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     return this.#store.lease.isHeld
   }
 
-  get sharedObjects(): SharedObjects['figures'] {
-    return this.#shared.figures
+  get sharedObjects(): SharedObjects['stats'] {
+    return this.#shared.stats
   }
 
   /** Called when the broker has applied a new image. */
@@ -171,7 +171,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     for (const partition of partitions()) {
       const work = this.#works.get(partition)
       if (work === undefined || this.#busy.has(partition)) continue
-      if (hasAcquired && work.remote.trouble !== null) work.dueMs = nowMs
+      if (hasAcquired && work.remote.lastError !== null) work.dueMs = nowMs
       if (!partition.isLeader) {
         work.writer.rollInTime()
         continue
@@ -309,7 +309,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
 
   #failed({ partition, remote, leaderEpoch }: Work, error: unknown): void {
     if (this.#isOver || !partition.isLeader || partition.leaderEpoch !== leaderEpoch) return
-    remote.trouble = error as Error
+    remote.lastError = error as Error
     // Errors caused by leader changes and truncations are expected, and are not logged.
     if (error instanceof RemoteLogError) return
     if (error instanceof ObjectStoreError) return remote.errors.log(error)

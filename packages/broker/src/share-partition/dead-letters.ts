@@ -36,7 +36,7 @@ export interface DeadLetterParts extends WithProbes {
   readonly controller: Pick<ControllerClient, 'createTopics'>
   /** Connections to other brokers. */
   readonly lines: {
-    ask(
+    send(
       brokerId: number,
       api: typeof Produce,
       request: RequestInputOf<typeof Produce>,
@@ -216,7 +216,7 @@ export class DeadLetters {
     }
     if (leader < 0) throw new ProtocolError('LEADER_NOT_AVAILABLE')
     const topicData = [{ name, topicId, partitionData: [{ index, records }] }]
-    const { responses } = await lines.ask(leader, Produce, { acks: -1, timeoutMs: PRODUCE_MS_MAX, topicData })
+    const { responses } = await lines.send(leader, Produce, { acks: -1, timeoutMs: PRODUCE_MS_MAX, topicData })
     const code = responses[0]!.partitionResponses[0]!.errorCode
     if (code !== 0) throw new ProtocolError(errorName(code))
   }

@@ -43,7 +43,7 @@ export const plaintext = (id: number): RegisterBroker => ({
 
 /** Simulates live replicas that all have the same single record. */
 export const equalLogs: ControllerOptions['replicaLogs'] = {
-  ask: async function* (queries) {
+  query: async function* (queries) {
     const log = { startOffset: 0, endOffset: 1, lastEpoch: 0 }
     yield new Map(
       queries.map(({ topicId, index, leaderEpoch, brokerIds }) => {

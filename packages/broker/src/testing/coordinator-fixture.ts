@@ -259,7 +259,7 @@ export class CoordinatorFixture {
   }
 
   submit<Reply>(operation: ToyOperation<Reply>, index = 0): TrackedRequest {
-    return tracked(this.coordinator.ask(this.#keyIn(index), operation))
+    return tracked(this.coordinator.submit(this.#keyIn(index), operation))
   }
 
   read(index = 0, method: 'read' | 'readLatest' = 'read'): TrackedRequest {

@@ -23,7 +23,7 @@ export const NO_COORDINATOR = { groups: {} as BrokerParts['groups'] }
 /** A group coordinator backed by a fake state machine, whose functions return the response directly. */
 export function groupsIn(machine: object): BrokerParts['groups'] {
   const call = async (_groupId: string, operation: (machine: never) => unknown) => operation(machine as never)
-  return { ask: call, read: call, readLatest: call } as never
+  return { submit: call, read: call, readLatest: call } as never
 }
 
 export class GroupFixture implements AsyncDisposable {

@@ -73,7 +73,7 @@ export class ShareFixture {
       isOffline: () => false,
     } as unknown as BrokerParts['partitions']
     const { logger } = source.parts
-    const lines = { ask: () => Promise.reject(new Error('There is one broker')) }
+    const lines = { send: () => Promise.reject(new Error('There is one broker')) }
     const controller = { createTopics: () => Promise.reject(new Error('The fixture creates no topics')) }
     this.shares = new ShareDelivery({
       ...ports,

@@ -68,8 +68,8 @@ export async function carryOut(
   const started = steps.filter((step) => !rejected.has(keyOf(step)))
   const there = started.filter(({ from, to }) => from.join() === to.join()).length
   const rest = there === 0 ? '' : `\n${countOf(there, 'partition')} already had the requested replicas.`
-  const said = `${started.length - there} reassignments have started: ottla cluster moves shows their progress.${rest}`
-  await show(context, started, { ...options, summary: said })
+  const outcomeText = `${started.length - there} reassignments have started: ottla cluster moves shows their progress.${rest}`
+  await show(context, started, { ...options, summary: outcomeText })
   throwFirst(outcomes.map(({ error }) => error))
 }
 

@@ -73,8 +73,8 @@ export async function resetOffsets(context: CommandContext, groupId: string, opt
   const outcomes = await alterGroupOffsets(client, groupId, { offsets, share: options.share === true, signal })
   const failed = new Set(outcomes.filter(({ error }) => error !== null).map(partitionKey))
   const done = plan.filter((row) => !failed.has(partitionKey(row)))
-  const said = failed.size === 0 ? 'The offsets are set.' : 'Only these offsets are set.'
-  if (done.length > 0) await printPlan(context, done, { ...options, summary: said })
+  const outcomeText = failed.size === 0 ? 'The offsets are set.' : 'Only these offsets are set.'
+  if (done.length > 0) await printPlan(context, done, { ...options, summary: outcomeText })
   throwFirst(outcomes.map(({ error }) => error))
 }
 

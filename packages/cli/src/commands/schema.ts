@@ -31,13 +31,13 @@ export async function list(context: CommandContext, subject: string | undefined,
   await withRegistry(context, options, async (registry) => {
     const query = deletedQuery(options)
     if (subject === undefined) {
-      const names = (await registry.askAny({ path: `/subjects${query}` })) as string[]
+      const names = (await registry.requestJson({ path: `/subjects${query}` })) as string[]
       return options.json === true ? json(names) : names.map((name) => `${printable(name)}\n`).join('')
     }
     const path = `${subjectPath(subject)}/versions`
     const rows = []
-    for (const version of (await registry.askAny({ path: path + query })) as number[]) {
-      const { id, schemaType = 'AVRO' } = await registry.ask({ path: `${path}/${version}${query}` })
+    for (const version of (await registry.requestJson({ path: path + query })) as number[]) {
+      const { id, schemaType = 'AVRO' } = await registry.requestObject({ path: `${path}/${version}${query}` })
       rows.push({ version, id: Number(id), type: String(schemaType) })
     }
     return options.json === true ? json(rows) : table(['VERSION', 'ID', 'TYPE'], rows.map(Object.values))
@@ -54,7 +54,7 @@ export async function get(
   await withRegistry(context, options, async (registry) => {
     const path =
       subject === undefined ? `/schemas/${idPath(id!)}` : versionPath({ subject, version }) + deletedQuery(options)
-    const found = await registry.ask({ path })
+    const found = await registry.requestObject({ path })
     if (options.json === true) return json(found)
     const text = `${String(found['schema']).trimEnd()}\n`
     return context.streams.outputIsTerminal ? printable(text, { lines: true }) : text
@@ -81,9 +81,9 @@ export async function register(
     const rows = []
     for (const file of files) {
       const [path, body] = [subjectPath(file.subject), requestOf(file, versions)]
-      const stored = await registry.ask({ path: `${path}/versions${query}`, body })
+      const stored = await registry.requestObject({ path: `${path}/versions${query}`, body })
       // Some registries return only the id, so the version must be looked up separately.
-      const { id, version } = 'version' in stored ? stored : await registry.ask({ path: path + query, body })
+      const { id, version } = 'version' in stored ? stored : await registry.requestObject({ path: path + query, body })
       versions.set(file, Number(version))
       rows.push({ subject: file.subject, version: Number(version), id: Number(id) })
     }

@@ -48,10 +48,10 @@ export class CompatibilityCheck {
   async #check(file: SchemaFile): Promise<Omit<CheckResult, 'subject'>> {
     const path = subjectPath(file.subject)
     const isResolved = file.imports.every((one) => this.#registered.has(one))
-    const versions = ((await ifFound(this.#registry.askAny({ path: `${path}/versions` }))) ?? []) as number[]
+    const versions = ((await ifFound(this.#registry.requestJson({ path: `${path}/versions` }))) ?? []) as number[]
     if (isResolved && versions.length > 0) {
       const body = requestOf(file, this.#registered)
-      const found = await ifFound(this.#registry.ask({ path: `${path}?normalize=${this.#normalize}`, body }))
+      const found = await ifFound(this.#registry.requestObject({ path: `${path}?normalize=${this.#normalize}`, body }))
       if (found !== null) {
         this.#registered.set(file, Number(found['version']))
         return { result: 'registered', messages: [] }
@@ -65,7 +65,7 @@ export class CompatibilityCheck {
 
   async #checkRemotely(file: SchemaFile): Promise<Findings> {
     const path = `/compatibility${subjectPath(file.subject)}/versions?verbose=true&normalize=${this.#normalize}`
-    const { is_compatible: compatible, messages } = await this.#registry.ask({
+    const { is_compatible: compatible, messages } = await this.#registry.requestObject({
       path,
       body: requestOf(file, this.#registered),
     })
@@ -79,7 +79,7 @@ export class CompatibilityCheck {
     const findings = []
     for (const version of earlier) {
       const path = `${subjectPath(file.subject)}/versions/${version}`
-      const { type, text, references } = await schemaOf(this.#registry, await this.#registry.ask({ path }))
+      const { type, text, references } = await schemaOf(this.#registry, await this.#registry.requestObject({ path }))
       if (type !== file.type) return { isCompatible: false, messages: [`Version ${version} has the type ${type}`] }
       const old = parseDefinition(file.type, text, references, { isStored: true })
       const backward = level.startsWith('FORWARD') ? [] : schema.checkCanRead(old, { policy: 'STRICT' })
@@ -95,8 +95,10 @@ export class CompatibilityCheck {
   }
 
   async #levelOf(subject: string): Promise<string> {
-    const own = await ifFound(this.#registry.ask({ path: `/config/${subjectSegment(subject)}?defaultToGlobal=true` }))
-    return String((own ?? (await this.#registry.ask({ path: '/config' })))['compatibilityLevel'])
+    const own = await ifFound(
+      this.#registry.requestObject({ path: `/config/${subjectSegment(subject)}?defaultToGlobal=true` }),
+    )
+    return String((own ?? (await this.#registry.requestObject({ path: '/config' })))['compatibilityLevel'])
   }
 
   async #parse(file: SchemaFile): Promise<SchemaDefinition> {
@@ -125,7 +127,9 @@ export class CompatibilityCheck {
   async #storedTextOf(file: SchemaFile): Promise<string> {
     const version = this.#registered.get(file)
     if (version !== undefined)
-      return String((await this.#registry.ask({ path: `${subjectPath(file.subject)}/versions/${version}` }))['schema'])
+      return String(
+        (await this.#registry.requestObject({ path: `${subjectPath(file.subject)}/versions/${version}` }))['schema'],
+      )
     const schema = await this.#parse(file)
     return this.#normalize ? schema.normalizedText() : schema.text
   }

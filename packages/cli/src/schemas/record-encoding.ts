@@ -37,7 +37,7 @@ export async function recordEncoder(
     const topicSubject = `${topic}-${part}`
     const response = isId
       ? fetchSchema(registry, idPath(schema), topicSubject)
-      : registry.ask({ path: versionPath(parseSubjectVersion(schema === 'latest' ? topicSubject : schema)) })
+      : registry.requestObject({ path: versionPath(parseSubjectVersion(schema === 'latest' ? topicSubject : schema)) })
     const { id, schemaType: type, subject = '' } = await response.catch(throwWithExitCode)
     if (message !== undefined && type !== 'PROTOBUF')
       throw new UsageError(`The ${part} schema is not Protobuf, so a message type cannot be selected`)

@@ -14,7 +14,7 @@ export interface RegistryOptions extends BrokerOptions {
   readonly commandConfig?: string
 }
 
-export interface RegistryAccess extends Pick<RegistryConnection, 'ask' | 'askAny'> {
+export interface RegistryAccess extends Pick<RegistryConnection, 'requestObject' | 'requestJson'> {
   readonly address: RegistryAddress
   /** Whether the default registry is used, because the user has not specified one. */
   readonly isAssumed: boolean
@@ -45,12 +45,12 @@ export async function registryOf(context: CommandContext, options: RegistryOptio
     address,
     isAssumed,
     advice: REGISTRY_ADVICE,
-    ask: (request) => retryRequest(requester, () => connection.ask(request), retries),
+    requestObject: (request) => retryRequest(requester, () => connection.requestObject(request), retries),
     async deleteOnce(path) {
-      await retryRequest(requester, () => connection.askAny({ path: '/config' }), retries)
-      return await connection.askAny({ path, method: 'DELETE' })
+      await retryRequest(requester, () => connection.requestJson({ path: '/config' }), retries)
+      return await connection.requestJson({ path, method: 'DELETE' })
     },
-    askAny: (request) => retryRequest(requester, () => connection.askAny(request), retries),
+    requestJson: (request) => retryRequest(requester, () => connection.requestJson(request), retries),
   }
 }
 

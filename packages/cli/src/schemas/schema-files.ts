@@ -106,7 +106,7 @@ async function referenceOf(text: string, referrer: string, registry: RegistryAcc
   const [, name, target] = /^([^=]+)=(.+)$/s.exec(text) ?? []
   if (name === undefined) throw new UsageError(`--reference "${text}" is not NAME=SUBJECT or NAME=SUBJECT@VERSION`)
   const wanted = parseSubjectVersion(target!)
-  const { version } = await registry.ask({
+  const { version } = await registry.requestObject({
     path: versionPath({ ...wanted, subject: referencedSubject(wanted.subject, referrer) }),
   })
   return { name, subject: wanted.subject, version: Number(version) }

@@ -122,7 +122,7 @@ export class BrokersReader implements ClusterReader {
       this.#records.newest.read({ partitions: led, limit, signal: this.#signal }).catch(nullIfDenied),
     ])
     const stats = this.#withRecords(this.#sizeOf(topic, sizesOf({ topics: [topic], directories })), ends)
-    return { page: 'topic', name, figures: stats, partitions: topic.partitions, records }
+    return { page: 'topic', name, stats: stats, partitions: topic.partitions, records }
   }
 
   async #readGroups(shown: Shown | 'all'): Promise<void> {

@@ -47,7 +47,7 @@ class FakeCluster implements ClusterReader {
     if (place.page === 'groups') return { page: place.page, groups }
     if (place.page === 'topic') {
       const records = [recordOf(1, CODES), recordOf(0, 'hello')]
-      return { page: 'topic', name: place.name, figures: statsOf(place.name), partitions: [], records }
+      return { page: 'topic', name: place.name, stats: statsOf(place.name), partitions: [], records }
     }
     if (place.page === 'group') {
       const offsets = [

@@ -66,7 +66,7 @@ test('marks a record of an aborted transaction in the list and on the detail pag
   const place = { type: 'record', partition: 0, offset: 0, timestampMs: 0 } as const
   const record = { ...place, key: content, value: content, headers: [], transaction: 'aborted' } as const
   const stats = { name: 'orders', partitions: 1, bytes: 1, bytesIn: 0, recordsIn: 0 }
-  const topic = { page: 'topic', name: 'orders', figures: stats, partitions: [], records: [record] } as const
+  const topic = { page: 'topic', name: 'orders', stats: stats, partitions: [], records: [record] } as const
   const [row] = pageOf(topic, { nowMs: 0, rows: 24 }).sections[0]!.rows
   assert.deepEqual(row!.cells().at(-1), { text: '(aborted) paid', style: 'dim' })
   const { sentences } = recordPage({ page: 'record', topic: 'orders', record }, 80)

@@ -206,9 +206,9 @@ function brokerSection({ brokers, controllerId }: ClusterStats): Section {
 }
 
 function topicPage(reading: Extract<Reading, { page: 'topic' }>, nowMs: number): Page {
-  const { name, figures, partitions, records } = reading
-  const size = figures.bytes === null ? '' : `, ${bytesText(figures.bytes)}`
-  const arrival = arrivalText(figures.bytesIn, figures.recordsIn)
+  const { name, stats, partitions, records } = reading
+  const size = stats.bytes === null ? '' : `, ${bytesText(stats.bytes)}`
+  const arrival = arrivalText(stats.bytesIn, stats.recordsIn)
   const about = `${plural(partitions.length, 'partition')}${size}${arrival}`
   const leaderless = partitions.filter(({ leader }) => leader < 0).map(({ partition }) => partition)
   const underReplicated = partitions.filter(({ leader, isr, replicas }) => leader >= 0 && isr.length < replicas.length)

@@ -52,7 +52,7 @@ export type Reading =
   | {
       readonly page: 'topic'
       readonly name: string
-      readonly figures: TopicStats
+      readonly stats: TopicStats
       readonly partitions: TopicDescription['partitions']
       /** The newest records, or null if the user is not authorized to read the topic. */
       readonly records: readonly RecordRow[] | null

@@ -121,13 +121,13 @@ export async function deleteGroups(
   checkList('deleteGroups', groupIds)
   return await Promise.all(
     groupIds.map(async (groupId) => {
-      const { answer, mayBeDone } = await new Coordinator(client, groupId).change({
+      const { response, mayBeDone } = await new Coordinator(client, groupId).change({
         api: DeleteGroups,
         request: { groupsNames: [groupId] },
         codes: ({ results }) => results.map(({ errorCode }) => errorCode),
         ...groupBounds(options),
       })
-      const code = answer.results[0]?.errorCode ?? -1
+      const code = response.results[0]?.errorCode ?? -1
       const isDone = mayBeDone && errorName(code) === 'GROUP_ID_NOT_FOUND'
       return { name: groupId, error: isDone ? null : errorOf(`delete group "${groupId}"`, code) }
     }),
@@ -144,7 +144,7 @@ export async function removeMembers(
   { members, ...options }: AdminOptions & { members: readonly ({ memberId: string } | { groupInstanceId: string })[] },
 ): Promise<Outcome[]> {
   checkList('removeMembers', members)
-  const { answer, mayBeDone } = await new Coordinator(client, groupId).change({
+  const { response, mayBeDone } = await new Coordinator(client, groupId).change({
     api: LeaveGroup,
     request: {
       groupId,
@@ -159,9 +159,9 @@ export async function removeMembers(
     versionMin: LEAVE_VERSION_MIN,
     ...groupBounds(options),
   })
-  const failure = errorOf(`remove members of group "${groupId}"`, answer.errorCode)
+  const failure = errorOf(`remove members of group "${groupId}"`, response.errorCode)
   if (failure !== null) throw failure
-  return answer.members.map(({ memberId, groupInstanceId, errorCode }) => {
+  return response.members.map(({ memberId, groupInstanceId, errorCode }) => {
     const name = groupInstanceId ?? memberId
     const isDone = mayBeDone && errorName(errorCode) === 'UNKNOWN_MEMBER_ID'
     return { name, error: isDone ? null : errorOf(`remove member "${name}" of group "${groupId}"`, errorCode) }

@@ -54,12 +54,12 @@ export async function alterQuotas(
   const codes = (response: { readonly entries: readonly { readonly errorCode: number }[] }) =>
     response.entries.map(({ errorCode }) => errorCode)
   const request = { entries, validateOnly: false }
-  const answer = await controllerRequest(
+  const response = await controllerRequest(
     client,
     { api: AlterClientQuotas, request, reads: false, retryState: new RetryState(), codes },
     options,
   )
-  return answer.entries.map(({ errorCode, errorMessage }) => errorOf('change the quotas', errorCode, errorMessage))
+  return response.entries.map(({ errorCode, errorMessage }) => errorOf('change the quotas', errorCode, errorMessage))
 }
 
 function partsOf(entity: QuotaEntity) {

@@ -92,8 +92,8 @@ async function create(client: Client, topics: readonly NewTopic[], options: Admi
   const codes = (response: ResponseOf<typeof CreateTopics>) => response.topics.map(({ errorCode }) => errorCode)
   const retryState = new RetryState()
   const call = { api: CreateTopics, request, reads: false, retryState, versionMin, codes }
-  const answer = await controllerRequest(client, call, options)
-  const outcomes = answer.topics.map((row) => ({
+  const response = await controllerRequest(client, call, options)
+  const outcomes = response.topics.map((row) => ({
     name: row.name,
     topicId: row.topicId,
     partitions: row.numPartitions,
@@ -103,7 +103,7 @@ async function create(client: Client, topics: readonly NewTopic[], options: Admi
   }))
   const isKnown = retryState.lost === null || request.validateOnly
   const settled = isKnown ? outcomes : await asCreated(client, { topics, outcomes }, options)
-  return { outcomes: settled, throttleTimeMs: answer.throttleTimeMs }
+  return { outcomes: settled, throttleTimeMs: response.throttleTimeMs }
 }
 
 /** After a lost response, determines which topics the earlier attempt has created. */

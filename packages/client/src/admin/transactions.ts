@@ -114,8 +114,8 @@ async function listAt(
   // `adminRequest` does not retry error responses, so retriable errors, such as from a loading coordinator, are retried here.
   const canRetry = (error: unknown): boolean => error instanceof ProtocolError && error.retriable
   const { timeoutMs = ADMIN_TIMEOUT_MS } = options
-  const answer = await retryRequest(client, attempt, { timeoutMs, canRetry, ...abortOf(options) })
-  return answer.transactionStates.map(({ transactionalId, producerId, transactionState: state }) => {
+  const response = await retryRequest(client, attempt, { timeoutMs, canRetry, ...abortOf(options) })
+  return response.transactionStates.map(({ transactionalId, producerId, transactionState: state }) => {
     return { transactionalId, coordinatorId: nodeId, producerId, state }
   })
 }

@@ -25,7 +25,7 @@ export interface FetchedPartition {
   readonly position: PartitionPosition
   /** The value of the position's `moves` counter when the request was sent. */
   readonly moves: number
-  readonly answer: PartitionResponse
+  readonly response: PartitionResponse
   /** The leader epoch in the request. */
   readonly leaderEpoch: number
   /** Whether the partition has an error and the response contains a hint for a new leader (KIP-951). */
@@ -195,7 +195,7 @@ function matched(
       if (row.errorCode === 0) position.topicId = topicId
       const place = { topic: position.topic, topicId, partition: row.partitionIndex }
       const hint = { leader: row.currentLeader, endpoints: response.nodeEndpoints }
-      return [{ position, moves, answer: row, leaderEpoch, namesLeader: learnLeader(place, hint) }]
+      return [{ position, moves, response: row, leaderEpoch, namesLeader: learnLeader(place, hint) }]
     }),
   )
 }

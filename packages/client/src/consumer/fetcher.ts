@@ -249,7 +249,7 @@ export class Fetcher {
       }
       const topic = this.#client.metadata.topic(position.topic)
       if (topic?.partitions[position.partition] !== undefined && position.isOfAnother(topic.topicId)) {
-        void this.#beginAnew(position, topic.topicId)
+        void this.#resetForNewTopic(position, topic.topicId)
         continue
       }
       const brokerId = brokerFor(this.#client, position, nowMs)
@@ -273,7 +273,7 @@ export class Fetcher {
       const session = getOrInsert(this.#sessions, brokerId, () => new FetchSession())
       const call = { brokerId, positions, settings: this.#requestSettings, lane: this.#lane, session, signal }
       const parts = await fetchFrom(this.#client, call)
-      const taken = this.memory.begin(parts.find(({ answer }) => answer.records !== null)?.answer.records)
+      const taken = this.memory.begin(parts.find(({ response }) => response.records !== null)?.response.records)
       for (const part of parts) await this.#take(part, served)
       taken()
     } catch (error) {
@@ -292,7 +292,7 @@ export class Fetcher {
    * Resets the position according to `onOutOfRange`, because the topic was recreated and the old offsets are meaningless. Buffered batches
    * of the old topic are dropped.
    */
-  async #beginAnew(position: PartitionPosition, topicId: string): Promise<void> {
+  async #resetForNewTopic(position: PartitionPosition, topicId: string): Promise<void> {
     position.isFetching = true
     const { moves } = position
     const { onOutOfRange, rewindsRecreated } = this.#settings
@@ -304,7 +304,7 @@ export class Fetcher {
       )
       if (offset === null || position.isRemoved) return
       this.#buffer.empty(position)
-      position.beginAnew(topicId, position.moves === moves ? offset : position.offset)
+      position.resetForNewTopic(topicId, position.moves === moves ? offset : position.offset)
     } catch (error) {
       this.#unread.failed([position], error)
     } finally {
@@ -321,17 +321,17 @@ export class Fetcher {
 
   /** Processes the response for one partition, and adds the position to `served` if the response contained records. */
   async #take(
-    { position, moves, answer, leaderEpoch, namesLeader }: FetchedPartition,
+    { position, moves, response, leaderEpoch, namesLeader }: FetchedPartition,
     served: Set<PartitionPosition>,
   ): Promise<void> {
     if (position.isRemoved || position.moves !== moves) return
-    const error = errorName(answer.errorCode)
-    if (error === 'NONE' && answer.preferredReadReplica >= 0) {
-      if (!readFromReplica(this.#client, position, answer.preferredReadReplica))
+    const error = errorName(response.errorCode)
+    if (error === 'NONE' && response.preferredReadReplica >= 0) {
+      if (!readFromReplica(this.#client, position, response.preferredReadReplica))
         this.#unread.retryLater(position, new ProtocolError('REPLICA_NOT_AVAILABLE'))
       return
     }
-    const isTruncated = error === 'NONE' && answer.divergingEpoch.endOffset >= 0
+    const isTruncated = error === 'NONE' && response.divergingEpoch.endOffset >= 0
     // A follower may lag or have stale leader information. Only the leader's log is authoritative, so the fetch falls back to
     // the leader.
     if ((error !== 'NONE' || isTruncated) && position.readFromLeader())
@@ -340,10 +340,10 @@ export class Fetcher {
     // metadata.
     if (namesLeader) return this.#unread.refresh()
     if (error !== 'NONE') return await this.#unread.onError(position, error)
-    if (isTruncated) return await this.#unread.truncated(position, answer.divergingEpoch)
+    if (isTruncated) return await this.#unread.truncated(position, response.divergingEpoch)
     position.leaderEpoch = leaderEpoch
     try {
-      for (const batches of position.take(answer, this.#settings)) {
+      for (const batches of position.take(response, this.#settings)) {
         this.memory.add(batches)
         this.#buffer.push(position, batches)
         this.#client.events.fetched(batches)

@@ -83,14 +83,14 @@ test('consumer protocol: a static member leaves temporarily, and rejoins with an
 })
 
 /** A coordinator in which the last member to join holds the instance id until it leaves (KIP-848). */
-async function holdingFixture(holder: { memberId: string; isAway: boolean } | null = null) {
+async function holdingFixture(holder: { memberId: string; hasLeft: boolean } | null = null) {
   const it = await nextFixture()
   const state = { holder, loses: false, fences: false }
   it.script.next = ({ memberId, memberEpoch }) => {
     const held = state.holder
-    if (memberEpoch === 0 && held !== null && !held.isAway) return { errorCode: errorCode('UNRELEASED_INSTANCE_ID') }
+    if (memberEpoch === 0 && held !== null && !held.hasLeft) return { errorCode: errorCode('UNRELEASED_INSTANCE_ID') }
     if (memberEpoch !== 0 && held?.memberId !== memberId) return { errorCode: errorCode('FENCED_INSTANCE_ID') }
-    state.holder = { memberId, isAway: memberEpoch === -2 }
+    state.holder = { memberId, hasLeft: memberEpoch === -2 }
     if (state.loses) it.broker.hangUp()
     const errorName = state.fences ? 'FENCED_MEMBER_EPOCH' : 'NONE'
     Object.assign(state, { loses: false, fences: false })
@@ -121,7 +121,7 @@ test('consumer protocol: a static member reclaims its instance id after it was f
 })
 
 test('consumer protocol: the instance id of a live member cannot be taken over', async () => {
-  const other = { memberId: 'other', isAway: false }
+  const other = { memberId: 'other', hasLeft: false }
   const it = await holdingFixture(other)
   const consumer = await it.join(STATIC)
   await assert.rejects(consumer.records().next(), /a live member holds this group.instance.id/)

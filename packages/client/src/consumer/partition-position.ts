@@ -108,7 +108,7 @@ export class PartitionPosition {
   }
 
   /** Resets the position for a recreated topic, because the offsets of the deleted topic no longer apply. */
-  beginAnew(topicId: string, offset: number): void {
+  resetForNewTopic(topicId: string, offset: number): void {
     this.topicId = topicId
     this.offset = offset
     this.lastEpoch = -1

@@ -13,13 +13,13 @@ const BYTES_MAX = 1000
 async function fixture(options: ProducerOptions = {}) {
   const cluster = await fakeCluster()
   const log = new FakeLog()
-  const script = { lostAnswers: 0, refusals: 0 }
+  const script = { lostResponses: 0, refusals: 0 }
   cluster.broker.on(Produce, ({ topicData }) => {
     const records = topicData[0]!.partitionData[0]!.records!
     const { error, baseOffset } =
       records.length > BYTES_MAX ? ({ error: 'MESSAGE_TOO_LARGE', baseOffset: -1 } as const) : log.append(records)
     if (error === 'MESSAGE_TOO_LARGE') script.refusals++
-    if (error === 'NONE' && script.lostAnswers-- > 0) return 'hang-up'
+    if (error === 'NONE' && script.lostResponses-- > 0) return 'hang-up'
     const partitionResponses = [{ index: 0, errorCode: errorCode(error), baseOffset }]
     return { responses: [{ name: 't', topicId: TOPIC_ID, partitionResponses }] }
   })
@@ -47,7 +47,7 @@ for (const acks of ['all', 1] as const) {
 
 test('no record is duplicated if the responses for the parts of a split batch are lost', async () => {
   const { time, producer, log, script } = await fixture({ batchBytesMax: 5000 })
-  script.lostAnswers = 20
+  script.lostResponses = 20
   await settled(
     time,
     producer.sendBatch(

@@ -11,7 +11,7 @@ export interface SchemaReference {
   readonly version: number
 }
 
-type RegistryRequester = Pick<RegistryConnection, 'ask'>
+type RegistryRequester = Pick<RegistryConnection, 'requestObject'>
 
 /** The same limit as in Ottla's registry, so that the client can load every schema that the registry accepts. */
 const REFERENCES_MAX = 1_000
@@ -38,12 +38,12 @@ export async function fetchSchema(
   registry: RegistryRequester,
   schema: string,
   subject: string,
-): ReturnType<RegistryRequester['ask']> {
+): ReturnType<RegistryRequester['requestObject']> {
   const path = `/schemas/${schema}`
-  return await registry.ask({ path: `${path}?subject=${encodeURIComponent(subject)}` }).catch((error) => {
+  return await registry.requestObject({ path: `${path}?subject=${encodeURIComponent(subject)}` }).catch((error) => {
     if (!(error instanceof SchemaRegistryError) || error.isTemporary) throw error
     if (contextPrefixOf(subject) !== '' || error.errorCode === SCHEMA_FORBIDDEN) throw error
-    return registry.ask({ path })
+    return registry.requestObject({ path })
   })
 }
 
@@ -75,7 +75,7 @@ export async function referencedSchemas(
       requested.add(name)
       const subject = referencedSubject(given, from)
       const path = `/subjects/${subjectSegment(subject)}/versions/${version}?deleted=true`
-      const { schema, references: own = [] } = await registry.ask({ path })
+      const { schema, references: own = [] } = await registry.requestObject({ path })
       await collect(own as readonly SchemaReference[], subject)
       found.set(name, String(schema))
     }

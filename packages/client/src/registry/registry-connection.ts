@@ -48,14 +48,14 @@ export class RegistryConnection {
   }
 
   /** Sends a request, and returns the JSON object in the response. Rejects with SchemaRegistryError. */
-  async ask(query: RegistryRequest): Promise<JsonObject> {
-    const json = await this.askAny(query)
+  async requestObject(query: RegistryRequest): Promise<JsonObject> {
+    const json = await this.requestJson(query)
     if (isObject(json)) return json
     throw new SchemaRegistryError('The registry responded with 200, but not with a JSON object', 'refused')
   }
 
-  /** Like `ask`, but for routes that respond with an array or a number. */
-  async askAny(query: RegistryRequest): Promise<unknown> {
+  /** Like `requestObject`, but for routes that respond with an array or a number. */
+  async requestJson(query: RegistryRequest): Promise<unknown> {
     const address = this.#address()
     const { urls } = address
     const first = this.#current

@@ -238,13 +238,13 @@ export class RegistryFormat implements AsyncFormat<unknown> {
     const kind = type === 'AVRO' ? {} : { schemaType: type }
     const body = { schema, ...kind, ...(references.length === 0 ? {} : { references }) }
     const what = register ? `Cannot register the schema for "${subject}"` : `Cannot find the schema in "${subject}"`
-    const { id, guid = null } = await registry.ask({ path, body }, what)
+    const { id, guid = null } = await registry.requestObject({ path, body }, what)
     if (!Number.isInteger(id)) throw new SchemaRegistryError(`${what}: the response contains no id`, 'refused')
     return { id: id as number, guid: guid as string | null }
   }
 
   async #fetched(path: string, what: string): ReturnType<typeof schemaOf> {
-    return await this.#schemaOf(await this.#parts.registry.ask({ path }, `Cannot get ${what}`))
+    return await this.#schemaOf(await this.#parts.registry.requestObject({ path }, `Cannot get ${what}`))
   }
 
   async #fetchedById(path: string, subject: string): ReturnType<typeof schemaOf> {
@@ -253,8 +253,8 @@ export class RegistryFormat implements AsyncFormat<unknown> {
 
   #responseById(path: string, subject: string): ReturnType<typeof fetchSchema> {
     const sendRequest = (request: RegistryRequest) =>
-      this.#parts.registry.ask(request, `Cannot get schema ${nameOf(path)}`)
-    return fetchSchema({ ask: sendRequest }, path, subject)
+      this.#parts.registry.requestObject(request, `Cannot get schema ${nameOf(path)}`)
+    return fetchSchema({ requestObject: sendRequest }, path, subject)
   }
 
   async #schemaOf(response: Readonly<Record<string, unknown>>): ReturnType<typeof schemaOf> {

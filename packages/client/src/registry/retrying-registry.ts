@@ -29,11 +29,14 @@ export class RetryingRegistry {
   }
 
   /** Rejects with SchemaRegistryError, whose message begins with `what`. */
-  async ask(request: RegistryRequest, what = 'Cannot get a schema'): ReturnType<RegistryConnection['ask']> {
+  async requestObject(
+    request: RegistryRequest,
+    what = 'Cannot get a schema',
+  ): ReturnType<RegistryConnection['requestObject']> {
     const canRetry = (error: unknown): boolean => error instanceof SchemaRegistryError && error.isTemporary
     const requester = { backoff: BACKOFF, ports: this.#ports }
     try {
-      return await retryRequest(requester, () => this.#connection.ask(request), {
+      return await retryRequest(requester, () => this.#connection.requestObject(request), {
         timeoutMs: this.#timeoutMs,
         canRetry,
       })

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred, seededRandom } from '@ottla/base'
-import { type HttpAnswer, type HttpRequest, HttpServer, httpRequest } from '@ottla/base/http'
+import { type HttpRequest, type HttpResponse, HttpServer, httpRequest } from '@ottla/base/http'
 import { NetworkError } from '@ottla/base/network'
 import { selfSigned, testServerTls } from '@ottla/base/testing/certificates.ts'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
@@ -417,12 +417,12 @@ test('sends the credentials or a fresh token with each request', async () => {
 test('a registry with TLS is trusted only if its CA is configured', async () => {
   const { fake, ports } = open()
   const identity = selfSigned('registry')
-  const respond = async ({ method, url, body }: HttpRequest): Promise<HttpAnswer> => {
+  const respond = async ({ method, url, body }: HttpRequest): Promise<HttpResponse> => {
     const reply = await fake.respond(method, url, String((await body(10_000)) ?? ''))
     return { status: reply.status, contentType: 'application/json', body: JSON.stringify(reply.body) }
   }
   const tls = () => testServerTls(identity)
-  await using server = await HttpServer.listen({ host: '127.0.0.1', port: 0, answer: respond, tls })
+  await using server = await HttpServer.listen({ host: '127.0.0.1', port: 0, respond, tls })
   const url = `https://127.0.0.1:${server.port}`
   const real = { ...ports, request: httpRequest }
   const trusted = new SchemaRegistry({ url, ssl: { ca: identity.chain }, ports: real })

@@ -84,7 +84,7 @@ export class HandlingModel {
       if (this.#strikes(8)) await this.#seekBack(consumer)
       if (this.#strikes(10)) await this.#rebalance(consumer)
       if (this.#strikes(15)) this.#loseSession()
-      if (this.#strikes(8)) stop = await this.#processAnew(consumer, stop)
+      if (this.#strikes(8)) stop = await this.#restartProcessing(consumer, stop)
       if (this.#strikes(20)) {
         await this.#leave(consumer, stop)
         consumer = await this.#join()
@@ -178,7 +178,7 @@ export class HandlingModel {
 
   #stopped = false
 
-  async #processAnew(consumer: GroupConsumer, stop: AbortController): Promise<AbortController> {
+  async #restartProcessing(consumer: GroupConsumer, stop: AbortController): Promise<AbortController> {
     stop.abort(new Error('stop'))
     await this.#until(() => this.#stopped)
     return this.#process(consumer)

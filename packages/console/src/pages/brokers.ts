@@ -22,7 +22,7 @@ export function BrokersPage(): JSX.Element {
   const missing = missingBrokers(cluster).map((id): BrokerRow => ({ ...UNKNOWN, id, problem: t.brokerMissing }))
   const rows: BrokerRow[] = [...cluster.brokers, ...missing].toSorted((a, b) => a.id - b.id)
   const hasRacks = cluster.brokers.some(({ rack }) => rack !== null)
-  const troubles = cluster.problems.filter(({ page }) => page !== null && page !== '/brokers')
+  const problems = cluster.problems.filter(({ page }) => page !== null && page !== '/brokers')
   return h(
     'div',
     { class: 'page' },
@@ -83,13 +83,13 @@ export function BrokersPage(): JSX.Element {
         { id: 'disk', title: t.diskFree, width: '10.5rem', phone: 'fact', cell: ({ disks }) => h(Disks, { disks }) },
       ],
     }),
-    troubles.length === 0 ? null : h('h2', null, t.partitionsInTrouble),
-    troubles.length === 0
+    problems.length === 0 ? null : h('h2', null, t.unhealthyPartitions),
+    problems.length === 0
       ? null
       : h(
           'ul',
           { class: 'troubles' },
-          troubles.map((problem) => {
+          problems.map((problem) => {
             const { message, advice } = problemText(problem, t)
             const href = problem.page!.replace(/^\//, '')
             return h('li', { key: message }, h('a', { href }, message), h('span', null, advice))

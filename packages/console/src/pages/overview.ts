@@ -103,7 +103,7 @@ function Health({ problems, groups }: HealthProps): JSX.Element {
 
 /** Returns a note if some groups are lagging or have not been checked yet, and null if all groups are confirmed to be keeping up. */
 function lagNoteOf(groups: HealthProps['groups'], t: Texts): string | null {
-  if (groups === null) return t.groupsAsked
+  if (groups === null) return t.checkingGroups
   if (groups instanceof HttpError) return t.groupsSilent
   const { behind, counted, total } = groups
   if (behind > 0) return t.groupsLate(behind)

@@ -92,8 +92,8 @@ export function Failure({ failure, retry }: { failure: HttpError; retry?: () => 
   )
 }
 
-export function failureText({ message, status, code }: HttpError, t: Pick<Texts, 'noAnswer' | 'errors'>): string {
-  if (status === 0 && message === '') return t.noAnswer
+export function failureText({ message, status, code }: HttpError, t: Pick<Texts, 'noResponse' | 'errors'>): string {
+  if (status === 0 && message === '') return t.noResponse
   if (code === null) return message
   const text = t.errors[code] ?? message
   return text.includes(code) ? text : `${text} (${code})`

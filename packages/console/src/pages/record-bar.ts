@@ -179,7 +179,7 @@ function Download({ topic, rows }: { topic: string; rows: readonly RecordRow[] }
       const leftOut = rows.length - whole.length
       notify([t.saved(whole.length), leftOut === 0 ? '' : t.leftOut(leftOut)].join(' '))
     } catch (error) {
-      notify((error as Error).message || t.noAnswer)
+      notify((error as Error).message || t.noResponse)
     }
   }
   const isEmpty = rows.length === 0

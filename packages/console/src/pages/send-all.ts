@@ -62,7 +62,7 @@ export function SendAllDialog({ topic, partitions, search, queryString, onClose 
       }
     } catch (error) {
       const { message, status, code } = error as HttpError
-      throw new HttpError(`${t.sentSoFar(sent, wanted.length)} ${message || t.noAnswer}`, { status, code })
+      throw new HttpError(`${t.sentSoFar(sent, wanted.length)} ${message || t.noResponse}`, { status, code })
     } finally {
       if (sent > 0) rememberSent(topic, target, names)
     }

@@ -30,7 +30,7 @@ export const english = {
   themeDark: 'Dark',
   language: 'Language',
   noPage: 'Page not found',
-  noAnswer: 'The broker is not responding. Retrying…',
+  noResponse: 'The broker is not responding. Retrying…',
   shownIsOld: (time: string) => `Last updated at ${time}.`,
   otherBrokers: 'The other brokers also serve this page.',
   // Translations by Kafka error name. English needs none, because the server sends English.
@@ -62,7 +62,7 @@ export const english = {
   allWell: 'All systems healthy',
   clusterWell: 'The cluster is healthy,',
   groupsLate: (count: number) => (count === 1 ? 'but one group is lagging' : `but ${count} groups are lagging`),
-  groupsAsked: 'checking its groups',
+  checkingGroups: 'checking its groups',
   groupsSilent: 'but its group coordinators are not responding',
   groupsCounted: (counted: number, total: number) => `and ${counted} of ${total} groups are confirmed to be keeping up`,
   needsYou: (count: number) => (count === 1 ? 'One issue needs attention' : `${count} issues need attention`),
@@ -400,7 +400,7 @@ export const english = {
   rack: 'Rack',
   rackExplained: 'Replicas of a partition are spread over racks',
   leads: 'Leaders',
-  partitionsInTrouble: 'Unhealthy partitions',
+  unhealthyPartitions: 'Unhealthy partitions',
 
   // Schemas
   schemas: 'Schemas',

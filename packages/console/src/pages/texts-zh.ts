@@ -23,7 +23,7 @@ export const chinese: Texts = {
   themeDark: '深色',
   language: '语言',
   noPage: '这个地址没有页面',
-  noAnswer: 'Broker 没有响应，控制台会继续重试。',
+  noResponse: 'Broker 没有响应，控制台会继续重试。',
   shownIsOld: (time) => `当前内容截至 ${time}。`,
   otherBrokers: '其他 broker 也提供此页面。',
   errors: {
@@ -64,7 +64,7 @@ export const chinese: Texts = {
   allWell: '一切正常',
   clusterWell: '集群正常，',
   groupsLate: (count) => `但有 ${count} 个消费组落后`,
-  groupsAsked: '正在查询消费组',
+  checkingGroups: '正在查询消费组',
   groupsSilent: '但消费组没有响应',
   groupsCounted: (counted, total) => `${total} 个消费组中已确认 ${counted} 个正常`,
   needsYou: (count) => `有 ${count} 个问题需要处理`,
@@ -426,7 +426,7 @@ export const chinese: Texts = {
   rack: '机架',
   rackExplained: '分区的副本分布在不同机架上',
   leads: 'Leader 分区',
-  partitionsInTrouble: '有问题的分区',
+  unhealthyPartitions: '有问题的分区',
 
   // Schemas
   schemas: 'Schema',

@@ -14,7 +14,7 @@ export interface CallerRegistry {
    * The registry client, or null if there is no registry. Requests to the built-in registry reject with NoRegistryError while the cluster
    * does not use it.
    */
-  readonly registry: Pick<RegistryConnection, 'ask' | 'askAny'> | null
+  readonly registry: Pick<RegistryConnection, 'requestObject' | 'requestJson'> | null
   /** Whether requests carry the console's credentials instead of the caller's. */
   readonly isShared: boolean
   readonly reader: RecordReader
@@ -74,7 +74,7 @@ function ifUsed(connection: RegistryConnection, client: Client): NonNullable<Cal
     if (!isUsed) throw new NoRegistryError('The registry has no schemas')
   }
   return {
-    ask: (query) => requireUse().then(() => connection.ask(query)),
-    askAny: (query) => requireUse().then(() => connection.askAny(query)),
+    requestObject: (query) => requireUse().then(() => connection.requestObject(query)),
+    requestJson: (query) => requireUse().then(() => connection.requestJson(query)),
   }
 }

@@ -1,6 +1,6 @@
 /** A test fixture that runs the console without its worker thread, and sends requests as a page would. */
 
-import type { HttpAnswer } from '@ottla/base/http'
+import type { HttpResponse } from '@ottla/base/http'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import type { ClusterAddress, ServiceConfig } from '@ottla/service/host'
@@ -39,7 +39,10 @@ export class TestConsole implements AsyncDisposable {
     )
   }
 
-  async rawRequest(path: string, { method, body, headers = {}, isLocal = true, gone }: Sent = {}): Promise<HttpAnswer> {
+  async rawRequest(
+    path: string,
+    { method, body, headers = {}, isLocal = true, gone }: Sent = {},
+  ): Promise<HttpResponse> {
     const bytes = body === undefined ? new Uint8Array() : Buffer.from(JSON.stringify(body))
     const type = body === undefined ? {} : { 'content-type': 'application/json' }
     const request = {

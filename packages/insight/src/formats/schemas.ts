@@ -106,7 +106,7 @@ export interface SchemasTime {
 export class NoRegistryError extends Error {}
 
 export class Schemas {
-  readonly #registry: Pick<RegistryConnection, 'ask'> | null
+  readonly #registry: Pick<RegistryConnection, 'requestObject'> | null
   readonly #clock: Clock
   readonly #timers: Pick<Timers, 'after'>
   readonly #waitMsMax: number
@@ -117,7 +117,7 @@ export class Schemas {
   #pause: { readonly untilMs: number; readonly why: Unreadable } | null = null
 
   constructor(
-    registry: Pick<RegistryConnection, 'ask'> | null,
+    registry: Pick<RegistryConnection, 'requestObject'> | null,
     time: SchemasTime = { clock: systemClock, timers: systemTimers },
   ) {
     this.#registry = registry

@@ -189,7 +189,7 @@ export class EtcdStore implements MetadataStore {
     if (!this.#options.compacts || before <= this.#compactedBefore) return
     this.#compactedBefore = before
     try {
-      await this.#requests.ask(api.COMPACT, { revision: before })
+      await this.#requests.call(api.COMPACT, { revision: before })
     } catch (error) {
       // Ignore the error if this revision has already been compacted by another controller or by etcd's auto-compaction.
       if (isCompacted(error) || this.#disposed.signal.aborted) return
@@ -313,7 +313,7 @@ export class EtcdStore implements MetadataStore {
 
   /** Revokes a lease. Errors are ignored, because the lease eventually expires anyway. */
   async #revoke(id: bigint): Promise<void> {
-    const revoking = this.#channel.ask(api.LEASE_REVOKE, { id }, { timeoutMs: REVOKE_MS_MAX })
+    const revoking = this.#channel.call(api.LEASE_REVOKE, { id }, { timeoutMs: REVOKE_MS_MAX })
     await this.#requests.during(revoking).catch(() => {})
   }
 }

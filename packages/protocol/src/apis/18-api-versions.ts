@@ -11,7 +11,7 @@ export const ApiVersions = api(18, 'ApiVersions', {
     clusterId:             string.since(5).nullable().default(null).ignorable(),
     nodeId:                int32.since(5).default(-1).ignorable(),
     // An Ottla extension: the principal on whose behalf a broker's console connects.
-    toldCaller:            bytes.tag(1000, 3).ignorable(),
+    forwardedPrincipal:            bytes.tag(1000, 3).ignorable(),
   },
   response: {
     errorCode:              int16,

@@ -166,7 +166,7 @@ test('a service principal requires a broker signature and is authorized only for
     principal: servicePrincipal('x', { topic: 'own' }),
   })!
   const connect = (signedCaller: Buffer) =>
-    openClient({ bootstrap: cluster.bootstrap, caller: { told: signedCaller, isRequired: true } })
+    openClient({ bootstrap: cluster.bootstrap, caller: { signed: signedCaller, isRequired: true } })
   await using client = await connect(signed)
   const outcomes = await createTopics(client, [{ name: 'own' }, { name: 'other' }])
   assert.deepEqual(Object.fromEntries(outcomes.map(({ name, error }) => [name, error?.error])), {

@@ -102,7 +102,7 @@ export async function serveRequests(
       end(one)
       return send({ kind: 'end', id })
     }
-    send({ kind: 'answer', id, answer: { ...head, body: isWhole ? body : null } })
+    send({ kind: 'answer', id, respond: { ...head, body: isWhole ? body : null } })
   }
 
   async function next(id: number): Promise<void> {

@@ -1,9 +1,9 @@
 /** Requests from one service to another on the same listener. They stay in the process, and have the identity of the original caller. */
-import type { HttpAnswer, HttpReply, HttpRequest } from '@ottla/base/http'
+import type { HttpReply, HttpRequest, HttpResponse } from '@ottla/base/http'
 import type { ServiceCall } from '@ottla/service/host'
 
 /** The host's entry point for requests. */
-export type Dispatch = (request: HttpRequest, listener: string | undefined) => Promise<HttpAnswer>
+export type Dispatch = (request: HttpRequest, listener: string | undefined) => Promise<HttpResponse>
 
 /** Sends the request to another service, which authenticates and authorizes the caller again. Never rejects. */
 export async function callService(dispatch: Dispatch, call: ServiceCall): Promise<HttpReply> {

@@ -213,7 +213,7 @@ test('with mTLS and SASL, console requests need both a certificate and a passwor
   assert.deepEqual([status, JSON.parse(body).user], [200, 'alice'], body)
   assert.equal((await send(laptop)).status, 401)
   for (const identity of [null, stranger]) assert.notEqual((await send(identity, ALICE)).status, 200)
-  const elsewhere = await console.answer({
+  const elsewhere = await console.respond({
     method: 'GET',
     url: '/api/v1/cluster',
     headers: { authorization: ALICE.slice('Authorization: '.length) },
@@ -243,7 +243,7 @@ test('brokers use the console user’s IP address for logging and for ACL checks
     const body = Buffer.from(sent === undefined ? '' : JSON.stringify(sent))
     const authorization = `Basic ${Buffer.from(credentials).toString('base64')}`
     const gone = new AbortController()
-    const response = await console.answer({
+    const response = await console.respond({
       method: sent === undefined ? 'GET' : 'POST',
       url: `/api/v1${path}`,
       headers: { authorization, 'content-type': 'application/json', 'content-length': `${body.length}` },

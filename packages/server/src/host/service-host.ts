@@ -4,24 +4,24 @@
  * starts no thread and loads no modules.
  */
 import { getOrInsert } from '@ottla/base'
-import type { HttpAnswer, HttpRequest } from '@ottla/base/http'
+import type { HttpRequest, HttpResponse } from '@ottla/base/http'
 import { configFor, type HttpServices, NO_CONSOLE, type SchemaIds, type StartOptions } from '@ottla/broker/options'
 import type { ServiceEntry } from '../services.ts'
 import type { HostedServices, ServingBrokers } from './hosted-services.ts'
 
-const text = (status: number, body: string): HttpAnswer => ({ status, contentType: 'text/plain', body })
+const text = (status: number, body: string): HttpResponse => ({ status, contentType: 'text/plain', body })
 
 /**
  * The responses for operational endpoints on a client listener. They are constant, because a listener responds only while its broker is
  * serving.
  */
-const PAGES_OF_OPERATORS: ReadonlyMap<string, HttpAnswer> = new Map([
+const PAGES_OF_OPERATORS: ReadonlyMap<string, HttpResponse> = new Map([
   ['/live', text(200, 'live\n')],
   ['/ready', text(200, 'ready\n')],
   ['/metrics', text(404, 'Start the broker with --http HOST:PORT: /metrics is served on that address\n')],
 ])
 
-const NOT_SERVING: HttpAnswer = {
+const NOT_SERVING: HttpResponse = {
   status: 503,
   // The body has the same format as all other service errors.
   contentType: 'application/json',
@@ -69,31 +69,31 @@ export class ServiceHost implements HttpServices, AsyncDisposable {
     this.#brokers = brokers
   }
 
-  async answer(request: HttpRequest, listener?: string): Promise<HttpAnswer> {
+  async respond(request: HttpRequest, listener?: string): Promise<HttpResponse> {
     const page = listener === undefined ? undefined : PAGES_OF_OPERATORS.get(request.url)
     if (page !== undefined) return page
     const found = route(this.#services, request.url)
     if (found === null) return text(404, NO_CONSOLE)
     const { service, url } = found
-    const respond = (): Promise<HttpAnswer> => this.#dispatch(service, { request: { ...request, url }, listener })
+    const respond = (): Promise<HttpResponse> => this.#dispatch(service, { request: { ...request, url }, listener })
     if (service.access?.isForWebApps !== true) return await respond()
     this.#webApps ??= import('@ottla/service/host')
-    const { respondToWebApp: answerWebApp, originsIn } = await this.#webApps
+    const { respondToWebApp, originsIn } = await this.#webApps
     const origins = getOrInsert(this.#origins, service.name, () =>
       originsIn(configFor(this.#options).config.text(`${service.name}.allowed.origins`) ?? ''),
     )
-    return await answerWebApp(request, { origins, respond })
+    return await respondToWebApp(request, { origins, respond })
   }
 
   async #dispatch(
     service: ServiceEntry,
     { request, listener }: { readonly request: HttpRequest; readonly listener: string | undefined },
-  ): Promise<HttpAnswer> {
+  ): Promise<HttpResponse> {
     if (this.#brokers === null) return NOT_SERVING
     try {
       const hosted = await this.#open(this.#brokers)
       if (this.#brokers === null) return NOT_SERVING
-      return await hosted.threadOf(service).answer(request, listener)
+      return await hosted.threadOf(service).respond(request, listener)
     } catch (error) {
       if (!request.gone.aborted)
         this.#options.ports?.logger?.error(`The ${service.name} failed to handle a request`, {
@@ -118,7 +118,7 @@ export class ServiceHost implements HttpServices, AsyncDisposable {
   #open(brokers: ServingBrokers): Promise<HostedServices> {
     this.#hosted ??= import('./hosted-services.ts')
       .then(({ HostedServices }) =>
-        HostedServices.open(this.#options, { ...brokers, dispatch: this.answer.bind(this) }),
+        HostedServices.open(this.#options, { ...brokers, dispatch: this.respond.bind(this) }),
       )
       .catch((error) => {
         // Discard the failed attempt, so that the next request retries.

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred } from '@ottla/base'
-import type { HttpAnswer, HttpRequest } from '@ottla/base/http'
+import type { HttpRequest, HttpResponse } from '@ottla/base/http'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import type { BackgroundThreadHost, BackgroundThreadOptions } from '@ottla/base/threads'
@@ -74,7 +74,7 @@ function request(gone = new AbortController().signal, body: Buffer | null = Buff
 /** Returns a copy of the request that comes from a different caller. */
 const from = (caller: number, same: HttpRequest): HttpRequest => ({ ...same, remoteAddress: `127.0.1.${caller}` })
 
-const text = (body: HttpAnswer['body']): HttpAnswer => ({ status: 200, contentType: 'text/plain', body })
+const text = (body: HttpResponse['body']): HttpResponse => ({ status: 200, contentType: 'text/plain', body })
 
 test('passes buffered and streamed responses through unchanged', async () => {
   async function* parts() {
@@ -82,19 +82,19 @@ test('passes buffered and streamed responses through unchanged', async () => {
     yield 'two'
   }
   const { console } = open(async ({ body }) => text(body.length === 0 ? parts() : body))
-  assert.deepEqual((await console.answer(request(undefined, Buffer.from('sent')))).body, Buffer.from('sent'))
-  const { body } = await console.answer(request())
+  assert.deepEqual((await console.respond(request(undefined, Buffer.from('sent')))).body, Buffer.from('sent'))
+  const { body } = await console.respond(request())
   assert.deepEqual(await Array.fromAsync(body as AsyncIterable<string>), ['one ', 'two'])
-  const rejected = await console.answer(request(undefined, null))
+  const rejected = await console.respond(request(undefined, null))
   assert.deepEqual([rejected.status, Object.keys(JSON.parse(String(rejected.body)))], [413, ['message']])
   const announced = { ...request(), headers: { 'content-length': '16777217' }, body: async () => assert.fail() }
-  assert.equal((await console.answer(announced)).status, 413)
+  assert.equal((await console.respond(announced)).status, 413)
 })
 
 test('a rejected request does not start the thread, and its body is not read', async () => {
   const { console, started } = open(async () => text('well'))
   const body = async () => assert.fail('The body must not be read')
-  const response = await console.answer({ ...request(), isLocal: false, body })
+  const response = await console.respond({ ...request(), isLocal: false, body })
   assert.deepEqual([response.status, response.headers?.['cache-control']], [403, 'no-store'])
   assert.equal(started.length, 0)
 })
@@ -106,7 +106,7 @@ test('reads the body only after the brokers have accepted the credentials', asyn
   }
   const { console } = open(handler, { mechanisms: ['PLAIN'] })
   const send = async (authorization: string, sent: Partial<HttpRequest>) => {
-    const { status, body } = await console.answer({
+    const { status, body } = await console.respond({
       ...request(),
       ...sent,
       headers: { ...request().headers, authorization },
@@ -128,7 +128,7 @@ test('cancels the request in the service thread when the browser disconnects', a
     await stopped.promise
   }
   const { console } = open(async (_, gone) => text(endless(gone)))
-  const parts = ((await console.answer(request(leaving.signal))).body as AsyncIterable<string>)[Symbol.asyncIterator]()
+  const parts = ((await console.respond(request(leaving.signal))).body as AsyncIterable<string>)[Symbol.asyncIterator]()
   assert.equal((await parts.next()).value, 'first')
   const rest = parts.next()
   leaving.abort()
@@ -146,26 +146,26 @@ test('frees the resources of a request even if its stream has failed', async () 
     gone.addEventListener('abort', () => freed.resolve())
     return text(broken())
   })
-  const { body } = await console.answer(request(leaving.signal))
+  const { body } = await console.respond(request(leaving.signal))
   await assert.rejects(Array.fromAsync(body as AsyncIterable<string>), /planted/)
   leaving.abort()
   await freed.promise
 })
 
 test('a thread failure fails the requests in flight, and the next request starts a new thread', async () => {
-  const [never, received] = [deferred<HttpAnswer>(), deferred<void>()]
+  const [never, received] = [deferred<HttpResponse>(), deferred<void>()]
   let isBroken = true
   const { console, started } = open(async () => {
     received.resolve()
     return isBroken ? await never.promise : text('well')
   })
-  const waiting = console.answer(request())
+  const waiting = console.respond(request())
   const failed = assert.rejects(waiting, /out of memory/)
   await received.promise
   started[0]!.onFailure(new Error('out of memory'))
   await failed
   isBroken = false
-  assert.equal((await console.answer(request())).body, 'well')
+  assert.equal((await console.respond(request())).body, 'well')
   assert.equal(started.length, 2)
 })
 
@@ -173,12 +173,12 @@ test('bounds the memory used by request bodies that are still being received', a
   const { console } = open(async () => text('well'))
   const arrived = deferred<Buffer>()
   const large = { ...request(), headers: { 'content-length': '16000000' }, body: async () => await arrived.promise }
-  const waiting = Array.from({ length: 4 }, async (_, i) => (await console.answer(from(i, large))).status)
-  assert.equal((await console.answer(large)).status, 503)
-  assert.equal((await console.answer({ ...request(), headers: { 'content-length': '100' } })).status, 200)
+  const waiting = Array.from({ length: 4 }, async (_, i) => (await console.respond(from(i, large))).status)
+  assert.equal((await console.respond(large)).status, 503)
+  assert.equal((await console.respond({ ...request(), headers: { 'content-length': '100' } })).status, 200)
   arrived.resolve(Buffer.alloc(0))
   assert.deepEqual(await Promise.all(waiting), [200, 200, 200, 200])
-  assert.equal((await console.answer(large)).status, 200)
+  assert.equal((await console.respond(large)).status, 200)
 })
 
 test('only the received bytes of a chunked request body count against the memory budget', async () => {
@@ -186,7 +186,7 @@ test('only the received bytes of a chunked request body count against the memory
   const arrived = deferred<Buffer>()
   const statusOf = async (bytes: number): Promise<number> => {
     const body: HttpRequest['body'] = async (_, admit) => (admit!(bytes) ? await arrived.promise : null)
-    return (await console.answer({ ...request(), body })).status
+    return (await console.respond({ ...request(), body })).status
   }
   const waiting = [...Array(50).fill(100), 16_000_000, 16_000_000].map(statusOf)
   assert.equal(await statusOf(16_000_000), 503)
@@ -198,9 +198,9 @@ test('a caller that sends large requests slowly cannot exhaust the memory budget
   const { console } = open(async () => text('well'))
   const arrived = deferred<Buffer>()
   const large = { ...request(), headers: { 'content-length': '16777216' }, body: async () => await arrived.promise }
-  const waiting = Array.from({ length: 2 }, async () => (await console.answer(large)).status)
-  assert.equal((await console.answer(large)).status, 503)
-  const others = (await console.answer({ ...from(1, large), body: async () => Buffer.alloc(0) })).status
+  const waiting = Array.from({ length: 2 }, async () => (await console.respond(large)).status)
+  assert.equal((await console.respond(large)).status, 503)
+  const others = (await console.respond({ ...from(1, large), body: async () => Buffer.alloc(0) })).status
   arrived.resolve(Buffer.alloc(0))
   assert.deepEqual([others, ...(await Promise.all(waiting))], [200, 200, 200])
 })
@@ -217,7 +217,7 @@ test('DELETE requests without a body do not count against the memory budget', as
     headers: {},
     body: async () => assert.fail('A DELETE request has no body to read'),
   }
-  const waiting = Array.from({ length: 40 }, async () => (await console.answer(deletion)).status)
+  const waiting = Array.from({ length: 40 }, async () => (await console.respond(deletion)).status)
   responded.resolve()
   assert.deepEqual(new Set(await Promise.all(waiting)), new Set([200]))
 })
@@ -225,7 +225,7 @@ test('DELETE requests without a body do not count against the memory budget', as
 test('bounds the memory used by large responses that browsers do not read', async () => {
   const { console } = open(async ({ url }) => text('x'.repeat(url === '/small' ? 1_000 : 100_000_000)))
   const leaving = new AbortController()
-  const statusOf = async (url: string, gone?: AbortSignal) => (await console.answer({ ...request(gone), url })).status
+  const statusOf = async (url: string, gone?: AbortSignal) => (await console.respond({ ...request(gone), url })).status
   assert.deepEqual([await statusOf('/', leaving.signal), await statusOf('/')], [200, 200])
   assert.deepEqual([await statusOf('/'), await statusOf('/small')], [503, 200])
   leaving.abort()
@@ -236,9 +236,9 @@ test('slow uploads of large bodies do not block a small write request', async ()
   const { console } = open(async () => text('well'))
   const arrived = deferred<Buffer>()
   const whole = { ...request(), headers: { 'content-length': '16777216' }, body: async () => await arrived.promise }
-  const waiting = Array.from({ length: 4 }, async (_, i) => (await console.answer(from(i, whole))).status)
-  assert.equal((await console.answer({ ...request(), headers: { 'content-length': '65536' } })).status, 200)
-  assert.equal((await console.answer({ ...request(), headers: { 'content-length': '65537' } })).status, 503)
+  const waiting = Array.from({ length: 4 }, async (_, i) => (await console.respond(from(i, whole))).status)
+  assert.equal((await console.respond({ ...request(), headers: { 'content-length': '65536' } })).status, 200)
+  assert.equal((await console.respond({ ...request(), headers: { 'content-length': '65537' } })).status, 503)
   arrived.resolve(Buffer.alloc(0))
   assert.deepEqual(await Promise.all(waiting), [200, 200, 200, 200])
 })
@@ -257,23 +257,23 @@ test('a request body counts against the memory budget until the response is read
   const large = { ...request(leaving.signal, Buffer.from('a')), headers }
   const waiting = Array.from(
     { length: 4 },
-    async (_, i) => await assert.rejects(console.answer(from(i, large)), /has disconnected/),
+    async (_, i) => await assert.rejects(console.respond(from(i, large)), /has disconnected/),
   )
   await received.promise
   const other = { ...request(undefined, Buffer.alloc(0)), headers }
-  assert.equal((await console.answer(other)).status, 503)
+  assert.equal((await console.respond(other)).status, 503)
   leaving.abort()
   await Promise.all(waiting)
-  assert.equal((await console.answer(other)).status, 503, 'The thread still has the bodies')
+  assert.equal((await console.respond(other)).status, 503, 'The thread still has the bodies')
   checked.resolve()
-  while ((await console.answer(other)).status !== 200);
+  while ((await console.respond(other)).status !== 200);
 })
 
 test('delays and rate-limits the responses to invalid tokens, and logs the source address', async () => {
   const { console, time, logger } = open(async () => text('well'), { token: 'right' })
   const send = async (token: string, remoteAddress = '192.0.2.7') => {
     const headers = { authorization: `Bearer ${token}` }
-    return (await console.answer({ ...request(), isLocal: false, remoteAddress, headers })).status
+    return (await console.respond({ ...request(), isLocal: false, remoteAddress, headers })).status
   }
   const statuses: number[] = []
   const guesses = Array.from({ length: GUESSES_MAX }, async (_, i) => statuses.push(await send(`wrong ${i}`)))
@@ -299,7 +299,7 @@ test('collects the broker’s traffic statistics only on demand, and only once f
   const { console, ports } = open(async () => text('well'), {
     traffic: async () => ({ brokers: ++counts, inBytes: 0, outBytes: 0 }),
   })
-  await console.answer(request())
+  await console.respond(request())
   const count = async () => (await ports[0]!.traffic())?.brokers
   assert.deepEqual([counts, ...(await Promise.all([count(), count()])), await count()], [0, 1, 1, 2])
 })
@@ -308,7 +308,7 @@ test('a metrics scrape does not start the service thread, and does not wait for 
   const { console, started, time, block } = open(async () => text('well'))
   assert.doesNotMatch(await console.metrics(), /^of the service/m)
   assert.equal(started.length, 0)
-  await console.answer(request())
+  await console.respond(request())
   assert.match(await console.metrics(), /^ottla_console_http_requests_total\{status="200"\} 1$.*^of the service/ms)
   block()
   const scraped = console.metrics()
@@ -322,7 +322,7 @@ test('a streamed response ends with an error if its thread fails', async () => {
     yield 'two'
   }
   const { console, started } = open(async () => text(parts()))
-  const { body } = await console.answer(request())
+  const { body } = await console.respond(request())
   const read = (body as AsyncIterable<string>)[Symbol.asyncIterator]()
   assert.equal((await read.next()).value, 'one')
   started[0]!.onFailure(new Error('out of memory'))
@@ -331,21 +331,21 @@ test('a streamed response ends with an error if its thread fails', async () => {
 
 test('polling requests do not restart the service thread after the console has stopped', async () => {
   const { console, started } = open(async () => text('well'))
-  await console.answer(request())
+  await console.respond(request())
   await console[Symbol.asyncDispose]()
-  assert.equal((await console.answer(request())).status, 503)
+  assert.equal((await console.respond(request())).status, 503)
   assert.equal(started.length, 1)
 })
 
 test('shutdown waits for write requests in flight, but not for read requests', async () => {
-  const stored = deferred<HttpAnswer>()
+  const stored = deferred<HttpResponse>()
   const { console, time, ended } = open(({ method }) => (method === 'GET' ? new Promise(() => {}) : stored.promise))
-  const [change, read] = [console.answer(request()), console.answer({ ...request(), method: 'GET' })]
+  const [change, read] = [console.respond(request()), console.respond({ ...request(), method: 'GET' })]
   await time.settle()
   const disposing = console[Symbol.asyncDispose]()
   time.advance(DRAIN_MS_MAX - 1)
   await time.settle()
-  assert.deepEqual([ended(), (await console.answer(request())).status], [0, 503])
+  assert.deepEqual([ended(), (await console.respond(request())).status], [0, 503])
   stored.resolve(text('stored'))
   await disposing
   assert.deepEqual([(await change).body, (await read).status, ended()], ['stored', 503, 1])
@@ -353,7 +353,7 @@ test('shutdown waits for write requests in flight, but not for read requests', a
 
 test('reports an unknown outcome for a write request that is still in flight at the end of shutdown', async () => {
   const { console, time, logger } = open(() => new Promise(() => {}))
-  const change = console.answer(request())
+  const change = console.respond(request())
   await time.settle()
   const disposing = console[Symbol.asyncDispose]()
   time.advance(DRAIN_MS_MAX)
@@ -383,7 +383,7 @@ test('cancels a stream if the browser disconnects before the response begins', a
     await ready.promise
     return text(stream)
   })
-  const rejected = assert.rejects(console.answer(request(leaving.signal)), /has disconnected/)
+  const rejected = assert.rejects(console.respond(request(leaving.signal)), /has disconnected/)
   await received.promise
   leaving.abort()
   await rejected
@@ -394,7 +394,7 @@ test('cancels a stream if the browser disconnects before the response begins', a
 test('a service thread exits after 15 idle minutes', async () => {
   const { console, time, ended } = open(async () => text('well'))
   const leaving = new AbortController()
-  await console.answer(request(leaving.signal))
+  await console.respond(request(leaving.signal))
   await time.advance(20 * 60_000)
   assert.equal(ended(), 0)
   leaving.abort()

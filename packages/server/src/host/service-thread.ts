@@ -4,7 +4,7 @@
  * the thread fails, its requests fail, and the next request starts a new thread.
  */
 import { type Deferred, deferred, freeBuffer } from '@ottla/base'
-import type { HttpAnswer, HttpReply, HttpRequest } from '@ottla/base/http'
+import type { HttpReply, HttpRequest, HttpResponse } from '@ottla/base/http'
 import type { Logger } from '@ottla/base/logging'
 import { family, type MetricDefinition } from '@ottla/base/metrics'
 import type { BackgroundThread, BackgroundThreads } from '@ottla/base/threads'
@@ -96,7 +96,7 @@ export class ServiceThread implements AsyncDisposable {
    * Forwards a request to the thread. `listener` is the Kafka client listener on which it arrived, if any. Rejects if the thread fails or
    * the caller disconnects.
    */
-  async answer(request: HttpRequest, listener?: string): Promise<HttpAnswer> {
+  async respond(request: HttpRequest, listener?: string): Promise<HttpResponse> {
     let status = 500
     try {
       const response = await this.#handle(request, listener)
@@ -140,7 +140,7 @@ export class ServiceThread implements AsyncDisposable {
     return reply.kind === 'part' ? own + reply.part : own
   }
 
-  async #handle(request: HttpRequest, listener: string | undefined): Promise<HttpAnswer> {
+  async #handle(request: HttpRequest, listener: string | undefined): Promise<HttpResponse> {
     const { method, url, headers, isLocal, gone } = request
     const caller = this.#options.callerOf?.(request) ?? null
     const head = {
@@ -167,7 +167,7 @@ export class ServiceThread implements AsyncDisposable {
   }
 
   /** Runs the checks that need no broker, so that a rejected request does not start a thread. */
-  async #rejectionOf(request: ServiceRequest, { remoteAddress, gone }: HttpRequest): Promise<HttpAnswer | null> {
+  async #rejectionOf(request: ServiceRequest, { remoteAddress, gone }: HttpRequest): Promise<HttpResponse | null> {
     const rules = rulesAt(this.config, request.listener)
     const isGuess = isTokenGiven(request, rules)
     if (isGuess && this.#guesses.areTooMany(remoteAddress)) {
@@ -183,7 +183,7 @@ export class ServiceThread implements AsyncDisposable {
   }
 
   /** Sends the request to the thread, and resolves when its response begins. */
-  async #exchange(request: ServiceRequest, { id, gone }: { id: number; gone: AbortSignal }): Promise<HttpAnswer> {
+  async #exchange(request: ServiceRequest, { id, gone }: { id: number; gone: AbortSignal }): Promise<HttpResponse> {
     // An open browser page keeps polling until the HTTP server stops. Starting a new thread for those requests would delay the brokers'
     // shutdown.
     if (this.#isDisposed || gone.aborted) this.#budget.release(id)
@@ -207,10 +207,10 @@ export class ServiceThread implements AsyncDisposable {
     }
     if (first.kind !== 'answer')
       throw new Error(first.kind === 'failed' ? first.message : 'The client has disconnected')
-    const { body } = first.answer
-    if (body === null) return { ...first.answer, body: this.#parts(thread, { id, gone }) }
+    const { body } = first.respond
+    if (body === null) return { ...first.respond, body: this.#parts(thread, { id, gone }) }
     const excess = this.#budget.admitResponse(body, gone)
-    return excess === null ? { ...first.answer, body } : errorResponse(excess)
+    return excess === null ? { ...first.respond, body } : errorResponse(excess)
   }
 
   #complete(id: number): void {

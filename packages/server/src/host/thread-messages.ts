@@ -3,7 +3,7 @@
  * produces no faster than the caller reads.
  */
 
-import type { HttpAnswer, HttpReply } from '@ottla/base/http'
+import type { HttpReply, HttpResponse } from '@ottla/base/http'
 import type { LogFields, LogLevel } from '@ottla/base/logging'
 import type { ServiceCall, ServiceRequest, Traffic } from '@ottla/service/host'
 
@@ -16,7 +16,7 @@ export type ThreadRequest =
   | { readonly kind: 'metrics'; readonly id: number }
 
 export type Reply =
-  | { readonly kind: 'answer'; readonly id: number; readonly answer: PlainResponse }
+  | { readonly kind: 'answer'; readonly id: number; readonly respond: PlainResponse }
   | { readonly kind: 'part'; readonly id: number; readonly part: string | Uint8Array }
   | { readonly kind: 'end'; readonly id: number }
   | { readonly kind: 'failed'; readonly id: number; readonly message: string }
@@ -37,4 +37,4 @@ export type FromThread =
   | { readonly kind: 'call'; readonly id: number; readonly call: ServiceCall }
 
 /** A null body means that the response is streamed. */
-export type PlainResponse = Omit<HttpAnswer, 'body'> & { readonly body: string | Uint8Array | null }
+export type PlainResponse = Omit<HttpResponse, 'body'> & { readonly body: string | Uint8Array | null }

@@ -76,7 +76,7 @@ export class TransactionRequests {
       response.resultsByTopicV3AndBelow.flatMap((topic) =>
         topic.resultsByPartition.map((row) => row.partitionErrorCode),
       )
-    const answer = await this.#transactions.once({
+    const response = await this.#transactions.once({
       ...this.#bounds,
       api: AddPartitionsToTxn,
       versionMax: 3,
@@ -91,7 +91,7 @@ export class TransactionRequests {
       },
       codes: codesOf,
     })
-    return errorName(codesOf(answer).find((code) => code !== 0) ?? 0)
+    return errorName(codesOf(response).find((code) => code !== 0) ?? 0)
   }
 
   async produce(place: Place, batch: { values: readonly string[]; baseSequence: number }): Promise<ErrorName> {
@@ -137,7 +137,7 @@ export class TransactionRequests {
     const partitions = [{ partitionIndex: place.partition, committedOffset, committedMetadata: null }]
     const codesOf = (response: { topics: readonly { partitions: readonly { errorCode: number }[] }[] }): number[] =>
       response.topics.flatMap((topic) => topic.partitions.map(({ errorCode }) => errorCode))
-    const answer = await this.#group.once({
+    const response = await this.#group.once({
       ...this.#bounds,
       api: TxnOffsetCommit,
       versionMin: OFFSETS[protocol],
@@ -151,7 +151,7 @@ export class TransactionRequests {
       },
       codes: codesOf,
     })
-    return errorName(codesOf(answer)[0]!)
+    return errorName(codesOf(response)[0]!)
   }
 
   async end(committed: boolean): Promise<ErrorName> {

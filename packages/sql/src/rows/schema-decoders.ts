@@ -7,7 +7,7 @@ import { jsonValues } from './json-values.ts'
 import { declareAvro, declareJson, declareProtobuf, PROTOBUF_TIMESTAMP } from './schema-shapes.ts'
 import { COLUMNS_MAX, type Extremes, type Shape } from './shape.ts'
 
-export interface RegistrySource extends Pick<RegistryConnection, 'ask'> {
+export interface RegistrySource extends Pick<RegistryConnection, 'requestObject'> {
   /** Whether the registry is a default that the user did not configure. If so, a missing registry is not an error. */
   readonly isAssumed: boolean
   /** The advice to include in the error message if a request fails. */
@@ -65,7 +65,9 @@ export class SchemaDecoders {
   async loadSubject(subject: string): Promise<boolean> {
     let exists = false
     try {
-      const response = await this.#registry.ask({ path: `/subjects/${encodeURIComponent(subject)}/versions/latest` })
+      const response = await this.#registry.requestObject({
+        path: `/subjects/${encodeURIComponent(subject)}/versions/latest`,
+      })
       exists = true
       await this.#compile(await schemaOf(this.#registry, response), { declaresFirstMessage: true })
     } catch (cause) {

@@ -39,11 +39,11 @@ function fixture(options: Partial<ObjectWriterOptions> = {}) {
   const outcomes: string[] = []
   const places = new Map<string, BatchPlace | Error>()
   const add = (text: string, partition = 0): boolean => {
-    const answer = (outcome: BatchPlace | Error): void => {
+    const onResult = (outcome: BatchPlace | Error): void => {
       outcomes.push(text)
       places.set(text, outcome)
     }
-    return writer.add({ partition: `${partition}`, bytes: Buffer.from(text), answer })
+    return writer.add({ partition: `${partition}`, bytes: Buffer.from(text), onResult })
   }
   const read = async (text: string): Promise<string> => {
     const { object, position, size } = places.get(text) as BatchPlace
@@ -175,17 +175,17 @@ describe('ObjectWriter', () => {
   test('producers are paused while too many bytes are pending, and resume once those bytes are uploaded', async () => {
     const { time, uploads, writer, add } = fixture({ bytesMax: 100 })
     add('a'.repeat(99))
-    assert.equal(writer.whenRoom, null)
+    assert.equal(writer.whenWritable, null)
     add('b')
     let hasCapacity = false
-    writer.whenRoom!.then(() => {
+    writer.whenWritable!.then(() => {
       hasCapacity = true
     })
     await time.run(INTERVAL_MS)
     assert.equal(hasCapacity, false)
     uploads[0]!.resolve()
     await time.settle()
-    assert.deepEqual([hasCapacity, writer.whenRoom], [true, null])
+    assert.deepEqual([hasCapacity, writer.whenWritable], [true, null])
   })
 
   test('close uploads the buffered batches, and waits until all uploads have finished', async () => {

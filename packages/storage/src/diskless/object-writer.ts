@@ -38,14 +38,14 @@ export interface CollectedBatch {
   /** Copied before `add` returns. */
   readonly bytes: Buffer
   /** Called once, with the batch's location or the store's error. After an error the object may exist nevertheless. Must not throw. */
-  readonly answer: (outcome: BatchPlace | Error) => void
+  readonly onResult: (outcome: BatchPlace | Error) => void
 }
 
 interface Waiting {
   /** The bytes of the batch. Empty once they have been copied into the object's content. */
   readonly bytes: Buffer
   readonly size: number
-  readonly answer: CollectedBatch['answer']
+  readonly onResult: CollectedBatch['onResult']
   outcome: BatchPlace | Error | null
 }
 
@@ -95,7 +95,7 @@ export class ObjectWriter implements AsyncDisposable {
   }
 
   /** Resolves when the pending bytes fall below `bytesMax`. Null if that is already the case. */
-  get whenRoom(): Promise<void> | null {
+  get whenWritable(): Promise<void> | null {
     if (this.#heldBytes < this.#options.bytesMax) return null
     this.#capacity ??= deferred()
     return this.#capacity.promise
@@ -108,11 +108,11 @@ export class ObjectWriter implements AsyncDisposable {
   }
 
   /** Returns false, and does not store the batch, if the buffer is full. A single batch always fits. */
-  add({ partition, bytes, answer }: CollectedBatch): boolean {
+  add({ partition, bytes, onResult }: CollectedBatch): boolean {
     const { bytesMax, objectBytesMax } = this.#options
     if (this.#isEnding || (this.#heldBytes > 0 && this.#heldBytes + bytes.length > bytesMax * 2)) return false
     const queue = this.#queueOf(partition)
-    const waiting: Waiting = { bytes: Buffer.from(bytes), size: bytes.length, answer, outcome: null }
+    const waiting: Waiting = { bytes: Buffer.from(bytes), size: bytes.length, onResult, outcome: null }
     queue.waiting.push(waiting)
     const collected = this.#collection.get(queue)
     if (collected === undefined) this.#collection.set(queue, [waiting])
@@ -186,9 +186,9 @@ export class ObjectWriter implements AsyncDisposable {
   *#completeBatches(collection: Collection): Generator<void, void> {
     for (const queue of collection.keys()) {
       while (queue.waiting[0]?.outcome != null) {
-        const { size, answer, outcome } = queue.waiting.shift()!
+        const { size, onResult, outcome } = queue.waiting.shift()!
         this.#release(size)
-        answer(outcome!)
+        onResult(outcome!)
         yield
       }
       // An earlier completion may already have emptied the queue, in which case new batches have their own queue.

@@ -45,7 +45,7 @@ export async function syncOrNote(file: DiskFile, { disk, syncs, directory, offse
  * Runs a change that ends with its own fsync, and keeps an `.unsure` file in place until it completes, because recovery could not otherwise
  * detect that the change is not durable yet. If the process is killed during the change, the next process fsyncs the log from `offset` on.
  */
-export async function unsureDuring(
+export async function markUnsyncedDuring(
   change: () => Promise<void>,
   { disk, directory, offset }: Omit<SyncOptions, 'syncs'>,
 ): Promise<void> {

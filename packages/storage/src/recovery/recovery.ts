@@ -345,7 +345,7 @@ class Recovery {
     const { indexIntervalBytes, nowMs } = this.#options
     const fileBytes = segment.bytes
     if (mark === null) segment.beginIndexes()
-    else segment.resumeIndexes(mark.indexes, { areFilesSure: false })
+    else segment.resumeIndexes(mark.indexes, { areFilesSynced: false })
     // Activate the segment, because OpenSegments may have to unload it before it is sealed.
     segment.activate()
     const from = mark?.position ?? 0

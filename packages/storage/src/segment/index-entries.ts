@@ -30,7 +30,7 @@ export class IndexEntries {
   /** The number of leading entries that are only in the file, not in memory. */
   #heldFrom = 0
   /** Whether the file is fsynced and contains exactly the flushed entries. */
-  #isFileSure = false
+  #isFileSynced = false
 
   /** Uses the first `count` entries of `bytes`, which are already in the file. */
   constructor(entryBytes: number, bytes: Buffer = EMPTY, count = 0) {
@@ -41,13 +41,13 @@ export class IndexEntries {
     this.#flushed = count
   }
 
-  /** Creates an unloaded index whose `count` entries are only in the file. See `#isFileSure` for the meaning of `isFileSure`. */
-  static unloaded(entryBytes: number, { count, isFileSure }: { count: number; isFileSure: boolean }): IndexEntries {
+  /** Creates an unloaded index whose `count` entries are only in the file. See `#isFileSynced` for the meaning of `isFileSynced`. */
+  static unloaded(entryBytes: number, { count, isFileSynced }: { count: number; isFileSynced: boolean }): IndexEntries {
     const entries = new IndexEntries(entryBytes)
     entries.#count = count
     entries.#flushed = count
     entries.#heldFrom = count
-    entries.#isFileSure = isFileSure
+    entries.#isFileSynced = isFileSynced
     return entries
   }
 
@@ -99,7 +99,7 @@ export class IndexEntries {
     assert(count <= this.#count, 'Truncation must not increase the number of entries')
     this.#count = count
     this.#flushed = Math.min(this.#flushed, count)
-    this.#isFileSure = false
+    this.#isFileSynced = false
   }
 
   /** Frees the memory of all entries, which must be in the file. */
@@ -124,8 +124,8 @@ export class IndexEntries {
    * write.
    */
   flush<File extends DiskFile>(files: IndexFiles<File>, path: string): File | null {
-    if (this.#isFileSure && this.#flushed === this.#count) return null
-    this.#isFileSure = false
+    if (this.#isFileSynced && this.#flushed === this.#count) return null
+    this.#isFileSynced = false
     const file = files.open(path, { create: true })
     try {
       this.#writeUnflushed(file)

@@ -48,9 +48,9 @@ export class OffsetIndex {
   }
 
   /** An index whose entries are only in the file. */
-  static unloaded(baseOffset: number, end: OffsetIndexEnd, isFileSure: boolean): OffsetIndex {
+  static unloaded(baseOffset: number, end: OffsetIndexEnd, isFileSynced: boolean): OffsetIndex {
     const { count } = end
-    const index = new OffsetIndex(baseOffset, IndexEntries.unloaded(OFFSET_ENTRY_BYTES, { count, isFileSure }))
+    const index = new OffsetIndex(baseOffset, IndexEntries.unloaded(OFFSET_ENTRY_BYTES, { count, isFileSynced }))
     if (end.count > 0) index.#lastRelative = end.lastOffset - baseOffset
     index.#lastPosition = end.lastPosition
     return index

@@ -93,11 +93,11 @@ export class SegmentIndexes {
     return new SegmentIndexes(offset, time)
   }
 
-  /** Creates unloaded indexes. `areFilesSure` indicates that the files durably contain exactly these entries. */
-  static unloaded(baseOffset: number, end: IndexesEnd, areFilesSure: boolean): SegmentIndexes {
+  /** Creates unloaded indexes. `areFilesSynced` indicates that the files durably contain exactly these entries. */
+  static unloaded(baseOffset: number, end: IndexesEnd, areFilesSynced: boolean): SegmentIndexes {
     const indexes = new SegmentIndexes(
-      OffsetIndex.unloaded(baseOffset, end.offset, areFilesSure),
-      TimeIndex.unloaded(baseOffset, end.time, areFilesSure),
+      OffsetIndex.unloaded(baseOffset, end.offset, areFilesSynced),
+      TimeIndex.unloaded(baseOffset, end.time, areFilesSynced),
     )
     indexes.#bytesSinceEntry = end.bytesSinceEntry
     indexes.#maxTimestamp = end.maxTimestamp

@@ -195,11 +195,11 @@ export class Segment {
   }
 
   /**
-   * Adopts the indexes in the files without loading them. `areFilesSure` means that the files durably contain exactly the entries up to
+   * Adopts the indexes in the files without loading them. `areFilesSynced` means that the files durably contain exactly the entries up to
    * `end`.
    */
-  resumeIndexes(end: IndexesEnd, { areFilesSure }: { areFilesSure: boolean }): void {
-    this.#indexes = SegmentIndexes.unloaded(this.baseOffset, end, areFilesSure)
+  resumeIndexes(end: IndexesEnd, { areFilesSynced }: { areFilesSynced: boolean }): void {
+    this.#indexes = SegmentIndexes.unloaded(this.baseOffset, end, areFilesSynced)
   }
 
   /** Makes this the active segment, to which batches are appended. The segment must already have indexes. */

@@ -47,9 +47,9 @@ export class TimeIndex {
   }
 
   /** An index whose entries are only in the file. */
-  static unloaded(baseOffset: number, end: TimeIndexEnd, isFileSure: boolean): TimeIndex {
+  static unloaded(baseOffset: number, end: TimeIndexEnd, isFileSynced: boolean): TimeIndex {
     const { count } = end
-    const index = new TimeIndex(baseOffset, IndexEntries.unloaded(TIME_ENTRY_BYTES, { count, isFileSure }))
+    const index = new TimeIndex(baseOffset, IndexEntries.unloaded(TIME_ENTRY_BYTES, { count, isFileSynced }))
     index.#lastTimestamp = end.lastTimestamp
     index.#lastOffset = end.lastOffset
     return index

@@ -2,7 +2,7 @@
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { AT, batch } from '../batches.ts'
 import { newProducer, read, write } from '../requests-of-clients.ts'
-import { ask, type Scenario, scenario } from '../scenario.ts'
+import { call, type Scenario, scenario } from '../scenario.ts'
 
 const a = { a: {} }
 const PRODUCER = 5000
@@ -128,7 +128,7 @@ export const IDEMPOTENCE: readonly Scenario[] = [
     topics: { a: { partitions: 2 } },
     steps: [
       newProducer(),
-      ask(Produce, ({ producerId }) => ({
+      call(Produce, ({ producerId }) => ({
         acks: -1,
         timeoutMs: 5000,
         topicData: [

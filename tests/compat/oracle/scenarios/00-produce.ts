@@ -2,7 +2,7 @@
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { AT, batch } from '../batches.ts'
 import { read, write } from '../requests-of-clients.ts'
-import { ask, type Scenario, scenario } from '../scenario.ts'
+import { call, type Scenario, scenario } from '../scenario.ts'
 import { BATCHES, spoiled } from './00-produce-batches.ts'
 import { IDEMPOTENCE } from './00-produce-idempotence.ts'
 
@@ -58,7 +58,7 @@ export const PRODUCE: readonly Scenario[] = [
     covers: ['4.5', '4.26', '4.28'],
     topics: { a: { partitions: 3 }, b: {} },
     steps: [
-      ask(Produce, {
+      call(Produce, {
         acks: -1,
         timeoutMs: 5000,
         topicData: [
@@ -88,15 +88,15 @@ export const PRODUCE: readonly Scenario[] = [
     covers: ['4.5'],
     topics: a,
     steps: [
-      ask(Produce, { acks: -1, timeoutMs: 5000, topicData: [] }),
-      ask(Produce, { acks: -1, timeoutMs: 5000, topicData: [{ name: '@a', topicId: '@a', partitionData: [] }] }),
+      call(Produce, { acks: -1, timeoutMs: 5000, topicData: [] }),
+      call(Produce, { acks: -1, timeoutMs: 5000, topicData: [{ name: '@a', topicId: '@a', partitionData: [] }] }),
     ],
   }),
   scenario(Produce, 'a partition twice in one request', {
     covers: ['4.5'],
     topics: a,
     steps: [
-      ask(Produce, {
+      call(Produce, {
         acks: -1,
         timeoutMs: 5000,
         topicData: [
@@ -160,7 +160,7 @@ export const PRODUCE: readonly Scenario[] = [
     covers: ['4.3'],
     topics: { a: { partitions: 2 } },
     steps: [
-      ask(Produce, {
+      call(Produce, {
         transactionalId: 'two',
         acks: -1,
         timeoutMs: 5000,

@@ -4,7 +4,7 @@ import type { RequestInputOf, VersionRange } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { batch } from '../batches.ts'
 import { write } from '../requests-of-clients.ts'
-import { type At, ask, type RequestStep, type Scenario, scenario } from '../scenario.ts'
+import { type At, call, type RequestStep, type Scenario, scenario } from '../scenario.ts'
 
 type Request = RequestInputOf<typeof Fetch>
 
@@ -29,7 +29,7 @@ const given =
 
 function fetch({ session = 0, epoch, want = [], forget = [], topic = '@a', maxWaitMs = 0 }: SessionText): RequestStep {
   const partitions = want.map(([partition, fetchOffset]) => ({ partition, fetchOffset, partitionMaxBytes: 1000 }))
-  return ask(
+  return call(
     Fetch,
     (at): Request => ({
       maxWaitMs,
@@ -191,7 +191,7 @@ export const SESSIONS: readonly Scenario[] = [
     steps: [
       fetch(START),
       {
-        ...ask(
+        ...call(
           Fetch,
           ({ session }) => ({ maxWaitMs: 0, minBytes: 1, sessionId: session(0), sessionEpoch: 1, topics: [] }),
           {

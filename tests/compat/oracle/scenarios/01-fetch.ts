@@ -5,7 +5,7 @@ import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { DeleteRecords } from '@ottla/protocol/apis/21-delete-records.ts'
 import { batch, TIME_MS } from '../batches.ts'
 import { read, write } from '../requests-of-clients.ts'
-import { ask, type RequestStep, type Scenario, scenario } from '../scenario.ts'
+import { call, type RequestStep, type Scenario, scenario } from '../scenario.ts'
 import { SESSIONS } from './01-fetch-sessions.ts'
 
 type Request = RequestInputOf<typeof Fetch>
@@ -19,7 +19,7 @@ const THREE = [
 ]
 
 const from = (partition: Partial<Partition>, request: Partial<Request> = {}): RequestStep =>
-  ask(Fetch, {
+  call(Fetch, {
     maxWaitMs: 0,
     minBytes: 1,
     topics: [
@@ -36,7 +36,7 @@ const from = (partition: Partial<Partition>, request: Partial<Request> = {}): Re
 const several = (indexes: readonly number[], text: Partial<Request> & { bytes?: number } = {}): RequestStep => {
   const { bytes = 1_000_000, ...request } = text
   const partitions = indexes.map((partition) => ({ partition, fetchOffset: 0, partitionMaxBytes: bytes }))
-  return ask(Fetch, {
+  return call(Fetch, {
     maxWaitMs: 0,
     minBytes: 1,
     topics: [{ topic: '@a', topicId: '@a', partitions }],
@@ -65,7 +65,7 @@ export const FETCH: readonly Scenario[] = [
     topics: a,
     steps: [
       ...THREE,
-      ask(DeleteRecords, {
+      call(DeleteRecords, {
         topics: [{ name: '@a', partitions: [{ partitionIndex: 0, offset: 3 }] }],
         timeoutMs: 5000,
       }),
@@ -81,7 +81,7 @@ export const FETCH: readonly Scenario[] = [
       from({ partition: -1 }),
       read({ topic: 'not a name' }),
       read({ topic: '' }),
-      ask(Fetch, {
+      call(Fetch, {
         maxWaitMs: 0,
         minBytes: 1,
         topics: [
@@ -145,7 +145,7 @@ export const FETCH: readonly Scenario[] = [
     steps: [
       ...THREE,
       ...[1, 5, -2, -3].map((replicaId) =>
-        ask(Fetch, ({ version }) => ({
+        call(Fetch, ({ version }) => ({
           maxWaitMs: 0,
           minBytes: 1,
           ...(version < 15 ? { replicaId } : { replicaState: { replicaId, replicaEpoch: -1 } }),
@@ -204,8 +204,8 @@ export const FETCH: readonly Scenario[] = [
       from({ fetchOffset: 1 }, { maxWaitMs: 60_000, minBytes: -1 }),
       from({ fetchOffset: 9 }, { maxWaitMs: 60_000, minBytes: 100 }),
       from({}, { maxWaitMs: 60_000, minBytes: 1_000_000, maxBytes: 1 }),
-      ask(Fetch, { maxWaitMs: 60_000, minBytes: 1, topics: [] }),
-      ask(Fetch, { maxWaitMs: 60_000, minBytes: 1, topics: [{ topic: '@a', topicId: '@a', partitions: [] }] }),
+      call(Fetch, { maxWaitMs: 60_000, minBytes: 1, topics: [] }),
+      call(Fetch, { maxWaitMs: 60_000, minBytes: 1, topics: [{ topic: '@a', topicId: '@a', partitions: [] }] }),
     ],
   }),
   scenario(Fetch, 'waits no longer than it was told', {

@@ -6,7 +6,7 @@ import { DeleteRecords } from '@ottla/protocol/apis/21-delete-records.ts'
 import { OffsetForLeaderEpoch } from '@ottla/protocol/apis/23-offset-for-leader-epoch.ts'
 import { batch, TIME_MS } from '../batches.ts'
 import { offsetAt, write } from '../requests-of-clients.ts'
-import { ask, type RequestStep, type Scenario, scenario } from '../scenario.ts'
+import { call, type RequestStep, type Scenario, scenario } from '../scenario.ts'
 
 const a = { a: {} }
 const SPECIAL = [-1, -2, -3, -4, -5, -6, -7, -100]
@@ -23,7 +23,7 @@ const WRITTEN = [
 type Partition = RequestInputOf<typeof ListOffsets>['topics'][number]['partitions'][number]
 
 const list = (partitions: readonly Partition[], text: { topic?: string; replicaId?: number } = {}): RequestStep =>
-  ask(ListOffsets, { replicaId: text.replicaId ?? -1, topics: [{ name: text.topic ?? '@a', partitions }] })
+  call(ListOffsets, { replicaId: text.replicaId ?? -1, topics: [{ name: text.topic ?? '@a', partitions }] })
 
 export const LIST_OFFSETS: readonly Scenario[] = [
   scenario(ListOffsets, 'the first record at or after a time', {
@@ -46,9 +46,12 @@ export const LIST_OFFSETS: readonly Scenario[] = [
     topics: a,
     steps: [
       ...WRITTEN,
-      ask(DeleteRecords, { topics: [{ name: '@a', partitions: [{ partitionIndex: 0, offset: 4 }] }], timeoutMs: 5000 }),
+      call(DeleteRecords, {
+        topics: [{ name: '@a', partitions: [{ partitionIndex: 0, offset: 4 }] }],
+        timeoutMs: 5000,
+      }),
       ...[...SPECIAL, 0, TIME_MS, TIME_MS + 20, TIME_MS + 21].map((t) => offsetAt(t)),
-      ask(DeleteRecords, {
+      call(DeleteRecords, {
         topics: [{ name: '@a', partitions: [{ partitionIndex: 0, offset: -1 }] }],
         timeoutMs: 5000,
       }),
@@ -81,7 +84,7 @@ export const LIST_OFFSETS: readonly Scenario[] = [
         { partitionIndex: 1, timestamp: -1 },
         { partitionIndex: 0, timestamp: -2 },
       ]),
-      ask(ListOffsets, {
+      call(ListOffsets, {
         replicaId: -1,
         topics: [-1, -2].map((timestamp) => ({ name: '@a', partitions: [{ partitionIndex: 0, timestamp }] })),
       }),
@@ -95,7 +98,7 @@ export const LIST_OFFSETS: readonly Scenario[] = [
       offsetAt(-100, { topic: '@missing' }),
       offsetAt(-1, { topic: 'not a name' }),
       ...[1, -1].map((partitionIndex) => list([{ partitionIndex, timestamp: -1 }])),
-      ask(ListOffsets, { replicaId: -1, topics: [] }),
+      call(ListOffsets, { replicaId: -1, topics: [] }),
       list([]),
     ],
   }),
@@ -120,7 +123,7 @@ const epochs = (
   partitions: readonly { partition: number; leaderEpoch: number; currentLeaderEpoch?: number }[],
   text: { topic?: string; replicaId?: number } = {},
 ): RequestStep =>
-  ask(OffsetForLeaderEpoch, { replicaId: text.replicaId ?? -1, topics: [{ topic: text.topic ?? '@a', partitions }] })
+  call(OffsetForLeaderEpoch, { replicaId: text.replicaId ?? -1, topics: [{ topic: text.topic ?? '@a', partitions }] })
 
 export const OFFSET_FOR_LEADER_EPOCH: readonly Scenario[] = [
   scenario(OffsetForLeaderEpoch, 'epochs that are known and that are not', {
@@ -151,7 +154,7 @@ export const OFFSET_FOR_LEADER_EPOCH: readonly Scenario[] = [
         { partition: 0, leaderEpoch: 0 },
         { partition: 0, leaderEpoch: 0 },
       ]),
-      ask(OffsetForLeaderEpoch, { replicaId: -1, topics: [] }),
+      call(OffsetForLeaderEpoch, { replicaId: -1, topics: [] }),
       ...[-2, 1, 5].map((replicaId) => epochs([{ partition: 0, leaderEpoch: 0 }], { replicaId })),
     ],
   }),
@@ -161,7 +164,7 @@ export const OFFSET_FOR_LEADER_EPOCH: readonly Scenario[] = [
     steps: [
       ...WRITTEN,
       ...[4, -1].flatMap((offset) => [
-        ask(DeleteRecords, { topics: [{ name: '@a', partitions: [{ partitionIndex: 0, offset }] }], timeoutMs: 5000 }),
+        call(DeleteRecords, { topics: [{ name: '@a', partitions: [{ partitionIndex: 0, offset }] }], timeoutMs: 5000 }),
         ...[0, 1, -1].map((leaderEpoch) => epochs([{ partition: 0, leaderEpoch }])),
       ]),
     ],
@@ -171,7 +174,7 @@ export const OFFSET_FOR_LEADER_EPOCH: readonly Scenario[] = [
     topics: { a: { partitions: 2 }, b: {} },
     steps: [
       ...WRITTEN,
-      ask(OffsetForLeaderEpoch, {
+      call(OffsetForLeaderEpoch, {
         replicaId: -1,
         topics: ['@b', '@missing', '@a'].map((topic) => ({
           topic,

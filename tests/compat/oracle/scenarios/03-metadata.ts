@@ -4,7 +4,7 @@ import { type RequestInputOf, ZERO_UUID } from '@ottla/protocol'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { DescribeCluster } from '@ottla/protocol/apis/60-describe-cluster.ts'
 import { DescribeTopicPartitions } from '@ottla/protocol/apis/75-describe-topic-partitions.ts'
-import { ask, type RequestStep, type Scenario, scenario } from '../scenario.ts'
+import { call, type RequestStep, type Scenario, scenario } from '../scenario.ts'
 
 type Request = RequestInputOf<typeof Metadata>
 
@@ -12,12 +12,12 @@ const two = { a: {}, b: { partitions: 3 } }
 const NO_CREATION = { allowAutoTopicCreation: false }
 
 const named = (names: readonly string[], request: Partial<Request> = NO_CREATION): RequestStep =>
-  ask(Metadata, { topics: names.map((name) => ({ name, topicId: ZERO_UUID })), ...request })
+  call(Metadata, { topics: names.map((name) => ({ name, topicId: ZERO_UUID })), ...request })
 
 const partitionsOf = (
   names: readonly string[],
   request: Partial<RequestInputOf<typeof DescribeTopicPartitions>> = {},
-): RequestStep => ask(DescribeTopicPartitions, { topics: names.map((name) => ({ name })), ...request })
+): RequestStep => call(DescribeTopicPartitions, { topics: names.map((name) => ({ name })), ...request })
 
 export const METADATA: readonly Scenario[] = [
   scenario(Metadata, 'topics by name', {
@@ -29,8 +29,8 @@ export const METADATA: readonly Scenario[] = [
     covers: ['2.1', '2.6'],
     topics: two,
     steps: [
-      ask(Metadata, ({ version }) => ({ topics: version === 0 ? [] : null })),
-      ask(Metadata, { topics: [], ...NO_CREATION }),
+      call(Metadata, ({ version }) => ({ topics: version === 0 ? [] : null })),
+      call(Metadata, { topics: [], ...NO_CREATION }),
     ],
   }),
   scenario(Metadata, 'an unknown topic that may not be created', {
@@ -49,7 +49,7 @@ export const METADATA: readonly Scenario[] = [
     covers: ['2.3', '0.7'],
     steps: [
       named(['@a'], { allowAutoTopicCreation: true }),
-      ask(
+      call(
         Metadata,
         { topics: [{ name: '@a', topicId: ZERO_UUID }], ...NO_CREATION },
         { version: 12, until: (reply: { topics: { errorCode: number }[] }) => reply.topics[0]!.errorCode === 0 },
@@ -71,10 +71,10 @@ export const METADATA: readonly Scenario[] = [
     versions: [10, 13],
     topics: two,
     steps: [
-      ask(Metadata, { topics: [{ name: null, topicId: '@a' }], ...NO_CREATION }),
-      ask(Metadata, { topics: [{ name: '@b', topicId: '@a' }], ...NO_CREATION }),
-      ask(Metadata, { topics: [{ name: null, topicId: '@unknown' }], ...NO_CREATION }),
-      ask(Metadata, {
+      call(Metadata, { topics: [{ name: null, topicId: '@a' }], ...NO_CREATION }),
+      call(Metadata, { topics: [{ name: '@b', topicId: '@a' }], ...NO_CREATION }),
+      call(Metadata, { topics: [{ name: null, topicId: '@unknown' }], ...NO_CREATION }),
+      call(Metadata, {
         topics: [
           { name: null, topicId: '@a' },
           { name: null, topicId: '@b' },
@@ -82,7 +82,7 @@ export const METADATA: readonly Scenario[] = [
         ],
         ...NO_CREATION,
       }),
-      ask(Metadata, {
+      call(Metadata, {
         topics: [
           { name: '@b', topicId: ZERO_UUID },
           { name: null, topicId: '@a' },
@@ -90,7 +90,7 @@ export const METADATA: readonly Scenario[] = [
         ],
         ...NO_CREATION,
       }),
-      ask(Metadata, { topics: [{ name: null, topicId: ZERO_UUID }], ...NO_CREATION }),
+      call(Metadata, { topics: [{ name: null, topicId: ZERO_UUID }], ...NO_CREATION }),
     ],
   }),
   scenario(Metadata, 'authorized operations', {
@@ -117,7 +117,7 @@ export const METADATA: readonly Scenario[] = [
   scenario(Metadata, 'a broker with a rack', {
     covers: ['2.6'],
     profile: 'strict',
-    steps: [ask(Metadata, { topics: [], ...NO_CREATION })],
+    steps: [call(Metadata, { topics: [], ...NO_CREATION })],
   }),
 ]
 
@@ -165,7 +165,7 @@ export const DESCRIBE_TOPIC_PARTITIONS: readonly Scenario[] = [
 ]
 
 const cluster = (request: Partial<RequestInputOf<typeof DescribeCluster>> = {}): RequestStep =>
-  ask(DescribeCluster, { includeClusterAuthorizedOperations: false, ...request })
+  call(DescribeCluster, { includeClusterAuthorizedOperations: false, ...request })
 
 export const DESCRIBE_CLUSTER: readonly Scenario[] = [
   scenario(DescribeCluster, 'brokers, and what the client may do', {

@@ -18,7 +18,7 @@ import {
   settled,
   sync,
 } from '../requests-of-groups.ts'
-import { ask, awaitResponse, type Scenario, scenario } from '../scenario.ts'
+import { awaitResponse, call, type Scenario, scenario } from '../scenario.ts'
 
 const a = { a: { partitions: 3 } }
 const METADATA_LENGTH_MAX = 4096
@@ -84,7 +84,7 @@ export const OFFSET_COMMIT: readonly Scenario[] = [
     topics: a,
     steps: [
       commit({ offsets: [] }),
-      ask(OffsetCommit, { groupId: '@g', memberId: '', topics: [{ name: '@a', topicId: '@a', partitions: [] }] }),
+      call(OffsetCommit, { groupId: '@g', memberId: '', topics: [{ name: '@a', topicId: '@a', partitions: [] }] }),
       listed(),
       commit({ generationIdOrMemberEpoch: 7, offsets: [] }),
     ],
@@ -106,7 +106,7 @@ export const OFFSET_COMMIT: readonly Scenario[] = [
     covers: ['8.28'],
     topics: a,
     steps: [
-      ask(OffsetCommit, {
+      call(OffsetCommit, {
         groupId: '@g',
         memberId: '',
         topics: [1, 2].map((committedOffset) => ({
@@ -171,7 +171,7 @@ export const OFFSET_COMMIT: readonly Scenario[] = [
       commit({ groupId: '', generationIdOrMemberEpoch: 1 }),
       commit({ groupId: '', memberId: 'member' }),
       // Delete the group with the empty id, because unlike other group ids it is not unique to this run.
-      ask(DeleteGroups, { groupsNames: [''] }),
+      call(DeleteGroups, { groupsNames: [''] }),
     ],
   }),
   scenario(OffsetCommit, 'offsets and leader epochs that no log has', {

@@ -2,7 +2,7 @@
 import { OffsetFetch } from '@ottla/protocol/apis/09-offset-fetch.ts'
 import { create, removed } from '../requests-of-admins.ts'
 import { commit, committed, fetchOffsets, next, nextFully, settled } from '../requests-of-groups.ts'
-import { ask, type RequestStep, type Scenario, scenario } from '../scenario.ts'
+import { call, type RequestStep, type Scenario, scenario } from '../scenario.ts'
 import { hasNoOffsets } from './08-offset-commit.ts'
 
 const a = { a: { partitions: 3 } }
@@ -74,17 +74,17 @@ export const OFFSET_FETCH: readonly Scenario[] = [
     steps: [
       commit({}, { version: 9 }),
       commit({ groupId: '@other', offsets: [['@a', 1, 2]] }, { version: 9 }),
-      ask(OffsetFetch, {
+      call(OffsetFetch, {
         groups: ['@g', '@missing', '@other'].map((groupId) => ({ groupId, topics: null })),
       }),
-      ask(OffsetFetch, {
+      call(OffsetFetch, {
         groups: [
           { groupId: '@g', topics: [{ name: '@a', topicId: '@a', partitionIndexes: [0, 1] }] },
           { groupId: '@other', topics: null },
         ],
       }),
-      ask(OffsetFetch, { groups: [] }),
-      ask(OffsetFetch, { groups: ['@g', '@g'].map((groupId) => ({ groupId, topics: null })) }),
+      call(OffsetFetch, { groups: [] }),
+      call(OffsetFetch, { groups: ['@g', '@g'].map((groupId) => ({ groupId, topics: null })) }),
     ],
   }),
   scenario(OffsetFetch, 'a topic twice', {
@@ -152,5 +152,5 @@ export const OFFSET_FETCH: readonly Scenario[] = [
 
 function fetchTwice(): RequestStep {
   const topics = [0, 1].map((partition) => ({ name: '@a', topicId: '@a', partitionIndexes: [partition] }))
-  return ask(OffsetFetch, { groupId: '@g', topics, groups: [{ groupId: '@g', topics }] })
+  return call(OffsetFetch, { groupId: '@g', topics, groups: [{ groupId: '@g', topics }] })
 }

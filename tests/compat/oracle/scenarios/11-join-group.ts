@@ -18,7 +18,7 @@ import {
 import { awaitResponse, type Scenario, type ScenarioText, type Step, type StepOptions, scenario } from '../scenario.ts'
 
 /** The versions in which a member without an id must request one and rejoin (KIP-394), instead of being admitted immediately. */
-const ASKED_FOR_ID: VersionRange = [4, 9]
+const REQUIRES_MEMBER_ID: VersionRange = [4, 9]
 const TAKEN_IN: VersionRange = [0, 3]
 /** The versions with static membership (KIP-345). */
 const STATIC: VersionRange = [5, 9]
@@ -39,7 +39,7 @@ const entersOnce: Enter = (_, text = {}, options = {}) => [join(text, options)]
 function inBothWays(name: string, { steps, ...text }: BothText): Scenario[] {
   const profile = 'groups'
   return [
-    scenario(JoinGroup, name, { ...text, profile, versions: ASKED_FOR_ID, steps: steps(entersTwice) }),
+    scenario(JoinGroup, name, { ...text, profile, versions: REQUIRES_MEMBER_ID, steps: steps(entersTwice) }),
     scenario(JoinGroup, `${name} (old)`, { ...text, profile, versions: TAKEN_IN, steps: steps(entersOnce) }),
   ]
 }
@@ -149,7 +149,7 @@ const ALONE: readonly Scenario[] = [
   scenario(JoinGroup, 'a member id that was given and is not used', {
     covers: ['8.10', '8.23'],
     profile: 'groups',
-    versions: ASKED_FOR_ID,
+    versions: REQUIRES_MEMBER_ID,
     steps: [join(), join(), join({ memberId: '#1' }), join({ memberId: '#0', protocolType: 'connect' }), described()],
   }),
   scenario(JoinGroup, 'a member id that was given and is not used goes after its session', {
@@ -167,7 +167,7 @@ const ALONE: readonly Scenario[] = [
   scenario(JoinGroup, 'a pending member id keeps a rebalance open until it leaves', {
     covers: ['8.14', '8.23'],
     profile: 'groups',
-    versions: ASKED_FOR_ID,
+    versions: REQUIRES_MEMBER_ID,
     steps: [
       join(),
       join({}, { on: 'b' }),

@@ -4,14 +4,14 @@ import { DescribeGroups } from '@ottla/protocol/apis/15-describe-groups.ts'
 import { ListGroups } from '@ottla/protocol/apis/16-list-groups.ts'
 import { DeleteGroups } from '@ottla/protocol/apis/42-delete-groups.ts'
 import { commit, committed, enter, join, leave, list, next, nextFully, settled, sync } from '../requests-of-groups.ts'
-import { ask, awaitResponse, type RequestStep, type Scenario, type Step, scenario } from '../scenario.ts'
+import { awaitResponse, call, type RequestStep, type Scenario, type Step, scenario } from '../scenario.ts'
 
 const a = { a: {} }
 const profile = 'groups'
 const NEWEST = { version: 9 }
 
 const describeAll = (groups: readonly string[], includeAuthorizedOperations = false): RequestStep =>
-  ask(DescribeGroups, { groups: [...groups], includeAuthorizedOperations }, { on: 'look' })
+  call(DescribeGroups, { groups: [...groups], includeAuthorizedOperations }, { on: 'look' })
 const describe = (): RequestStep => describeAll(['@g'])
 
 export const DESCRIBE_GROUPS: readonly Scenario[] = [
@@ -136,7 +136,7 @@ export const LIST_GROUPS: readonly Scenario[] = [
   }),
 ]
 
-const drop = (...groupsNames: readonly string[]): RequestStep => ask(DeleteGroups, { groupsNames: [...groupsNames] })
+const drop = (...groupsNames: readonly string[]): RequestStep => call(DeleteGroups, { groupsNames: [...groupsNames] })
 
 export const DELETE_GROUPS: readonly Scenario[] = [
   scenario(DeleteGroups, 'groups that are not there', {

@@ -9,20 +9,20 @@ import { SaslAuthenticate } from '@ottla/protocol/apis/36-sasl-authenticate.ts'
 import { AlterUserScramCredentials } from '@ottla/protocol/apis/51-alter-user-scram-credentials.ts'
 import { SCRAM_CODES, ScramClient, type ScramMechanism, saltedPassword } from '@ottla/protocol/sasl'
 import { requestBytes } from '../requests.ts'
-import { type At, ask, type RawStep, type RequestStep, raw, type Scenario, scenario } from '../scenario.ts'
+import { type At, call, type RawStep, type RequestStep, raw, type Scenario, scenario } from '../scenario.ts'
 
 const COVERS = { covers: ['15.14'], profile: 'logins' } as const
 
 export const handshake = (on: string, mechanism = 'PLAIN'): RequestStep =>
-  ask(SaslHandshake, { mechanism }, { on, version: 1 })
+  call(SaslHandshake, { mechanism }, { on, version: 1 })
 const say = (on: string, text: string | ((at: At) => string)): RequestStep =>
-  ask(SaslAuthenticate, (at) => ({ authBytes: Buffer.from(typeof text === 'string' ? text : text(at)) }), { on })
-const served = (on: string): RequestStep => ask(ListGroups, {}, { on })
+  call(SaslAuthenticate, (at) => ({ authBytes: Buffer.from(typeof text === 'string' ? text : text(at)) }), { on })
+const served = (on: string): RequestStep => call(ListGroups, {}, { on })
 
 /** Authenticates as a predefined user, whose password is the same as the username. */
 export const logIn = (on: string, user = 'ann'): readonly RequestStep[] => [
   handshake(on),
-  ask(SaslAuthenticate, { authBytes: Buffer.from(`\0${user}\0${user}`) }, { on, version: 2 }),
+  call(SaslAuthenticate, { authBytes: Buffer.from(`\0${user}\0${user}`) }, { on, version: 2 }),
 ]
 
 const plain = (on: string, text: string): readonly RequestStep[] => [handshake(on), say(on, text), served(on)]
@@ -68,11 +68,11 @@ const HANDSHAKES: readonly Scenario[] = [
   scenario(SaslHandshake, 'logins with and without headers', {
     ...COVERS,
     steps: [
-      ask(ApiVersions, {}, { on: 'good', version: 0 }),
-      ask(SaslHandshake, { mechanism: 'PLAIN' }, { on: 'good' }),
-      ...[token('good', '\0ann\0ann'), served('good'), ask(SaslHandshake, { mechanism: 'PLAIN' }, { on: 'good' })],
+      call(ApiVersions, {}, { on: 'good', version: 0 }),
+      call(SaslHandshake, { mechanism: 'PLAIN' }, { on: 'good' }),
+      ...[token('good', '\0ann\0ann'), served('good'), call(SaslHandshake, { mechanism: 'PLAIN' }, { on: 'good' })],
       served('good'),
-      ask(SaslHandshake, { mechanism: 'PLAIN' }, { on: 'bad' }),
+      call(SaslHandshake, { mechanism: 'PLAIN' }, { on: 'bad' }),
       ...[token('bad', '\0ann\0bob'), served('bad')],
     ],
   }),
@@ -80,21 +80,21 @@ const HANDSHAKES: readonly Scenario[] = [
     ...COVERS,
     steps: [
       // Client software names may contain only letters, digits, dots and dashes.
-      ask(ApiVersions, { clientSoftwareName: '?', clientSoftwareVersion: '1' }, { on: 'bad first', version: 3 }),
-      ask(ApiVersions, {}, { on: 'bad first', version: 0 }),
+      call(ApiVersions, { clientSoftwareName: '?', clientSoftwareVersion: '1' }, { on: 'bad first', version: 3 }),
+      call(ApiVersions, {}, { on: 'bad first', version: 0 }),
       ...[
-        ask(SaslHandshake, { mechanism: 'PLAIN' }, { on: 'bad first' }),
+        call(SaslHandshake, { mechanism: 'PLAIN' }, { on: 'bad first' }),
         token('bad first', '\0ann\0ann'),
         served('bad first'),
       ],
-      ask(ApiVersions, {}, { on: 'twice', version: 0 }),
-      ask(ApiVersions, {}, { on: 'twice', version: 0 }),
+      call(ApiVersions, {}, { on: 'twice', version: 0 }),
+      call(ApiVersions, {}, { on: 'twice', version: 0 }),
     ],
   }),
   scenario(SaslHandshake, 'unknown mechanisms', {
     ...COVERS,
     steps: ['GSSAPI', '', 'plain'].flatMap((mechanism, i) => [
-      ask(SaslHandshake, { mechanism }, { on: `${i}` }),
+      call(SaslHandshake, { mechanism }, { on: `${i}` }),
       served(`${i}`),
     ]),
   }),
@@ -106,7 +106,7 @@ const ORDER = scenario(SaslAuthenticate, 'requests in the wrong order', {
     ...[served('none'), say('no handshake', '\0ann\0ann')],
     ...[handshake('other'), served('other'), served('other')],
     ...[handshake('twice'), handshake('twice'), served('twice')],
-    ...[handshake('versions'), ask(ApiVersions, {}, { on: 'versions', version: 0 }), served('versions')],
+    ...[handshake('versions'), call(ApiVersions, {}, { on: 'versions', version: 0 }), served('versions')],
     ...[...logIn('after'), say('after', '\0ann\0ann'), handshake('after'), served('after')],
   ],
 })
@@ -135,7 +135,7 @@ function createEve(mechanism: ScramMechanism): readonly RequestStep[] {
   const salted = saltedPassword(mechanism, { password: 'right', salt: SALT, iterations: ITERATIONS })
   const credential = { name: 'eve', mechanism: SCRAM_CODES[mechanism], iterations: ITERATIONS }
   const upsertions = [{ ...credential, salt: SALT, saltedPassword: salted }]
-  return [...logIn('root'), ask(AlterUserScramCredentials, { deletions: [], upsertions }, { on: 'root' })]
+  return [...logIn('root'), call(AlterUserScramCredentials, { deletions: [], upsertions }, { on: 'root' })]
 }
 
 interface Scram {

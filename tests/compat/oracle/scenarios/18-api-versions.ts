@@ -5,10 +5,10 @@ import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
 import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
 import { InitProducerId } from '@ottla/protocol/apis/22-init-producer-id.ts'
 import { newProducer } from '../requests-of-clients.ts'
-import { ask, type RequestStep, raw, type Scenario, scenario } from '../scenario.ts'
+import { call, type RequestStep, raw, type Scenario, scenario } from '../scenario.ts'
 
 const software = (clientSoftwareName: string, clientSoftwareVersion: string): RequestStep =>
-  ask(ApiVersions, { clientSoftwareName, clientSoftwareVersion })
+  call(ApiVersions, { clientSoftwareName, clientSoftwareVersion })
 
 /** A request whose header claims `version`, encoded in the newest existing version. */
 function ofVersion(version: number): Buffer {
@@ -50,7 +50,7 @@ export const API_VERSIONS: readonly Scenario[] = [
 ]
 
 const coordinator = (request: Partial<RequestInputOf<typeof FindCoordinator>> & { key: string }): RequestStep =>
-  ask(FindCoordinator, ({ version }) => ({
+  call(FindCoordinator, ({ version }) => ({
     ...request,
     ...(version >= 4 ? { key: undefined as never, coordinatorKeys: request.coordinatorKeys ?? [request.key] } : {}),
   }))
@@ -89,7 +89,7 @@ export const FIND_COORDINATOR: readonly Scenario[] = [
 ]
 
 const producer = (request: Partial<RequestInputOf<typeof InitProducerId>>): RequestStep =>
-  ask(InitProducerId, { transactionalId: null, transactionTimeoutMs: 60_000, ...request })
+  call(InitProducerId, { transactionalId: null, transactionTimeoutMs: 60_000, ...request })
 
 export const INIT_PRODUCER_ID: readonly Scenario[] = [
   scenario(InitProducerId, 'every idempotent producer has an id of its own', {

@@ -11,7 +11,7 @@ import { DescribeTopicPartitions } from '@ottla/protocol/apis/75-describe-topic-
 import { batch } from '../batches.ts'
 import { create, metadataOf, remove } from '../requests-of-admins.ts'
 import { read, settings, write } from '../requests-of-clients.ts'
-import { ask, type Scenario, scenario } from '../scenario.ts'
+import { call, type Scenario, scenario } from '../scenario.ts'
 
 export const DELETE_TOPICS: readonly Scenario[] = [
   scenario(DeleteTopics, 'topics go', {
@@ -36,17 +36,17 @@ export const DELETE_TOPICS: readonly Scenario[] = [
     versions: [6, 6],
     topics: { a: {}, b: {} },
     steps: [
-      ask(DeleteTopics, { topics: [{ name: null, topicId: '@unknown' }], timeoutMs: 5000 }),
-      ask(DeleteTopics, { topics: [{ name: null, topicId: ZERO_UUID }], timeoutMs: 5000 }),
-      ask(DeleteTopics, { topics: [{ name: '@a', topicId: '@a' }], timeoutMs: 5000 }),
-      ask(DeleteTopics, {
+      call(DeleteTopics, { topics: [{ name: null, topicId: '@unknown' }], timeoutMs: 5000 }),
+      call(DeleteTopics, { topics: [{ name: null, topicId: ZERO_UUID }], timeoutMs: 5000 }),
+      call(DeleteTopics, { topics: [{ name: '@a', topicId: '@a' }], timeoutMs: 5000 }),
+      call(DeleteTopics, {
         topics: [
           { name: null, topicId: '@a' },
           { name: '@a', topicId: ZERO_UUID },
         ],
         timeoutMs: 5000,
       }),
-      ask(DeleteTopics, {
+      call(DeleteTopics, {
         topics: [
           { name: null, topicId: '@a' },
           { name: null, topicId: '@a' },
@@ -55,7 +55,7 @@ export const DELETE_TOPICS: readonly Scenario[] = [
         timeoutMs: 5000,
       }),
       metadataOf(['@a', '@b']),
-      ask(DeleteTopics, { topics: [{ name: null, topicId: '@a' }], timeoutMs: 5000 }),
+      call(DeleteTopics, { topics: [{ name: null, topicId: '@a' }], timeoutMs: 5000 }),
     ],
   }),
   scenario(DeleteTopics, 'a topic made anew has another id', {
@@ -79,17 +79,23 @@ export const DELETE_TOPICS: readonly Scenario[] = [
       write(batch(), {}, { version: 13 }),
       read(),
       read({}, { version: 13 }),
-      ask(ListOffsets, { replicaId: -1, topics: [{ name: '@a', partitions: [{ partitionIndex: 0, timestamp: -1 }] }] }),
-      ask(DeleteRecords, { topics: [{ name: '@a', partitions: [{ partitionIndex: 0, offset: 0 }] }], timeoutMs: 5000 }),
-      ask(OffsetForLeaderEpoch, { topics: [{ topic: '@a', partitions: [{ partition: 0, leaderEpoch: 0 }] }] }),
+      call(ListOffsets, {
+        replicaId: -1,
+        topics: [{ name: '@a', partitions: [{ partitionIndex: 0, timestamp: -1 }] }],
+      }),
+      call(DeleteRecords, {
+        topics: [{ name: '@a', partitions: [{ partitionIndex: 0, offset: 0 }] }],
+        timeoutMs: 5000,
+      }),
+      call(OffsetForLeaderEpoch, { topics: [{ topic: '@a', partitions: [{ partition: 0, leaderEpoch: 0 }] }] }),
       settings({ keys: ['retention.ms'] }),
-      ask(DescribeLogDirs, { topics: [{ topic: '@a', partitions: [0] }] }),
-      ask(CreatePartitions, {
+      call(DescribeLogDirs, { topics: [{ topic: '@a', partitions: [0] }] }),
+      call(CreatePartitions, {
         topics: [{ name: '@a', count: 2, assignments: null }],
         timeoutMs: 5000,
         validateOnly: false,
       }),
-      ask(DescribeTopicPartitions, { topics: [{ name: '@a' }] }),
+      call(DescribeTopicPartitions, { topics: [{ name: '@a' }] }),
     ],
   }),
   scenario(DeleteTopics, 'time limits', {

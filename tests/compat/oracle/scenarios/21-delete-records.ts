@@ -4,13 +4,13 @@ import { AlterReplicaLogDirs } from '@ottla/protocol/apis/34-alter-replica-log-d
 import { DescribeLogDirs } from '@ottla/protocol/apis/35-describe-log-dirs.ts'
 import { batch } from '../batches.ts'
 import { offsetAt, read, write } from '../requests-of-clients.ts'
-import { ask, type RequestStep, type Scenario, scenario } from '../scenario.ts'
+import { call, type RequestStep, type Scenario, scenario } from '../scenario.ts'
 
 const THREE = ['one', 'two', 'three'].map((value) => write(batch({ records: [value] })))
 
 const before = (offset: number, text: { topic?: string; index?: number; timeoutMs?: number } = {}): RequestStep => {
   const { topic = '@a', index = 0, timeoutMs = 5000 } = text
-  return ask(DeleteRecords, { topics: [{ name: topic, partitions: [{ partitionIndex: index, offset }] }], timeoutMs })
+  return call(DeleteRecords, { topics: [{ name: topic, partitions: [{ partitionIndex: index, offset }] }], timeoutMs })
 }
 
 export const DELETE_RECORDS: readonly Scenario[] = [
@@ -54,8 +54,8 @@ export const DELETE_RECORDS: readonly Scenario[] = [
       before(0, { index: 4 }),
       before(0, { index: -1 }),
       before(0, { topic: 'not a name' }),
-      ask(DeleteRecords, { topics: [], timeoutMs: 5000 }),
-      ask(DeleteRecords, { topics: [{ name: '@a', partitions: [] }], timeoutMs: 5000 }),
+      call(DeleteRecords, { topics: [], timeoutMs: 5000 }),
+      call(DeleteRecords, { topics: [{ name: '@a', partitions: [] }], timeoutMs: 5000 }),
       before(0, { timeoutMs: 0 }),
       before(0, { timeoutMs: -1 }),
     ],
@@ -65,7 +65,7 @@ export const DELETE_RECORDS: readonly Scenario[] = [
     topics: { a: { partitions: 2 } },
     steps: [
       ...THREE,
-      ask(DeleteRecords, {
+      call(DeleteRecords, {
         topics: [
           {
             name: '@a',
@@ -97,7 +97,7 @@ export const DELETE_RECORDS: readonly Scenario[] = [
     topics: { a: {} },
     steps: [
       ...THREE,
-      ask(DeleteRecords, {
+      call(DeleteRecords, {
         topics: [{ name: '@a', partitions: [1, 2].map((offset) => ({ partitionIndex: 0, offset })) }],
         timeoutMs: 5000,
       }),
@@ -106,7 +106,8 @@ export const DELETE_RECORDS: readonly Scenario[] = [
   }),
 ]
 
-const dirs = (topics: { topic: string; partitions: number[] }[] | null): RequestStep => ask(DescribeLogDirs, { topics })
+const dirs = (topics: { topic: string; partitions: number[] }[] | null): RequestStep =>
+  call(DescribeLogDirs, { topics })
 
 export const DESCRIBE_LOG_DIRS: readonly Scenario[] = [
   scenario(DescribeLogDirs, 'sizes of partitions', {
@@ -160,12 +161,12 @@ export const DESCRIBE_LOG_DIRS: readonly Scenario[] = [
 ]
 
 const wish = (name: string, ...partitions: number[]): RequestStep =>
-  ask(AlterReplicaLogDirs, { dirs: [{ path: '/none', topics: [{ name, partitions }] }] })
+  call(AlterReplicaLogDirs, { dirs: [{ path: '/none', topics: [{ name, partitions }] }] })
 
 export const ALTER_REPLICA_LOG_DIRS: readonly Scenario[] = [
   scenario(AlterReplicaLogDirs, 'a directory that is none', {
     covers: ['13.24'],
     topics: { a: {} },
-    steps: [ask(AlterReplicaLogDirs, { dirs: [] }), wish('@a', 0), wish('@a', 0, 7), wish('@missing', 0)],
+    steps: [call(AlterReplicaLogDirs, { dirs: [] }), wish('@a', 0), wish('@a', 0, 7), wish('@missing', 0)],
   }),
 ]

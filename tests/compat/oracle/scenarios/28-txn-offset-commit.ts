@@ -24,7 +24,7 @@ import {
   init,
   ONE_SEGMENT,
 } from '../requests-of-transactions.ts'
-import { ask, type RequestStep, type Scenario, scenario } from '../scenario.ts'
+import { call, type RequestStep, type Scenario, scenario } from '../scenario.ts'
 
 const profile = 'transactions'
 const a = { a: { partitions: 3, configs: ONE_SEGMENT } }
@@ -32,7 +32,7 @@ const WITH_MEMBERS: VersionRange = [3, 5]
 
 const NEWEST: VersionRange = [5, 5]
 
-const deleted = (): RequestStep => ask(DeleteGroups, { groupsNames: ['@g'] })
+const deleted = (): RequestStep => call(DeleteGroups, { groupsNames: ['@g'] })
 
 const stable = fetchOffsets({ requireStable: true, partitions: [['@a', 0]] }, { version: 9 })
 
@@ -136,7 +136,7 @@ export const TXN_OFFSET_COMMIT: readonly Scenario[] = [
           ['@a', 2, 5],
         ],
       }),
-      ask(OffsetDelete, {
+      call(OffsetDelete, {
         groupId: '@g',
         topics: [{ name: '@a', partitions: [{ partitionIndex: 0 }, { partitionIndex: 1 }] }],
       }),

@@ -4,7 +4,7 @@ import type { RequestInputOf } from '@ottla/protocol'
 import { DescribeAcls } from '@ottla/protocol/apis/29-describe-acls.ts'
 import { CreateAcls } from '@ottla/protocol/apis/30-create-acls.ts'
 import { DeleteAcls } from '@ottla/protocol/apis/31-delete-acls.ts'
-import { ask, type Scenario, scenario } from '../scenario.ts'
+import { call, type Scenario, scenario } from '../scenario.ts'
 
 export const ALL_ACLS = {
   resourceTypeFilter: 1,
@@ -42,8 +42,8 @@ const found = (text: Partial<RequestInputOf<typeof DescribeAcls>> = {}) => ({
   ...filter,
   ...text,
 })
-const created = ask(CreateAcls, { creations: ENTRIES }, CREATED)
-const removed = ask(DeleteAcls, { filters: [filter, { ...filter, resourceNameFilter: '@b' }] }, CREATED)
+const created = call(CreateAcls, { creations: ENTRIES }, CREATED)
+const removed = call(DeleteAcls, { filters: [filter, { ...filter, resourceNameFilter: '@b' }] }, CREATED)
 
 export const ACLS: readonly Scenario[] = [
   scenario(DescribeAcls, 'entries that filters find', {
@@ -67,17 +67,17 @@ export const ACLS: readonly Scenario[] = [
         found({ permissionType: 2 }),
         found({ operation: UNKNOWN }),
         found({ patternTypeFilter: ANY, permissionType: UNKNOWN }),
-      ].map((text) => ask(DescribeAcls, text)),
+      ].map((text) => call(DescribeAcls, text)),
       removed,
-      ask(DescribeAcls, found()),
-      ask(DescribeAcls, found({ operation: 0 })),
+      call(DescribeAcls, found()),
+      call(DescribeAcls, found({ operation: 0 })),
     ],
   }),
   scenario(CreateAcls, 'good and wrong entries together', {
     covers: ['15.3'],
     profile: 'guarded',
     steps: [
-      ask(CreateAcls, {
+      call(CreateAcls, {
         creations: [
           { ...entry, resourceName: '' },
           { ...entry, resourceType: 4, resourceName: 'mine' },
@@ -87,11 +87,11 @@ export const ACLS: readonly Scenario[] = [
           entry,
         ],
       }),
-      ask(DescribeAcls, found(), CREATED),
-      ask(CreateAcls, { creations: [entry, entry] }),
-      ask(CreateAcls, { creations: [] }),
+      call(DescribeAcls, found(), CREATED),
+      call(CreateAcls, { creations: [entry, entry] }),
+      call(CreateAcls, { creations: [] }),
       removed,
-      ask(CreateAcls, { creations: [{ ...entry, operation: 0 }] }),
+      call(CreateAcls, { creations: [{ ...entry, operation: 0 }] }),
     ],
   }),
   scenario(DeleteAcls, 'filters that find the same entries', {
@@ -99,7 +99,7 @@ export const ACLS: readonly Scenario[] = [
     profile: 'guarded',
     steps: [
       created,
-      ask(DeleteAcls, {
+      call(DeleteAcls, {
         filters: [
           found({ operation: READ }),
           found(),
@@ -107,18 +107,18 @@ export const ACLS: readonly Scenario[] = [
           found({ resourceNameFilter: '@b', operation: ALL }),
         ],
       }),
-      ask(DescribeAcls, found(), CREATED),
+      call(DescribeAcls, found(), CREATED),
       removed,
-      ask(DeleteAcls, { filters: [found({ resourceTypeFilter: 0 })] }),
+      call(DeleteAcls, { filters: [found({ resourceTypeFilter: 0 })] }),
     ],
   }),
-  scenario(DescribeAcls, 'without an authoriser', { covers: ['15.1'], steps: [ask(DescribeAcls, ALL_ACLS)] }),
+  scenario(DescribeAcls, 'without an authoriser', { covers: ['15.1'], steps: [call(DescribeAcls, ALL_ACLS)] }),
   scenario(CreateAcls, 'without an authoriser', {
     covers: ['15.1'],
-    steps: [ask(CreateAcls, { creations: [ACL, ACL] }), ask(CreateAcls, { creations: [] })],
+    steps: [call(CreateAcls, { creations: [ACL, ACL] }), call(CreateAcls, { creations: [] })],
   }),
   scenario(DeleteAcls, 'without an authoriser', {
     covers: ['15.1'],
-    steps: [ask(DeleteAcls, { filters: [ALL_ACLS, ALL_ACLS] }), ask(DeleteAcls, { filters: [] })],
+    steps: [call(DeleteAcls, { filters: [ALL_ACLS, ALL_ACLS] }), call(DeleteAcls, { filters: [] })],
   }),
 ]

@@ -5,7 +5,7 @@ import { DescribeConfigs } from '@ottla/protocol/apis/32-describe-configs.ts'
 import { IncrementalAlterConfigs } from '@ottla/protocol/apis/44-incremental-alter-configs.ts'
 import { NODE_ID } from '../profiles.ts'
 import { BROKER, TOPIC } from '../requests-of-clients.ts'
-import { ask, type RequestStep, type Scenario, scenario } from '../scenario.ts'
+import { call, type RequestStep, type Scenario, scenario } from '../scenario.ts'
 
 type Request = RequestInputOf<typeof DescribeConfigs>
 
@@ -20,14 +20,14 @@ const describe = (
 ): RequestStep => {
   const { type, name, keys = null } = resource
   const resources = [{ resourceType: type, resourceName: name, configurationKeys: keys === null ? null : [...keys] }]
-  return ask(DescribeConfigs, { resources, includeSynonyms: true, ...request })
+  return call(DescribeConfigs, { resources, includeSynonyms: true, ...request })
 }
 
 const set = (
   resource: { type: number; name: string },
   values: { readonly [key: string]: string | null },
 ): RequestStep =>
-  ask(IncrementalAlterConfigs, {
+  call(IncrementalAlterConfigs, {
     resources: [
       {
         resourceType: resource.type,
@@ -119,7 +119,7 @@ export const DESCRIBE_CONFIGS: readonly Scenario[] = [
     topics: { a: {} },
     steps: [
       ...[0, 1, 3, 64, -1].map((type) => describe({ type, name: 'name' })),
-      ask(DescribeConfigs, {
+      call(DescribeConfigs, {
         resources: [TOPIC, 3].map((resourceType) => ({
           resourceType,
           resourceName: '@a',
@@ -132,14 +132,14 @@ export const DESCRIBE_CONFIGS: readonly Scenario[] = [
     covers: ['13.17'],
     topics: { a: {}, b: {} },
     steps: [
-      ask(DescribeConfigs, {
+      call(DescribeConfigs, {
         resources: ['@a', '@missing', '@b', '@a'].map((resourceName) => ({
           resourceType: TOPIC,
           resourceName,
           configurationKeys: ['retention.ms'],
         })),
       }),
-      ask(DescribeConfigs, { resources: [] }),
+      call(DescribeConfigs, { resources: [] }),
     ],
   }),
 ]

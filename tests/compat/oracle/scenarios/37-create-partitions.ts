@@ -5,7 +5,7 @@ import { CreatePartitions } from '@ottla/protocol/apis/37-create-partitions.ts'
 import { batch } from '../batches.ts'
 import { metadataOf } from '../requests-of-admins.ts'
 import { read, write } from '../requests-of-clients.ts'
-import { ask, type RequestStep, type Scenario, scenario } from '../scenario.ts'
+import { call, type RequestStep, type Scenario, scenario } from '../scenario.ts'
 
 type More = RequestInputOf<typeof CreatePartitions>['topics'][number]
 
@@ -13,7 +13,7 @@ const grow = (
   topics: readonly Partial<More>[],
   request: { validateOnly?: boolean; timeoutMs?: number } = {},
 ): RequestStep =>
-  ask(CreatePartitions, {
+  call(CreatePartitions, {
     topics: topics.map((topic) => ({ name: '@a', count: 3, assignments: null, ...topic })),
     timeoutMs: 5000,
     validateOnly: false,

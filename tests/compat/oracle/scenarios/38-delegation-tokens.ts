@@ -20,8 +20,8 @@ import { DescribeDelegationToken } from '@ottla/protocol/apis/41-describe-delega
 import { ScramClient } from '@ottla/protocol/sasl'
 import {
   type At,
-  ask,
   awaitResponse,
+  call,
   type RequestStep,
   type Scenario,
   type StepOptions,
@@ -42,7 +42,7 @@ interface Created {
 }
 
 const create = (on: string, { owner, renewers = [], lifetimeMs = -1 }: Created = {}): RequestStep =>
-  ask(
+  call(
     CreateDelegationToken,
     {
       ownerPrincipalType: owner === undefined ? null : 'User',
@@ -53,14 +53,14 @@ const create = (on: string, { owner, renewers = [], lifetimeMs = -1 }: Created =
     { on },
   )
 const renew = (on: string, renewPeriodMs = -1): RequestStep =>
-  ask(RenewDelegationToken, (at) => ({ hmac: at.token().hmac, renewPeriodMs }), { on })
+  call(RenewDelegationToken, (at) => ({ hmac: at.token().hmac, renewPeriodMs }), { on })
 const expire = (on: string, expiryTimePeriodMs = -1, options: StepOptions = {}): RequestStep =>
-  ask(ExpireDelegationToken, (at) => ({ hmac: at.token().hmac, expiryTimePeriodMs }), { on, ...options })
+  call(ExpireDelegationToken, (at) => ({ hmac: at.token().hmac, expiryTimePeriodMs }), { on, ...options })
 /** A broker recognizes its first token only after a delay. */
 const isKnown = ({ errorCode: code }: { errorCode: number }): boolean =>
   code !== errorCode('DELEGATION_TOKEN_NOT_FOUND')
 const describe = (on: string, owners: readonly string[] | null = null): RequestStep =>
-  ask(DescribeDelegationToken, { owners: owners?.map(user) ?? null }, { on })
+  call(DescribeDelegationToken, { owners: owners?.map(user) ?? null }, { on })
 
 /** Authenticates with the most recently created token. */
 const logInByToken = (on: string): readonly RequestStep[] => {
@@ -70,7 +70,7 @@ const logInByToken = (on: string): readonly RequestStep[] => {
     return new ScramClient('SCRAM-SHA-256', login)
   }
   const say = (text: (at: At) => string): RequestStep =>
-    ask(SaslAuthenticate, (at) => ({ authBytes: Buffer.from(text(at)) }), { on, version: 2 })
+    call(SaslAuthenticate, (at) => ({ authBytes: Buffer.from(text(at)) }), { on, version: 2 })
   return [
     handshake(on, 'SCRAM-SHA-256'),
     say((at) => client(at).first()),
@@ -92,10 +92,10 @@ function deny(operation: AclOperationName, type: AclResourceType, resourceName: 
     { ...resource, principal: 'User:*', operation: ACL_OPERATIONS.all, permissionType: ACL_PERMISSIONS.allow },
     { ...resource, principal: 'User:ann', operation: ACL_OPERATIONS[operation], permissionType: ACL_PERMISSIONS.deny },
   ]
-  return ask(CreateAcls, { creations }, { on: 'ann', version: 3 })
+  return call(CreateAcls, { creations }, { on: 'ann', version: 3 })
 }
 
-const restored = ask(
+const restored = call(
   DeleteAcls,
   {
     filters: [ALL_ACLS],
@@ -110,7 +110,7 @@ const RIGHTS: readonly (readonly [apiKey: number, operation: AclOperationName, t
   [DescribeDelegationToken.key, 'describeTokens', 'user'],
 ]
 
-export function isAskedAboutTokens(apiKey: number, operation: string, type: string): boolean {
+export function appliesToTokens(apiKey: number, operation: string, type: string): boolean {
   return RIGHTS.some((right) => right[0] === apiKey && right[1] === operation && right[2] === type)
 }
 
@@ -148,7 +148,7 @@ export const DELEGATION_TOKENS: readonly Scenario[] = [
     steps: [
       ...[...BOTH, expire('ann'), create('ann'), expire('bob'), expire('ann', 30 * DAY_MS), expire('ann', 0)],
       // A few milliseconds later, the token has expired but still exists.
-      ...[ask(ListGroups, {}, { on: 'bob', reply: 'later' }), awaitResponse(ListGroups, 'bob')],
+      ...[call(ListGroups, {}, { on: 'bob', reply: 'later' }), awaitResponse(ListGroups, 'bob')],
       ...[renew('ann'), expire('ann', 1000), expire('ann'), expire('ann')],
     ],
   }),

@@ -1,7 +1,7 @@
 /** ElectLeaders (43) on a single broker, where every leader is the preferred replica. */
 import { ElectLeaders } from '@ottla/protocol/apis/43-elect-leaders.ts'
 import { metadataOf } from '../requests-of-admins.ts'
-import { ask, type RequestStep, type Scenario, scenario } from '../scenario.ts'
+import { call, type RequestStep, type Scenario, scenario } from '../scenario.ts'
 
 const PREFERRED = 0
 const UNCLEAN = 1
@@ -10,7 +10,7 @@ type Wanted = readonly (readonly [topic: string, ...partitions: number[]])[]
 
 /** An ElectLeaders request. Version 0 supports only preferred elections. */
 const elect = (topics: Wanted, electionType = PREFERRED): RequestStep =>
-  ask(ElectLeaders, ({ version }) => ({
+  call(ElectLeaders, ({ version }) => ({
     ...(version === 0 ? {} : { electionType }),
     topicPartitions: topics.map(([topic, ...partitions]) => ({ topic, partitions })),
     timeoutMs: 5000,

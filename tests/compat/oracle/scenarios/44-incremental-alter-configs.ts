@@ -3,7 +3,7 @@ import { AlterConfigs } from '@ottla/protocol/apis/33-alter-configs.ts'
 import { IncrementalAlterConfigs } from '@ottla/protocol/apis/44-incremental-alter-configs.ts'
 import { NODE_ID } from '../profiles.ts'
 import { BROKER, settings, TOPIC } from '../requests-of-clients.ts'
-import { ask, type RequestStep, type Scenario, scenario } from '../scenario.ts'
+import { call, type RequestStep, type Scenario, scenario } from '../scenario.ts'
 
 const BROKER_LOGGER = 8
 const CLIENT_METRICS = 16
@@ -27,7 +27,7 @@ const change = (
 ): RequestStep => {
   const { type = TOPIC, name = '@a', validateOnly = false } = text
   const configs = changes.map(([configOperation, key, value]) => ({ name: key, configOperation, value }))
-  return ask(IncrementalAlterConfigs, {
+  return call(IncrementalAlterConfigs, {
     resources: [{ resourceType: type, resourceName: name, configs }],
     validateOnly,
   })
@@ -212,7 +212,7 @@ export const INCREMENTAL_ALTER_CONFIGS: readonly Scenario[] = [
     covers: ['13.11'],
     topics: { a: {}, b: {} },
     steps: [
-      ask(IncrementalAlterConfigs, {
+      call(IncrementalAlterConfigs, {
         resources: ['@a', '@b', '@a'].map((resourceName) => ({
           resourceType: TOPIC,
           resourceName,
@@ -222,7 +222,7 @@ export const INCREMENTAL_ALTER_CONFIGS: readonly Scenario[] = [
       }),
       look('retention.ms'),
       settings({ name: '@b', keys: ['retention.ms'] }),
-      ask(IncrementalAlterConfigs, { resources: [], validateOnly: false }),
+      call(IncrementalAlterConfigs, { resources: [], validateOnly: false }),
     ],
   }),
   scenario(IncrementalAlterConfigs, 'settings of a broker and of all', {
@@ -261,7 +261,7 @@ export const ALTER_CONFIGS: readonly Scenario[] = [
     covers: ['13.11'],
     topics: { a: {}, b: {} },
     steps: [
-      ask(AlterConfigs, {
+      call(AlterConfigs, {
         resources: ['@a', '@b', '@a'].map((resourceName) => ({
           resourceType: TOPIC,
           resourceName,
@@ -281,5 +281,5 @@ function replace(
 ): RequestStep {
   const { type = TOPIC, name = '@a', validateOnly = false } = text
   const configs = values.map(([name, value]) => ({ name, value }))
-  return ask(AlterConfigs, { resources: [{ resourceType: type, resourceName: name, configs }], validateOnly })
+  return call(AlterConfigs, { resources: [{ resourceType: type, resourceName: name, configs }], validateOnly })
 }

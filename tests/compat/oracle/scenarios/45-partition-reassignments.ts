@@ -6,7 +6,7 @@ import { AlterPartitionReassignments } from '@ottla/protocol/apis/45-alter-parti
 import { ListPartitionReassignments } from '@ottla/protocol/apis/46-list-partition-reassignments.ts'
 import { UnregisterBroker } from '@ottla/protocol/apis/64-unregister-broker.ts'
 import { metadataOf } from '../requests-of-admins.ts'
-import { ask, type RequestStep, type Scenario, scenario } from '../scenario.ts'
+import { call, type RequestStep, type Scenario, scenario } from '../scenario.ts'
 
 const BROKER = 1
 const NOBODY = 77
@@ -15,7 +15,7 @@ type Wanted = readonly (readonly [topic: string, ...rows: (readonly [index: numb
 
 /** An AlterPartitionReassignments request. Version 0 has no flag for replication factor changes. */
 const alter = (topics: Wanted, allowReplicationFactorChange = true): RequestStep =>
-  ask(AlterPartitionReassignments, ({ version }) => ({
+  call(AlterPartitionReassignments, ({ version }) => ({
     ...(version === 0 ? {} : { allowReplicationFactorChange }),
     topics: topics.map(([name, ...rows]) => ({
       name,
@@ -25,7 +25,7 @@ const alter = (topics: Wanted, allowReplicationFactorChange = true): RequestStep
   }))
 
 const list = (topics: readonly (readonly [name: string, ...partitions: number[]])[] | null): RequestStep =>
-  ask(ListPartitionReassignments, () => ({
+  call(ListPartitionReassignments, () => ({
     topics: topics?.map(([name, ...partitionIndexes]) => ({ name, partitionIndexes })) ?? null,
     timeoutMs: 5000,
   }))
@@ -106,6 +106,6 @@ export const PARTITION_REASSIGNMENTS: readonly Scenario[] = [
 export const UNREGISTER_BROKER: readonly Scenario[] = [
   scenario(UnregisterBroker, 'who is not registered', {
     covers: ['15.9'],
-    steps: [NOBODY, 0, -1, 2 ** 31 - 1].map((brokerId) => ask(UnregisterBroker, () => ({ brokerId }))),
+    steps: [NOBODY, 0, -1, 2 ** 31 - 1].map((brokerId) => call(UnregisterBroker, () => ({ brokerId }))),
   }),
 ]

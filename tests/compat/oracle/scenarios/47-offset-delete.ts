@@ -16,7 +16,7 @@ import {
   subscription,
   sync,
 } from '../requests-of-groups.ts'
-import { ask, type RequestStep, type Scenario, scenario } from '../scenario.ts'
+import { call, type RequestStep, type Scenario, scenario } from '../scenario.ts'
 
 const a = { a: { partitions: 3 } }
 
@@ -26,7 +26,7 @@ const forget = (partitions: readonly (readonly [topic: string, partition: number
     partitions: list.map(([, partitionIndex]) => ({ partitionIndex })),
   }))
   const request: RequestInputOf<typeof OffsetDelete> = { groupId, topics }
-  return ask(OffsetDelete, request)
+  return call(OffsetDelete, request)
 }
 
 export const OFFSET_DELETE: readonly Scenario[] = [

@@ -3,7 +3,7 @@ import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
 import { DescribeClientQuotas } from '@ottla/protocol/apis/48-describe-client-quotas.ts'
 import { AlterClientQuotas } from '@ottla/protocol/apis/49-alter-client-quotas.ts'
 import { create, grown, remove, removed } from '../requests-of-admins.ts'
-import { ask, type RequestStep, type Scenario, type StepOptions, scenario } from '../scenario.ts'
+import { call, type RequestStep, type Scenario, type StepOptions, scenario } from '../scenario.ts'
 
 type Entity = { readonly [type: string]: string | null }
 type Limits = { readonly [name: string]: number | null }
@@ -16,7 +16,7 @@ const CHANGES = 'controller_mutation_rate'
 
 /** A null limit removes the quota. */
 const alter = (...changes: readonly (readonly [Entity, Limits])[]): RequestStep =>
-  ask(AlterClientQuotas, () => ({
+  call(AlterClientQuotas, () => ({
     entries: changes.map(([entity, limits]) => ({
       entity: Object.entries(entity).map(([entityType, entityName]) => ({ entityType, entityName })),
       ops: Object.entries(limits).map(([key, value]) => ({ key, value: value ?? 0, remove: value === null })),
@@ -28,7 +28,7 @@ const describe = (
   components: readonly Component[],
   { strict = false, until }: { strict?: boolean; until?: StepOptions['until'] } = {},
 ): RequestStep =>
-  ask(
+  call(
     DescribeClientQuotas,
     () => ({
       components: components.map(([entityType, matchType, match]) => ({ entityType, matchType, match })),

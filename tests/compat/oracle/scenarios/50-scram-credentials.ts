@@ -1,13 +1,13 @@
 /** DescribeUserScramCredentials (50) and AlterUserScramCredentials (51). Each scenario removes its users. */
 import { DescribeUserScramCredentials } from '@ottla/protocol/apis/50-describe-user-scram-credentials.ts'
 import { AlterUserScramCredentials } from '@ottla/protocol/apis/51-alter-user-scram-credentials.ts'
-import { ask, type RequestStep, type Scenario, scenario } from '../scenario.ts'
+import { call, type RequestStep, type Scenario, scenario } from '../scenario.ts'
 
 type Credential = readonly [user: string, mechanism: number, iterations?: number]
 
 /** An AlterUserScramCredentials request. An entry without an iteration count deletes the credential. */
 const alter = (...credentials: readonly Credential[]): RequestStep =>
-  ask(AlterUserScramCredentials, () => ({
+  call(AlterUserScramCredentials, () => ({
     deletions: credentials.flatMap(([name, mechanism, iterations]) =>
       iterations === undefined ? [{ name, mechanism }] : [],
     ),
@@ -19,7 +19,7 @@ const alter = (...credentials: readonly Credential[]): RequestStep =>
   }))
 
 const describe = (...users: readonly string[]): RequestStep =>
-  ask(DescribeUserScramCredentials, () => ({ users: users.length === 0 ? null : users.map((name) => ({ name })) }))
+  call(DescribeUserScramCredentials, () => ({ users: users.length === 0 ? null : users.map((name) => ({ name })) }))
 
 export const SCRAM_CREDENTIALS: readonly Scenario[] = [
   scenario(DescribeUserScramCredentials, 'users with and without credentials', {

@@ -1,6 +1,6 @@
 /** UpdateFeatures (57). Each scenario leaves the feature levels unchanged. */
 import { UpdateFeatures } from '@ottla/protocol/apis/57-update-features.ts'
-import { ask, type RequestStep, type Scenario, scenario } from '../scenario.ts'
+import { call, type RequestStep, type Scenario, scenario } from '../scenario.ts'
 
 const UPGRADE = 1
 const SAFE_DOWNGRADE = 2
@@ -10,7 +10,7 @@ type Level = readonly [feature: string, level: number, upgradeType?: number]
 
 /** An UpdateFeatures request. Version 0 uses a different field for downgrades, and has no validate-only mode. */
 const set = (levels: readonly Level[], { validateOnly = false } = {}): RequestStep =>
-  ask(UpdateFeatures, ({ version }) => ({
+  call(UpdateFeatures, ({ version }) => ({
     timeoutMs: 5000,
     featureUpdates: levels.map(([feature, maxVersionLevel, upgradeType = UPGRADE]) => ({
       feature,

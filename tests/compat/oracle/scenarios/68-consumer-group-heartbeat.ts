@@ -19,7 +19,7 @@ import {
   owns,
   settled,
 } from '../requests-of-groups.ts'
-import { ask, type RequestStep, type Scenario, type StepOptions, scenario } from '../scenario.ts'
+import { call, type RequestStep, type Scenario, type StepOptions, scenario } from '../scenario.ts'
 import { MIGRATIONS } from './68-migration.ts'
 
 const profile = 'groups'
@@ -453,7 +453,7 @@ export const CONSUMER_GROUP_HEARTBEAT: readonly Scenario[] = [
 ]
 
 const describeAll = (groupIds: readonly string[], includeAuthorizedOperations = false): RequestStep =>
-  ask(ConsumerGroupDescribe, { groupIds: [...groupIds], includeAuthorizedOperations }, { on: 'look' })
+  call(ConsumerGroupDescribe, { groupIds: [...groupIds], includeAuthorizedOperations }, { on: 'look' })
 
 export const CONSUMER_GROUP_DESCRIBE: readonly Scenario[] = [
   scenario(ConsumerGroupDescribe, 'groups that are not there', {

@@ -4,7 +4,7 @@ import { type RequestInputOf, ZERO_UUID } from '@ottla/protocol'
 import { IncrementalAlterConfigs } from '@ottla/protocol/apis/44-incremental-alter-configs.ts'
 import { GetTelemetrySubscriptions } from '@ottla/protocol/apis/71-get-telemetry-subscriptions.ts'
 import { PushTelemetry } from '@ottla/protocol/apis/72-push-telemetry.ts'
-import { type At, ask, type RequestStep, type Scenario, scenario } from '../scenario.ts'
+import { type At, call, type RequestStep, type Scenario, scenario } from '../scenario.ts'
 
 const profile = 'telemetry'
 const CLIENT_METRICS = 16
@@ -16,18 +16,18 @@ const subscription = (operation: number): RequestStep => {
   const settings = { metrics: 'org.apache.kafka.producer.,org.apache.kafka.consumer.', 'interval.ms': '3600000' }
   const configs = Object.entries(settings).map(([name, value]) => ({ name, value, configOperation: operation }))
   const resources = [{ resourceType: CLIENT_METRICS, resourceName: '@s', configs }]
-  return ask(IncrementalAlterConfigs, { resources, validateOnly: false })
+  return call(IncrementalAlterConfigs, { resources, validateOnly: false })
 }
 
-const newClient = ask(GetTelemetrySubscriptions, { clientInstanceId: ZERO_UUID })
-const sameClient = ask(GetTelemetrySubscriptions, ({ telemetry }) => ({
+const newClient = call(GetTelemetrySubscriptions, { clientInstanceId: ZERO_UUID })
+const sameClient = call(GetTelemetrySubscriptions, ({ telemetry }) => ({
   clientInstanceId: telemetry().clientInstanceId,
 }))
 
 type Push = Partial<RequestInputOf<typeof PushTelemetry>>
 
 function push(text: Push | ((at: At) => Push) = {}): RequestStep {
-  return ask(PushTelemetry, (at) => {
+  return call(PushTelemetry, (at) => {
     const { clientInstanceId, subscriptionId } = at.telemetry()
     const plain = { clientInstanceId, subscriptionId, terminating: false, compressionType: 0, metrics: Buffer.alloc(0) }
     return { ...plain, ...(typeof text === 'function' ? text(at) : text) }

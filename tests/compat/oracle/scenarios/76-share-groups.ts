@@ -16,7 +16,7 @@ import { DescribeShareGroupOffsets } from '@ottla/protocol/apis/90-describe-shar
 import { AlterShareGroupOffsets } from '@ottla/protocol/apis/91-alter-share-group-offsets.ts'
 import { DeleteShareGroupOffsets } from '@ottla/protocol/apis/92-delete-share-group-offsets.ts'
 import { commit, enter, nextFully } from '../requests-of-groups.ts'
-import { ask, type RequestStep, type Scenario, type ScenarioText, type StepOptions, scenario } from '../scenario.ts'
+import { call, type RequestStep, type Scenario, type ScenarioText, type StepOptions, scenario } from '../scenario.ts'
 
 const a = { a: { partitions: 2 } }
 /** The share coordinator keys its state by topic id, so each run has separate state. */
@@ -26,7 +26,7 @@ const GROUP = 'share-states'
 function shares(api: AnyApi, name: string, text: ScenarioText): Scenario {
   const made = scenario(api, name, { profile: 'shares', ...text })
   const steps = made.steps.map((step) => {
-    if (step.kind !== 'ask' || step.api !== api) return step
+    if (step.kind !== 'requestObject' || step.api !== api) return step
     const { version: _, ...options } = step.options
     return { ...step, options }
   })
@@ -36,7 +36,7 @@ function shares(api: AnyApi, name: string, text: ScenarioText): Scenario {
 type Beat = Partial<RequestInputOf<typeof ShareGroupHeartbeat>>
 
 function beat(text: Beat = {}, options: StepOptions = {}): RequestStep {
-  return ask(
+  return call(
     ShareGroupHeartbeat,
     { groupId: '@g', memberId: 'member', memberEpoch: 0, ...text },
     { version: 1, ...options },
@@ -53,14 +53,14 @@ const untilAssigned = (text: Beat = {}): RequestStep => {
 }
 
 const described = (...groupIds: string[]): RequestStep =>
-  ask(
+  call(
     ShareGroupDescribe,
     { groupIds: groupIds.length > 0 ? groupIds : ['@g'], includeAuthorizedOperations: true },
     { version: 1 },
   )
 
 const offsets = (topics: { topicName: string; partitions: number[] }[] | null = null, groupId = '@g'): RequestStep =>
-  ask(DescribeShareGroupOffsets, { groups: [{ groupId, topics }] }, { version: 1 })
+  call(DescribeShareGroupOffsets, { groups: [{ groupId, topics }] }, { version: 1 })
 
 const alter = (
   places: readonly (readonly [topic: string, partition: number, offset: number])[],
@@ -71,13 +71,13 @@ const alter = (
     topicName,
     partitions: all.map(([, partitionIndex, startOffset]) => ({ partitionIndex, startOffset })),
   }))
-  return ask(AlterShareGroupOffsets, { groupId, topics: rows }, { version: 0 })
+  return call(AlterShareGroupOffsets, { groupId, topics: rows }, { version: 0 })
 }
 
 const forget = (topicNames: readonly string[], groupId = '@g'): RequestStep =>
-  ask(DeleteShareGroupOffsets, { groupId, topics: topicNames.map((topicName) => ({ topicName })) }, { version: 0 })
+  call(DeleteShareGroupOffsets, { groupId, topics: topicNames.map((topicName) => ({ topicName })) }, { version: 0 })
 
-const remove = (): RequestStep => ask(DeleteGroups, { groupsNames: ['@g'] }, { version: 2 })
+const remove = (): RequestStep => call(DeleteGroups, { groupsNames: ['@g'] }, { version: 2 })
 
 const HEARTBEATS: readonly Scenario[] = [
   shares(ShareGroupHeartbeat, 'fields that cannot be', {
@@ -120,7 +120,7 @@ const HEARTBEATS: readonly Scenario[] = [
       joining(),
       enter(0, { groupId: '@classic' }),
       described('@g', '@classic', '@none', ''),
-      ask(ListGroups, { typesFilter: ['share'] }, { version: 5 }),
+      call(ListGroups, { typesFilter: ['share'] }, { version: 5 }),
       nextFully({}, { version: 1 }),
       commit({}, { version: 9 }),
       joining({ groupId: '@classic' }),
@@ -185,7 +185,7 @@ function state(
       { topicId: topic === '' ? 'b3R0bGFfdW5rbm93bl9pZA' : topicId(topic), partitions: [{ partition, ...fields }] },
     ],
   })
-  return ask(api, request as never, { version: api.versions[1], ...(until && { until: until as never }) })
+  return call(api, request as never, { version: api.versions[1], ...(until && { until: until as never }) })
 }
 
 interface StateOptions {
@@ -300,15 +300,23 @@ const OTHERS = shares(ShareGroupHeartbeat, 'committed offsets of a share group',
   steps: [
     joining(),
     commit({ generationIdOrMemberEpoch: -1, memberId: '' }, { version: 9 }),
-    ask(OffsetFetch, { groups: [{ groupId: '@g', topics: null }], topics: [] }, { version: 9 }),
-    ask(
+    call(OffsetFetch, { groups: [{ groupId: '@g', topics: null }], topics: [] }, { version: 9 }),
+    call(
       OffsetFetch,
       { groups: [{ groupId: '@g', topics: [{ name: '@a', partitionIndexes: [0] }] }], topics: [] },
       { version: 9 },
     ),
-    ask(OffsetDelete, { groupId: '@g', topics: [{ name: '@a', partitions: [{ partitionIndex: 0 }] }] }, { version: 0 }),
+    call(
+      OffsetDelete,
+      { groupId: '@g', topics: [{ name: '@a', partitions: [{ partitionIndex: 0 }] }] },
+      { version: 0 },
+    ),
     beat({ memberEpoch: -1 }),
-    ask(OffsetDelete, { groupId: '@g', topics: [{ name: '@a', partitions: [{ partitionIndex: 0 }] }] }, { version: 0 }),
+    call(
+      OffsetDelete,
+      { groupId: '@g', topics: [{ name: '@a', partitions: [{ partitionIndex: 0 }] }] },
+      { version: 0 },
+    ),
   ],
 })
 

@@ -8,7 +8,7 @@ import { ShareAcknowledge } from '@ottla/protocol/apis/79-share-acknowledge.ts'
 import { batch } from '../batches.ts'
 import { read, settings, write } from '../requests-of-clients.ts'
 import { alterGroup } from '../requests-of-groups.ts'
-import { ask, type RequestStep, type Scenario, type StepOptions, scenario } from '../scenario.ts'
+import { call, type RequestStep, type Scenario, type StepOptions, scenario } from '../scenario.ts'
 
 const profile = 'shares'
 const a = { a: {} }
@@ -42,20 +42,20 @@ function fetch(epoch: number, text: Text = {}, options: StepOptions = {}): Reque
     ...{ groupId: '@g', memberId: 'm', shareSessionEpoch: epoch, maxWaitMs: 100, minBytes: 1, maxRecords: 100 },
     ...{ batchSize: 100, topics: topicsOf(text), forgottenTopicsData: [], ...fields },
   }
-  return ask(ShareFetch, request, options)
+  return call(ShareFetch, request, options)
 }
 
 function acknowledge(epoch: number, acks: readonly Ack[], text: Text & { isRenewAck?: boolean } = {}): RequestStep {
   const { groupId = '@g', memberId = 'm', isRenewAck = false } = text
   const request = { groupId, memberId, shareSessionEpoch: epoch, isRenewAck, topics: topicsOf({ ...text, acks }) }
-  return ask(ShareAcknowledge, request)
+  return call(ShareAcknowledge, request)
 }
 
 /** A group that starts at the first record, and whose state the coordinator has initialized. */
 function group(changes: Readonly<Record<string, string>> = {}): RequestStep[] {
   const beat = (memberEpoch: number, options: StepOptions): RequestStep => {
     const request = { groupId: '@g', memberId: 'm', memberEpoch, rackId: null, subscribedTopicNames: ['@a'] }
-    return ask(ShareGroupHeartbeat, request, { version: 1, on: 'group', ...options })
+    return call(ShareGroupHeartbeat, request, { version: 1, on: 'group', ...options })
   }
   const isAssigned = ({ assignment }: { assignment: { topicPartitions: readonly unknown[] } | null }): boolean =>
     assignment !== null && assignment.topicPartitions.length > 0
@@ -134,7 +134,7 @@ const GIVING_UP: readonly Scenario[] = [
     profile,
     topics: { a: {}, dead: { configs: { 'errors.deadletterqueue.group.enable': 'true' } } },
     steps: [
-      ask(IncrementalAlterConfigs, ({ topic }) => {
+      call(IncrementalAlterConfigs, ({ topic }) => {
         const values = {
           'errors.deadletterqueue.topic.name': topic('dead'),
           'errors.deadletterqueue.copy.record.enable': 'true',

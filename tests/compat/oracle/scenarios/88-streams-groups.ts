@@ -16,7 +16,7 @@ import {
   streamsSubtopology,
   streamsTopic,
 } from '../requests-of-streams.ts'
-import { ask, type RequestStep, type Scenario, type ScenarioText, scenario } from '../scenario.ts'
+import { call, type RequestStep, type Scenario, type ScenarioText, scenario } from '../scenario.ts'
 
 const a = { a: { partitions: 2 } }
 
@@ -31,13 +31,13 @@ const joining = (
   text: Partial<StreamsBeat> = {},
   fields: Partial<StreamsSubtopology> = {},
   version?: number,
-): RequestStep => ask(StreamsGroupHeartbeat, streamsJoin(text, fields), options(StreamsGroupHeartbeat, version))
+): RequestStep => call(StreamsGroupHeartbeat, streamsJoin(text, fields), options(StreamsGroupHeartbeat, version))
 
 const beat = (text: Partial<StreamsBeat> = {}, version?: number): RequestStep =>
-  ask(StreamsGroupHeartbeat, streamsNext(text), options(StreamsGroupHeartbeat, version))
+  call(StreamsGroupHeartbeat, streamsNext(text), options(StreamsGroupHeartbeat, version))
 
 const described = (groupIds: string[] = ['@g'], version?: number): RequestStep =>
-  ask(StreamsGroupDescribe, { groupIds, includeAuthorizedOperations: true }, options(StreamsGroupDescribe, version))
+  call(StreamsGroupDescribe, { groupIds, includeAuthorizedOperations: true }, options(StreamsGroupDescribe, version))
 
 const owns = (...partitions: number[]): Partial<StreamsBeat> => ({
   activeTasks: partitions.length === 0 ? [] : [{ subtopologyId: '0', partitions }],
@@ -159,31 +159,31 @@ export const STREAMS_GROUPS: readonly Scenario[] = [
       joining({}, {}, 0),
       enter(0, { groupId: '@classic' }),
       described(['@g', '@classic', '@none', '']),
-      ask(ListGroups, { typesFilter: ['streams'] }, { version: 5 }),
+      call(ListGroups, { typesFilter: ['streams'] }, { version: 5 }),
       nextFully({}, { version: 1 }),
       joining({ groupId: '@classic' }, {}, 0),
       commit({ generationIdOrMemberEpoch: 2, memberId: 'member' }, { version: 9 }),
       commit({ generationIdOrMemberEpoch: 3, memberId: 'member' }, { version: 9 }),
       commit({ generationIdOrMemberEpoch: 2, memberId: 'member' }, { version: 8 }),
-      ask(
+      call(
         OffsetFetch,
         { groups: [{ groupId: '@g', memberId: 'member', memberEpoch: 2, topics: null }], topics: [] },
         { version: 9 },
       ),
-      ask(
+      call(
         OffsetDelete,
         { groupId: '@g', topics: [{ name: '@a', partitions: [{ partitionIndex: 0 }] }] },
         { version: 0 },
       ),
-      ask(DeleteGroups, { groupsNames: ['@g'] }, { version: 2 }),
+      call(DeleteGroups, { groupsNames: ['@g'] }, { version: 2 }),
       beat({ memberEpoch: -1 }, 0),
       described(),
-      ask(
+      call(
         OffsetDelete,
         { groupId: '@g', topics: [{ name: '@a', partitions: [{ partitionIndex: 0 }] }] },
         { version: 0 },
       ),
-      ask(DeleteGroups, { groupsNames: ['@g'] }, { version: 2 }),
+      call(DeleteGroups, { groupsNames: ['@g'] }, { version: 2 }),
       described(),
     ],
   }),

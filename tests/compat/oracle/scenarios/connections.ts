@@ -7,7 +7,7 @@ import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
 import { framed, int32 } from '../../../support/raw-frames.ts'
 import { batch } from '../batches.ts'
 import { write } from '../requests-of-clients.ts'
-import { ask, raw, type Scenario, scenario } from '../scenario.ts'
+import { call, raw, type Scenario, scenario } from '../scenario.ts'
 
 const KEY_AT = 4
 const VERSION_AT = 6
@@ -36,7 +36,7 @@ function body(bytes: Buffer, changed: (body: Buffer) => Buffer): Buffer {
   return framed(changed(Buffer.from(bytes.subarray(4))))
 }
 
-const NOTHING_ASKED = request(Metadata, 1, { topics: [] })
+const NO_TOPICS = request(Metadata, 1, { topics: [] })
 
 export const CONNECTIONS: readonly Scenario[] = [
   scenario(Metadata, 'connection: keys of no API', {
@@ -84,22 +84,22 @@ export const CONNECTIONS: readonly Scenario[] = [
   scenario(Metadata, 'connection: a frame that is not finished', {
     covers: ['0.2'],
     versions: ONCE,
-    steps: [raw(NOTHING_ASKED.subarray(0, -2)), raw(NOTHING_ASKED.subarray(0, 3))],
+    steps: [raw(NO_TOPICS.subarray(0, -2)), raw(NO_TOPICS.subarray(0, 3))],
   }),
   scenario(Metadata, 'connection: bodies that cannot be read', {
     covers: ['0.2'],
     versions: ONCE,
     steps: [
-      raw(body(NOTHING_ASKED, (bytes) => bytes.subarray(0, -2))),
-      raw(body(NOTHING_ASKED, (bytes) => bytes.subarray(0, 6))),
-      raw(body(NOTHING_ASKED, (bytes) => written(bytes, (copy) => copy.writeInt32BE(1000, copy.length - 4)))),
+      raw(body(NO_TOPICS, (bytes) => bytes.subarray(0, -2))),
+      raw(body(NO_TOPICS, (bytes) => bytes.subarray(0, 6))),
+      raw(body(NO_TOPICS, (bytes) => written(bytes, (copy) => copy.writeInt32BE(1000, copy.length - 4)))),
       // A negative array length is read as null, which requests all topics.
       raw(
-        body(NOTHING_ASKED, (bytes) => written(bytes, (copy) => copy.writeInt32BE(-2, copy.length - 4))),
+        body(NO_TOPICS, (bytes) => written(bytes, (copy) => copy.writeInt32BE(-2, copy.length - 4))),
         { replies: [{ api: Metadata, version: 1 }] },
       ),
-      raw(body(NOTHING_ASKED, (bytes) => written(bytes, (copy) => copy.writeInt16BE(1000, 8)))),
-      raw(body(NOTHING_ASKED, (bytes) => written(bytes, (copy) => copy.writeInt16BE(-2, 8)))),
+      raw(body(NO_TOPICS, (bytes) => written(bytes, (copy) => copy.writeInt16BE(1000, 8)))),
+      raw(body(NO_TOPICS, (bytes) => written(bytes, (copy) => copy.writeInt16BE(-2, 8)))),
       // Send a non-Kafka protocol. It is SSH rather than HTTP, because Ottla also serves HTTP on this port.
       raw(Buffer.from('SSH-2.0-OpenSSH_9.2\r\n')),
       raw(framed(Buffer.alloc(100, 0xff))),
@@ -110,7 +110,7 @@ export const CONNECTIONS: readonly Scenario[] = [
     versions: ONCE,
     steps: [
       raw(
-        body(NOTHING_ASKED, (bytes) => Buffer.concat([bytes, Buffer.alloc(3)])),
+        body(NO_TOPICS, (bytes) => Buffer.concat([bytes, Buffer.alloc(3)])),
         { replies: [{ api: Metadata, version: 1 }] },
       ),
     ],
@@ -119,7 +119,7 @@ export const CONNECTIONS: readonly Scenario[] = [
     covers: ['0.2'],
     versions: [9, 9],
     steps: [
-      ask(Metadata, { topics: [] }, { clientId: null }),
+      call(Metadata, { topics: [] }, { clientId: null }),
       raw(
         body(request(Metadata, 9, { topics: [] }), (bytes) =>
           Buffer.concat([bytes.subarray(0, -1), Buffer.from([1, 9, 2, 7, 7])]),

@@ -5,7 +5,7 @@ import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { IncrementalAlterConfigs } from '@ottla/protocol/apis/44-incremental-alter-configs.ts'
 import { BROKER } from '../requests-of-clients.ts'
-import { ask, type RequestStep, raw, type Scenario, scenario } from '../scenario.ts'
+import { call, type RequestStep, raw, type Scenario, scenario } from '../scenario.ts'
 
 const ONCE = [1, 1] as const
 const SET = 0
@@ -16,7 +16,7 @@ const SOUND = Buffer.concat(
 
 /** Sets a cluster-wide limit through the first connection. Null removes it. */
 const limit = (name: string, value: string | null): RequestStep =>
-  ask(IncrementalAlterConfigs, {
+  call(IncrementalAlterConfigs, {
     resources: [
       {
         resourceType: BROKER,
@@ -27,7 +27,7 @@ const limit = (name: string, value: string | null): RequestStep =>
     validateOnly: false,
   })
 
-const hello = (on: string): RequestStep => ask(Metadata, { topics: [] }, { on })
+const hello = (on: string): RequestStep => call(Metadata, { topics: [] }, { on })
 
 export const LIMITS: readonly Scenario[] = [
   scenario(Metadata, 'connection: one that is silent too long is closed', {
@@ -42,7 +42,7 @@ export const LIMITS: readonly Scenario[] = [
     versions: ONCE,
     topics: { a: {} },
     steps: [
-      ask(Fetch, {
+      call(Fetch, {
         maxWaitMs: 1000,
         minBytes: 1,
         topics: [{ topic: '@a', partitions: [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 1000 }] }],

@@ -14,7 +14,7 @@ import { DescribeLogDirs } from '@ottla/protocol/apis/35-describe-log-dirs.ts'
 import { CreatePartitions } from '@ottla/protocol/apis/37-create-partitions.ts'
 import { batch, TIME_MS } from '../batches.ts'
 import { offsetAt, read, write } from '../requests-of-clients.ts'
-import { ask, type RequestStep, type Scenario, scenario } from '../scenario.ts'
+import { call, type RequestStep, type Scenario, scenario } from '../scenario.ts'
 
 type Sizes = { results: { topics: { partitions: { partitionSize: number }[] }[] }[] }
 
@@ -26,10 +26,10 @@ const at = (ms: number, text = {}): RequestStep =>
   write(batch({ records: [{ value: 'v', timestampMs: TIME_MS + ms }] }), text)
 
 const before = (offset: number, index = 0): RequestStep =>
-  ask(DeleteRecords, { topics: [{ name: '@a', partitions: [{ partitionIndex: index, offset }] }], timeoutMs: 5000 })
+  call(DeleteRecords, { topics: [{ name: '@a', partitions: [{ partitionIndex: index, offset }] }], timeoutMs: 5000 })
 
 const sizes = (indexes: readonly number[] = [0]): RequestStep =>
-  ask(DescribeLogDirs, { topics: [{ topic: '@a', partitions: [...indexes] }] })
+  call(DescribeLogDirs, { topics: [{ topic: '@a', partitions: [...indexes] }] })
 
 /** Polls until partition 0 is at most this large, because segments are deleted shortly after the DeleteRecords response. */
 const sizesBelow = (bytes: number, indexes: readonly number[] = [0]): RequestStep => ({
@@ -41,12 +41,12 @@ const sizesBelow = (bytes: number, indexes: readonly number[] = [0]): RequestSte
 })
 
 const ends = (text: { partition?: number; leaderEpoch?: number } = {}): RequestStep =>
-  ask(OffsetForLeaderEpoch, {
+  call(OffsetForLeaderEpoch, {
     replicaId: -1,
     topics: [{ topic: '@a', partitions: [{ partition: 0, leaderEpoch: 0, currentLeaderEpoch: 0, ...text }] }],
   })
 
-const leaders = ask(Metadata, { topics: [{ name: '@a', topicId: ZERO_UUID }], allowAutoTopicCreation: false })
+const leaders = call(Metadata, { topics: [{ name: '@a', topicId: ZERO_UUID }], allowAutoTopicCreation: false })
 
 export const LOG: readonly Scenario[] = [
   scenario(DescribeLogDirs, 'a segment ends at segment.bytes', {
@@ -100,7 +100,7 @@ export const LOG: readonly Scenario[] = [
       ends(),
       before(1),
       ends(),
-      ask(CreatePartitions, {
+      call(CreatePartitions, {
         topics: [{ name: '@a', count: 2, assignments: null }],
         timeoutMs: 5000,
         validateOnly: false,
@@ -138,7 +138,7 @@ export const LOG: readonly Scenario[] = [
     steps: [
       at(0),
       ...['', 'rack-1', 'rack-2'].map((rackId) =>
-        ask(Fetch, {
+        call(Fetch, {
           maxWaitMs: 0,
           minBytes: 1,
           rackId,

@@ -72,7 +72,7 @@ import {
   producers,
   send,
 } from '../requests-of-transactions.ts'
-import { ask, type RequestStep } from '../scenario.ts'
+import { call, type RequestStep } from '../scenario.ts'
 
 export type Right = readonly [operation: AclOperationName, type: AclResourceType, name: string]
 
@@ -83,13 +83,13 @@ const onGroup = (operation: AclOperationName): Right => [operation, 'group', '@g
 const onId = (operation: AclOperationName): Right => [operation, 'transactionalId', '@t']
 const BOTH = ['@a', '@b'] as const
 
-const produced = ask(Produce, {
+const produced = call(Produce, {
   acks: -1,
   timeoutMs: 5000,
   topicData: BOTH.map((name) => ({ name, topicId: name, partitionData: [{ index: 0, records: batch() }] })),
 })
 const fetched = (replicaId: number): RequestStep =>
-  ask(Fetch, {
+  call(Fetch, {
     replicaId,
     replicaState: { replicaId, replicaEpoch: -1 },
     maxWaitMs: 0,
@@ -101,16 +101,16 @@ const fetched = (replicaId: number): RequestStep =>
     })),
   })
 const named = (topics: readonly string[] | null, allowAutoTopicCreation = false): RequestStep =>
-  ask(Metadata, {
+  call(Metadata, {
     topics: topics?.map((name) => ({ name })),
     allowAutoTopicCreation,
     includeTopicAuthorizedOperations: true,
     includeClusterAuthorizedOperations: true,
   })
 const coordinator = (key: string, keyType: number): RequestStep =>
-  ask(FindCoordinator, { key, keyType, coordinatorKeys: [key] })
+  call(FindCoordinator, { key, keyType, coordinatorKeys: [key] })
 const configsOf = (resourceType: number, resourceName: string): RequestStep =>
-  ask(DescribeConfigs, { resources: [{ resourceType, resourceName, configurationKeys: ['retention.ms'] }] })
+  call(DescribeConfigs, { resources: [{ resourceType, resourceName, configurationKeys: ['retention.ms'] }] })
 const resourceOf = (resourceType: number, resourceName: string) => ({
   resources: [{ resourceType, resourceName, configs: [] }],
   validateOnly: true,
@@ -118,7 +118,7 @@ const resourceOf = (resourceType: number, resourceName: string) => ({
 const all = { resourceTypeFilter: 2, resourceNameFilter: '@a', principalFilter: null, hostFilter: null }
 const filter = { ...all, patternTypeFilter: 3, operation: 1, permissionType: 1 }
 const entry = { resourceType: 2, resourceName: '@b', principal: 'User:a', host: '*', operation: 3, permissionType: 3 }
-const consumerBeat = ask(ConsumerGroupHeartbeat, {
+const consumerBeat = call(ConsumerGroupHeartbeat, {
   groupId: '@g',
   memberId: 'member',
   memberEpoch: 0,
@@ -131,7 +131,7 @@ const offsets = [
   ['@b', 0, 5],
 ] as const
 /** Kafka resolves the pattern after its first response. */
-const beatByPattern = ask(
+const beatByPattern = call(
   ConsumerGroupHeartbeat,
   {
     groupId: '@g',
@@ -144,25 +144,25 @@ const beatByPattern = ask(
   },
   { until: hasTopicsOrError as never },
 )
-const byId = ask(Metadata, ({ version }) => ({
+const byId = call(Metadata, ({ version }) => ({
   topics: BOTH.map((topicId) => ({ name: version < 10 ? topicId : null, topicId })),
   allowAutoTopicCreation: false,
 }))
-const allOffsetsAsked = ask(OffsetFetch, ({ version }) => ({
+const fetchAllOffsets = call(OffsetFetch, ({ version }) => ({
   groupId: '@g',
   topics: version < 2 ? BOTH.map((name) => ({ name, partitionIndexes: [0] })) : null,
   groups: [{ groupId: '@g', topics: null }],
 }))
-const offsetsAsked = ask(OffsetFetch, {
+const fetchOffsets = call(OffsetFetch, {
   groupId: '@g',
   topics: BOTH.map((name) => ({ name, partitionIndexes: [0] })),
   groups: [{ groupId: '@g', topics: BOTH.map((name) => ({ name, topicId: name, partitionIndexes: [0] })) }],
 })
 
 /** The permissions that are denied together, the request, and the setup requests of other clients. */
-export type Row = readonly [rights: readonly Right[], request: RequestStep, ...before: RequestStep[]]
+export type Row = readonly [permissions: readonly Right[], request: RequestStep, ...before: RequestStep[]]
 
-const shareBeat = ask(ShareGroupHeartbeat, {
+const shareBeat = call(ShareGroupHeartbeat, {
   groupId: '@g',
   memberId: 'member',
   memberEpoch: 0,
@@ -171,19 +171,19 @@ const shareBeat = ask(ShareGroupHeartbeat, {
 const shareMember = { groupId: '@g', memberId: 'member', shareSessionEpoch: 0 }
 const shareLimits = { maxWaitMs: 0, minBytes: 0, maxRecords: 1, batchSize: 1 }
 const sharePlaces = [{ topicId: '@a', partitions: [{ partitionIndex: 0, acknowledgementBatches: [] }] }]
-const shareFetched = ask(ShareFetch, {
+const shareFetched = call(ShareFetch, {
   ...shareMember,
   ...shareLimits,
   topics: sharePlaces,
   forgottenTopicsData: [],
 })
 const acknowledgementBatches = [{ firstOffset: 0, lastOffset: 0, acknowledgeTypes: [1] }]
-const shareAcknowledged = ask(ShareAcknowledge, {
+const shareAcknowledged = call(ShareAcknowledge, {
   ...shareMember,
   shareSessionEpoch: 1,
   topics: [{ topicId: '@a', partitions: [{ partitionIndex: 0, acknowledgementBatches }] }],
 })
-const sharedAltered = ask(AlterShareGroupOffsets, {
+const sharedAltered = call(AlterShareGroupOffsets, {
   groupId: '@g',
   topics: [{ topicName: '@a', partitions: [{ partitionIndex: 0, startOffset: 0 }] }],
 })
@@ -192,17 +192,17 @@ const stateOf = (fields: object) => ({
   topics: [{ topicId: '@a', partitions: [{ partition: 0, ...fields }] }],
 })
 
-const streamsBeat = ask(StreamsGroupHeartbeat, streamsJoin())
+const streamsBeat = call(StreamsGroupHeartbeat, streamsJoin())
 const needsTopic = { stateChangelogTopics: [{ name: '@new', partitions: 0, replicationFactor: 1, topicConfigs: [] }] }
 
 const OF_STREAMS_GROUPS: readonly Row[] = [
   [[onGroup('read')], streamsBeat],
   [[onTopic('describe')], streamsBeat],
-  [[onCluster('create'), onTopic('create', '@new')], ask(StreamsGroupHeartbeat, streamsJoin({}, needsTopic))],
-  [[onGroup('describe')], ask(StreamsGroupDescribe, { groupIds: ['@g', '@h'], includeAuthorizedOperations: true })],
+  [[onCluster('create'), onTopic('create', '@new')], call(StreamsGroupHeartbeat, streamsJoin({}, needsTopic))],
+  [[onGroup('describe')], call(StreamsGroupDescribe, { groupIds: ['@g', '@h'], includeAuthorizedOperations: true })],
   [
     [onTopic('describe')],
-    ask(StreamsGroupDescribe, { groupIds: ['@g'], includeAuthorizedOperations: true }),
+    call(StreamsGroupDescribe, { groupIds: ['@g'], includeAuthorizedOperations: true }),
     streamsBeat,
   ],
 ]
@@ -210,28 +210,28 @@ const OF_STREAMS_GROUPS: readonly Row[] = [
 const OF_SHARE_GROUPS: readonly Row[] = [
   [[onGroup('read')], shareBeat],
   [[onTopic('describe')], shareBeat],
-  [[onGroup('describe')], ask(ShareGroupDescribe, { groupIds: ['@g', '@h'], includeAuthorizedOperations: true })],
-  [[onTopic('describe')], ask(ShareGroupDescribe, { groupIds: ['@g'], includeAuthorizedOperations: true }), shareBeat],
+  [[onGroup('describe')], call(ShareGroupDescribe, { groupIds: ['@g', '@h'], includeAuthorizedOperations: true })],
+  [[onTopic('describe')], call(ShareGroupDescribe, { groupIds: ['@g'], includeAuthorizedOperations: true }), shareBeat],
   [[onGroup('read')], shareFetched],
   [[onTopic('read')], shareFetched],
   [[onGroup('read')], shareAcknowledged],
   [[onTopic('read')], shareAcknowledged],
   ...[
-    ask(InitializeShareGroupState, stateOf({ stateEpoch: 0, startOffset: 0 }) as never),
-    ask(ReadShareGroupState, stateOf({ leaderEpoch: 0 }) as never),
-    ask(WriteShareGroupState, stateOf({ stateEpoch: 0, leaderEpoch: 0, startOffset: 0, stateBatches: [] }) as never),
-    ask(DeleteShareGroupState, stateOf({}) as never),
-    ask(ReadShareGroupStateSummary, stateOf({ leaderEpoch: 0 }) as never),
+    call(InitializeShareGroupState, stateOf({ stateEpoch: 0, startOffset: 0 }) as never),
+    call(ReadShareGroupState, stateOf({ leaderEpoch: 0 }) as never),
+    call(WriteShareGroupState, stateOf({ stateEpoch: 0, leaderEpoch: 0, startOffset: 0, stateBatches: [] }) as never),
+    call(DeleteShareGroupState, stateOf({}) as never),
+    call(ReadShareGroupStateSummary, stateOf({ leaderEpoch: 0 }) as never),
   ].map((request): Row => [[onCluster('clusterAction')], request]),
-  [[onGroup('describe')], ask(DescribeShareGroupOffsets, { groups: [{ groupId: '@g', topics: null }] })],
+  [[onGroup('describe')], call(DescribeShareGroupOffsets, { groups: [{ groupId: '@g', topics: null }] })],
   [
     [onTopic('describe')],
-    ask(DescribeShareGroupOffsets, { groups: [{ groupId: '@g', topics: [{ topicName: '@a', partitions: [0] }] }] }),
+    call(DescribeShareGroupOffsets, { groups: [{ groupId: '@g', topics: [{ topicName: '@a', partitions: [0] }] }] }),
   ],
   [[onGroup('read')], sharedAltered],
   [[onTopic('read')], sharedAltered],
-  [[onGroup('delete')], ask(DeleteShareGroupOffsets, { groupId: '@g', topics: [{ topicName: '@a' }] })],
-  [[onTopic('read')], ask(DeleteShareGroupOffsets, { groupId: '@g', topics: [{ topicName: '@a' }] }), sharedAltered],
+  [[onGroup('delete')], call(DeleteShareGroupOffsets, { groupId: '@g', topics: [{ topicName: '@a' }] })],
+  [[onTopic('read')], call(DeleteShareGroupOffsets, { groupId: '@g', topics: [{ topicName: '@a' }] }), sharedAltered],
 ]
 
 export const TABLE: readonly Row[] = [
@@ -247,9 +247,9 @@ export const TABLE: readonly Row[] = [
   [[onTopic('describe')], byId],
   [[onGroup('read')], commit({ offsets })],
   [[onTopic('read')], commit({ offsets })],
-  [[onGroup('describe')], offsetsAsked],
-  [[onTopic('describe')], offsetsAsked],
-  [[onTopic('describe')], allOffsetsAsked, commit({ offsets })],
+  [[onGroup('describe')], fetchOffsets],
+  [[onTopic('describe')], fetchOffsets],
+  [[onTopic('describe')], fetchAllOffsets, commit({ offsets })],
   [[onGroup('describe')], coordinator('@g', 0)],
   [[onId('describe')], coordinator('@t', 1)],
   [[onCluster('clusterAction')], coordinator(`g:${ZERO_UUID}:0`, 2)],
@@ -257,38 +257,38 @@ export const TABLE: readonly Row[] = [
   [[onGroup('read')], beat({ memberId: 'm' })],
   [[onGroup('read')], leave([{ memberId: 'm' }])],
   [[onGroup('read')], sync({ memberId: 'm' })],
-  [[onGroup('describe')], ask(DescribeGroups, { groups: ['@g', '@h'], includeAuthorizedOperations: true })],
-  [[onGroup('delete')], ask(DescribeGroups, { groups: ['@g', '@h'], includeAuthorizedOperations: true })],
-  [[onGroup('describe'), onCluster('describe')], ask(ListGroups, {}), commit({ offsets })],
-  [[onGroup('describe')], ask(ListGroups, {}), commit({ offsets })],
-  [[onCluster('describe')], ask(ListGroups, {}), commit({ offsets })],
+  [[onGroup('describe')], call(DescribeGroups, { groups: ['@g', '@h'], includeAuthorizedOperations: true })],
+  [[onGroup('delete')], call(DescribeGroups, { groups: ['@g', '@h'], includeAuthorizedOperations: true })],
+  [[onGroup('describe'), onCluster('describe')], call(ListGroups, {}), commit({ offsets })],
+  [[onGroup('describe')], call(ListGroups, {}), commit({ offsets })],
+  [[onCluster('describe')], call(ListGroups, {}), commit({ offsets })],
   [[onCluster('create'), onTopic('create', '@new')], create([{ name: '@new' }, { name: '@other' }])],
   [[onTopic('describeConfigs', '@new')], create([{ name: '@new' }])],
   [[onCluster('create')], create([{ name: '@new' }])],
   [[onTopic('create', '@new')], create([{ name: '@new' }])],
   [
     [onTopic('delete')],
-    ask(DeleteTopics, { topicNames: ['@a'], topics: [{ name: '@a', topicId: ZERO_UUID }], timeoutMs: 5000 }),
+    call(DeleteTopics, { topicNames: ['@a'], topics: [{ name: '@a', topicId: ZERO_UUID }], timeoutMs: 5000 }),
   ],
   [
     [onCluster('delete'), onTopic('delete')],
-    ask(DeleteTopics, { topicNames: ['@a'], topics: [{ name: '@a', topicId: ZERO_UUID }], timeoutMs: 5000 }),
+    call(DeleteTopics, { topicNames: ['@a'], topics: [{ name: '@a', topicId: ZERO_UUID }], timeoutMs: 5000 }),
   ],
   [
     [onCluster('delete'), onTopic('delete'), onTopic('describe')],
-    ask(DeleteTopics, { topicNames: ['@a'], topics: [{ name: null, topicId: '@a' }], timeoutMs: 5000 }),
+    call(DeleteTopics, { topicNames: ['@a'], topics: [{ name: null, topicId: '@a' }], timeoutMs: 5000 }),
   ],
   [
     [onTopic('delete'), onTopic('describe')],
-    ask(DeleteTopics, { topicNames: ['@a'], topics: [{ name: null, topicId: '@a' }], timeoutMs: 5000 }),
+    call(DeleteTopics, { topicNames: ['@a'], topics: [{ name: null, topicId: '@a' }], timeoutMs: 5000 }),
   ],
   [
     [onCluster('delete'), onTopic('describe')],
-    ask(DeleteTopics, { topicNames: ['@a'], topics: [{ name: '@a', topicId: ZERO_UUID }], timeoutMs: 5000 }),
+    call(DeleteTopics, { topicNames: ['@a'], topics: [{ name: '@a', topicId: ZERO_UUID }], timeoutMs: 5000 }),
   ],
   [
     [onTopic('delete')],
-    ask(DeleteRecords, {
+    call(DeleteRecords, {
       topics: BOTH.map((name) => ({ name, partitions: [{ partitionIndex: 0, offset: 0 }] })),
       timeoutMs: 5000,
     }),
@@ -298,20 +298,20 @@ export const TABLE: readonly Row[] = [
   [[onId('twoPhaseCommit')], init()],
   [
     [onCluster('idempotentWrite'), onTopic('write', '*')],
-    ask(InitProducerId, { transactionalId: null, transactionTimeoutMs: 1000 }),
+    call(InitProducerId, { transactionalId: null, transactionTimeoutMs: 1000 }),
   ],
-  [[onCluster('idempotentWrite')], ask(InitProducerId, { transactionalId: null, transactionTimeoutMs: 1000 })],
-  [[onTopic('write', '*')], ask(InitProducerId, { transactionalId: null, transactionTimeoutMs: 1000 })],
+  [[onCluster('idempotentWrite')], call(InitProducerId, { transactionalId: null, transactionTimeoutMs: 1000 })],
+  [[onTopic('write', '*')], call(InitProducerId, { transactionalId: null, transactionTimeoutMs: 1000 })],
   [
     [onTopic('describe')],
-    ask(OffsetForLeaderEpoch, {
+    call(OffsetForLeaderEpoch, {
       replicaId: -1,
       topics: BOTH.map((topic) => ({ topic, partitions: [{ partition: 0, leaderEpoch: 0 }] })),
     }),
   ],
   [
     [onCluster('clusterAction'), onTopic('describe')],
-    ask(OffsetForLeaderEpoch, {
+    call(OffsetForLeaderEpoch, {
       replicaId: -1,
       topics: BOTH.map((topic) => ({ topic, partitions: [{ partition: 0, leaderEpoch: 0 }] })),
     }),
@@ -337,65 +337,65 @@ export const TABLE: readonly Row[] = [
   [[onId('write')], commitOffsets({ producer: 5000 })],
   [[onGroup('read')], commitOffsets({ producer: 5000 })],
   [[onTopic('read')], commitOffsets({ producer: 5000 })],
-  [[onCluster('describe')], ask(DescribeAcls, filter)],
-  [[onCluster('alter')], ask(CreateAcls, { creations: [entry, entry] })],
-  [[onCluster('alter')], ask(DeleteAcls, { filters: [filter, filter] })],
+  [[onCluster('describe')], call(DescribeAcls, filter)],
+  [[onCluster('alter')], call(CreateAcls, { creations: [entry, entry] })],
+  [[onCluster('alter')], call(DeleteAcls, { filters: [filter, filter] })],
   [[onTopic('describeConfigs')], configsOf(2, '@a')],
   [[onCluster('describeConfigs')], configsOf(4, '1')],
   [[onCluster('describeConfigs')], configsOf(8, '1')],
   [[onCluster('describeConfigs')], configsOf(16, 'metrics')],
   [[onGroup('describeConfigs')], configsOf(32, '@g')],
-  [[onTopic('alterConfigs')], ask(AlterConfigs, resourceOf(2, '@a'))],
-  [[onCluster('alterConfigs')], ask(AlterConfigs, resourceOf(4, '1'))],
-  [[onCluster('alterConfigs')], ask(AlterConfigs, resourceOf(8, '1'))],
-  [[onCluster('alterConfigs')], ask(AlterConfigs, resourceOf(16, 'metrics'))],
-  [[onGroup('alterConfigs')], ask(AlterConfigs, resourceOf(32, '@g'))],
-  [[onTopic('alterConfigs')], ask(IncrementalAlterConfigs, resourceOf(2, '@a'))],
-  [[onCluster('alterConfigs')], ask(IncrementalAlterConfigs, resourceOf(4, '1'))],
-  [[onCluster('alterConfigs')], ask(IncrementalAlterConfigs, resourceOf(8, '1'))],
-  [[onCluster('alterConfigs')], ask(IncrementalAlterConfigs, resourceOf(16, 'metrics'))],
-  [[onGroup('alterConfigs')], ask(IncrementalAlterConfigs, resourceOf(32, '@g'))],
+  [[onTopic('alterConfigs')], call(AlterConfigs, resourceOf(2, '@a'))],
+  [[onCluster('alterConfigs')], call(AlterConfigs, resourceOf(4, '1'))],
+  [[onCluster('alterConfigs')], call(AlterConfigs, resourceOf(8, '1'))],
+  [[onCluster('alterConfigs')], call(AlterConfigs, resourceOf(16, 'metrics'))],
+  [[onGroup('alterConfigs')], call(AlterConfigs, resourceOf(32, '@g'))],
+  [[onTopic('alterConfigs')], call(IncrementalAlterConfigs, resourceOf(2, '@a'))],
+  [[onCluster('alterConfigs')], call(IncrementalAlterConfigs, resourceOf(4, '1'))],
+  [[onCluster('alterConfigs')], call(IncrementalAlterConfigs, resourceOf(8, '1'))],
+  [[onCluster('alterConfigs')], call(IncrementalAlterConfigs, resourceOf(16, 'metrics'))],
+  [[onGroup('alterConfigs')], call(IncrementalAlterConfigs, resourceOf(32, '@g'))],
   [
     [onCluster('alter')],
-    ask(AlterReplicaLogDirs, { dirs: [{ path: '/none', topics: [{ name: '@a', partitions: [0] }] }] }),
+    call(AlterReplicaLogDirs, { dirs: [{ path: '/none', topics: [{ name: '@a', partitions: [0] }] }] }),
   ],
-  [[onCluster('describe')], ask(DescribeLogDirs, { topics: [{ topic: '@a', partitions: [0] }] })],
+  [[onCluster('describe')], call(DescribeLogDirs, { topics: [{ topic: '@a', partitions: [0] }] })],
   [
     [onTopic('alter')],
-    ask(CreatePartitions, {
+    call(CreatePartitions, {
       topics: BOTH.map((name) => ({ name, count: 2, assignments: null })),
       timeoutMs: 5000,
       validateOnly: true,
     }),
   ],
-  [[onGroup('delete')], ask(DeleteGroups, { groupsNames: ['@g', '@h'] })],
+  [[onGroup('delete')], call(DeleteGroups, { groupsNames: ['@g', '@h'] })],
   [
     [onCluster('alter')],
-    ask(ElectLeaders, { electionType: 0, topicPartitions: [{ topic: '@a', partitions: [0] }], timeoutMs: 5000 }),
+    call(ElectLeaders, { electionType: 0, topicPartitions: [{ topic: '@a', partitions: [0] }], timeoutMs: 5000 }),
   ],
   [
     [onCluster('alter')],
-    ask(AlterPartitionReassignments, {
+    call(AlterPartitionReassignments, {
       topics: [{ name: '@a', partitions: [{ partitionIndex: 0, replicas: [1] }] }],
       timeoutMs: 5000,
     }),
   ],
-  [[onCluster('describe')], ask(ListPartitionReassignments, { topics: null, timeoutMs: 5000 })],
+  [[onCluster('describe')], call(ListPartitionReassignments, { topics: null, timeoutMs: 5000 })],
   [
     [onGroup('delete')],
-    ask(OffsetDelete, { groupId: '@g', topics: BOTH.map((name) => ({ name, partitions: [{ partitionIndex: 0 }] })) }),
+    call(OffsetDelete, { groupId: '@g', topics: BOTH.map((name) => ({ name, partitions: [{ partitionIndex: 0 }] })) }),
   ],
   [
     [onTopic('read')],
-    ask(OffsetDelete, { groupId: '@g', topics: BOTH.map((name) => ({ name, partitions: [{ partitionIndex: 0 }] })) }),
+    call(OffsetDelete, { groupId: '@g', topics: BOTH.map((name) => ({ name, partitions: [{ partitionIndex: 0 }] })) }),
     commit({ offsets }, { on: 'first' }),
   ],
   [
     [onCluster('alter')],
-    ask(UpdateFeatures, { timeoutMs: 5000, featureUpdates: [{ feature: 'group.version', maxVersionLevel: 1 }] }),
+    call(UpdateFeatures, { timeoutMs: 5000, featureUpdates: [{ feature: 'group.version', maxVersionLevel: 1 }] }),
   ],
-  [[onCluster('describe')], ask(DescribeCluster, { includeClusterAuthorizedOperations: true })],
-  [[onCluster('alter')], ask(DescribeCluster, { includeClusterAuthorizedOperations: true })],
+  [[onCluster('describe')], call(DescribeCluster, { includeClusterAuthorizedOperations: true })],
+  [[onCluster('alter')], call(DescribeCluster, { includeClusterAuthorizedOperations: true })],
   [
     [onTopic('read')],
     producers([
@@ -403,23 +403,23 @@ export const TABLE: readonly Row[] = [
       ['@b', 0],
     ]),
   ],
-  [[onCluster('alter')], ask(UnregisterBroker, { brokerId: 9 })],
+  [[onCluster('alter')], call(UnregisterBroker, { brokerId: 9 })],
   [[onId('describe')], described('@t', '@u')],
   [[onTopic('describe')], described('@t'), init(), add({}, BY_NAME)],
   [[onId('describe')], listed(), init({}, { on: 'first' })],
   [[onGroup('read')], consumerBeat],
   [[onTopic('describe')], consumerBeat],
   [[onTopic('describe')], beatByPattern],
-  [[onGroup('describe')], ask(ConsumerGroupDescribe, { groupIds: ['@g', '@h'], includeAuthorizedOperations: true })],
+  [[onGroup('describe')], call(ConsumerGroupDescribe, { groupIds: ['@g', '@h'], includeAuthorizedOperations: true })],
   [
     [onTopic('describe')],
-    ask(ConsumerGroupDescribe, { groupIds: ['@g'], includeAuthorizedOperations: true }),
+    call(ConsumerGroupDescribe, { groupIds: ['@g'], includeAuthorizedOperations: true }),
     consumerBeat,
   ],
-  [[onCluster('describeConfigs')], ask(DescribeClientQuotas, { components: [], strict: false })],
+  [[onCluster('describeConfigs')], call(DescribeClientQuotas, { components: [], strict: false })],
   [
     [onCluster('alterConfigs')],
-    ask(AlterClientQuotas, {
+    call(AlterClientQuotas, {
       entries: [
         {
           entity: [{ entityType: 'user', entityName: 'a' }],
@@ -429,18 +429,18 @@ export const TABLE: readonly Row[] = [
       validateOnly: true,
     }),
   ],
-  [[onCluster('describe')], ask(DescribeUserScramCredentials, { users: [{ name: 'nobody' }] })],
+  [[onCluster('describe')], call(DescribeUserScramCredentials, { users: [{ name: 'nobody' }] })],
   [
     [onCluster('alter')],
-    ask(AlterUserScramCredentials, { deletions: [{ name: 'nobody', mechanism: 1 }], upsertions: [] }),
+    call(AlterUserScramCredentials, { deletions: [{ name: 'nobody', mechanism: 1 }], upsertions: [] }),
   ],
-  [[onCluster('describeConfigs')], ask(ListConfigResources, { resourceTypes: [2] })],
+  [[onCluster('describeConfigs')], call(ListConfigResources, { resourceTypes: [2] })],
   [
     [onTopic('describe')],
-    ask(DescribeTopicPartitions, { topics: BOTH.map((name) => ({ name })), responsePartitionLimit: 9 }),
+    call(DescribeTopicPartitions, { topics: BOTH.map((name) => ({ name })), responsePartitionLimit: 9 }),
   ],
-  [[onTopic('alter')], ask(DescribeTopicPartitions, { topics: [{ name: '@a' }], responsePartitionLimit: 9 })],
-  [[onTopic('describe')], ask(DescribeTopicPartitions, { topics: [], responsePartitionLimit: 2000 })],
+  [[onTopic('alter')], call(DescribeTopicPartitions, { topics: [{ name: '@a' }], responsePartitionLimit: 9 })],
+  [[onTopic('describe')], call(DescribeTopicPartitions, { topics: [], responsePartitionLimit: 2000 })],
   ...OF_SHARE_GROUPS,
   ...OF_STREAMS_GROUPS,
 ]

@@ -5,7 +5,7 @@ import { DeleteRecords } from '@ottla/protocol/apis/21-delete-records.ts'
 import { IncrementalAlterConfigs } from '@ottla/protocol/apis/44-incremental-alter-configs.ts'
 import { batch, TIME_MS } from '../batches.ts'
 import { offsetAt, read, TOPIC, write } from '../requests-of-clients.ts'
-import { ask, type RequestStep, type Scenario, scenario } from '../scenario.ts'
+import { call, type RequestStep, type Scenario, scenario } from '../scenario.ts'
 
 const SET = 0
 const SPECIAL = [-1, -2, -3, -4, -5, -6]
@@ -26,14 +26,14 @@ type Offsets = { readonly topics: readonly { readonly partitions: readonly { rea
 function until(timestamp: number, offset: number): RequestStep[] {
   const topics = [{ name: '@a', partitions: [{ partitionIndex: 0, timestamp }] }]
   const isThere = (reply: Offsets): boolean => reply.topics[0]!.partitions[0]!.offset === offset
-  const step = ask(ListOffsets, { replicaId: -1, topics }, { version: 11, until: isThere as never })
+  const step = call(ListOffsets, { replicaId: -1, topics }, { version: 11, until: isThere as never })
   return Array.from({ length: 10 }, () => step)
 }
 
 function alter(configs: Readonly<Record<string, string>>): RequestStep {
   const changes = Object.entries(configs).map(([name, value]) => ({ name, configOperation: SET, value }))
   const resources = [{ resourceType: TOPIC, resourceName: '@a', configs: changes }]
-  return ask(IncrementalAlterConfigs, { resources, validateOnly: false }, { version: 1 })
+  return call(IncrementalAlterConfigs, { resources, validateOnly: false }, { version: 1 })
 }
 
 function create(configs: Readonly<Record<string, string>>, index: number): RequestStep {
@@ -42,7 +42,7 @@ function create(configs: Readonly<Record<string, string>>, index: number): Reque
     value,
   }))
   const topic = { name: `@new${index}`, numPartitions: 1, replicationFactor: 1, assignments: [], configs: pairs }
-  return ask(CreateTopics, { topics: [topic], timeoutMs: 5000 })
+  return call(CreateTopics, { topics: [topic], timeoutMs: 5000 })
 }
 
 export const TIERED: readonly Scenario[] = [
@@ -59,7 +59,10 @@ export const TIERED: readonly Scenario[] = [
       ...[0, 5, 10, 30, 35, 41, 51].map((ms) => offsetAt(TIME_MS + ms)),
       ...[0, 1, 2, 3, 4, 5, 6, 7].map((offset) => read({ offset })),
       read({ offset: 1, isolationLevel: 1 }),
-      ask(DeleteRecords, { topics: [{ name: '@a', partitions: [{ partitionIndex: 0, offset: 3 }] }], timeoutMs: 5000 }),
+      call(DeleteRecords, {
+        topics: [{ name: '@a', partitions: [{ partitionIndex: 0, offset: 3 }] }],
+        timeoutMs: 5000,
+      }),
       ...SPECIAL.map((timestamp) => offsetAt(timestamp)),
       ...[2, 3].map((offset) => read({ offset })),
       alter({ 'remote.storage.enable': 'false' }),

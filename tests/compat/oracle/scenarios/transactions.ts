@@ -25,7 +25,7 @@ import {
   producers,
   send,
 } from '../requests-of-transactions.ts'
-import { ask, type RequestStep, type Scenario, scenario } from '../scenario.ts'
+import { call, type RequestStep, type Scenario, scenario } from '../scenario.ts'
 
 const profile = 'transactions'
 const a = { a: { partitions: 2, configs: ONE_SEGMENT } }
@@ -40,7 +40,7 @@ const COORDINATORS: readonly Scenario[] = [
     profile,
     versions: [1, 6],
     steps: ['@t', '', ' ', 'x'.repeat(300), 'é:€'].map((key) =>
-      ask(FindCoordinator, ({ version }) => ({
+      call(FindCoordinator, ({ version }) => ({
         keyType: 1,
         ...(version < 4 ? { key } : { key: undefined as never, coordinatorKeys: [key] }),
       })),
@@ -50,7 +50,7 @@ const COORDINATORS: readonly Scenario[] = [
     covers: ['3.1', '3.3'],
     profile,
     versions: [4, 6],
-    steps: [ask(FindCoordinator, { keyType: 1, coordinatorKeys: ['@t', '', '@u', '@t'] })],
+    steps: [call(FindCoordinator, { keyType: 1, coordinatorKeys: ['@t', '', '@u', '@t'] })],
   }),
 ]
 
@@ -205,9 +205,12 @@ const FETCHED: readonly Scenario[] = [
     topics: a,
     steps: [
       ...MIXED,
-      ask(DeleteRecords, { topics: [{ name: '@a', partitions: [{ partitionIndex: 0, offset: 2 }] }], timeoutMs: 5000 }),
+      call(DeleteRecords, {
+        topics: [{ name: '@a', partitions: [{ partitionIndex: 0, offset: 2 }] }],
+        timeoutMs: 5000,
+      }),
       ...[producers(), read({ offset: 2, isolationLevel: 1 }), offsetAt(-1, { isolationLevel: 1 })],
-      ask(DeleteRecords, {
+      call(DeleteRecords, {
         topics: [{ name: '@a', partitions: [{ partitionIndex: 0, offset: -1 }] }],
         timeoutMs: 5000,
       }),

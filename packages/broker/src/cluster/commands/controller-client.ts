@@ -108,7 +108,7 @@ export function notController(): ProtocolError {
 
 export interface PaidOptions {
   /** The quota entity that is charged for created or deleted partitions. If omitted, nothing is charged. */
-  readonly payer?: MutationQuotaEntity
+  readonly quotaEntity?: MutationQuotaEntity
 }
 
 export interface MutationOptions extends PaidOptions {

@@ -94,7 +94,7 @@ export interface ControllerOptions extends WithProbes {
   /** Returns the broker configuration, including the dynamic settings of the latest image. */
   readonly config: () => BrokerConfig
   /** Queries brokers for the state of their replicas' logs, before an unclean recovery or election. */
-  readonly replicaLogs: Pick<ReplicaLogQueries, 'ask'>
+  readonly replicaLogs: Pick<ReplicaLogQueries, 'query'>
   readonly random: Random
   readonly clock: Clock
   readonly timers: Timers
@@ -269,10 +269,10 @@ export class Controller implements ControllerClient, AsyncDisposable {
 
   /** Runs an operation that is charged to the client's mutation quota. The throttle time is computed after the operation has completed. */
   async #charging<Success>(
-    { payer }: PaidOptions,
+    { quotaEntity }: PaidOptions,
     operate: (bill: Bill | undefined) => Promise<Outcome<Success>[]>,
   ): Promise<Outcome<Success>[]> {
-    const bill = payer && this.#options.billOf?.(payer)
+    const bill = quotaEntity && this.#options.billOf?.(quotaEntity)
     const outcomes = await operate(bill)
     return bill === undefined ? outcomes : withPause(outcomes, bill.pauseMs)
   }

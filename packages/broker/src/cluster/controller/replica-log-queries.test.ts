@@ -63,7 +63,7 @@ async function fixture(...responses: ScriptedResponse[]) {
     state,
     other,
     /** The reported log state of broker 2, and the time at which it was received. */
-    async ask(runMs: number): Promise<unknown> {
+    async query(runMs: number): Promise<unknown> {
       const [known, ...more] = await this.answers([QUERY], runMs)
       assert.ok(known !== undefined, `no response within ${runMs} ms`)
       assert.equal(more.length, 0)
@@ -76,7 +76,7 @@ async function fixture(...responses: ScriptedResponse[]) {
       const { signal } = new AbortController()
       const all: KnownReplicas[] = []
       const gathering = async (): Promise<void> => {
-        for await (const known of logQueries.ask(queries, { deadlineMs: time.monotonicMs() + 9000, signal }))
+        for await (const known of logQueries.query(queries, { deadlineMs: time.monotonicMs() + 9000, signal }))
           all.push(known)
       }
       void gathering()
@@ -88,12 +88,12 @@ async function fixture(...responses: ScriptedResponse[]) {
 
 test('a broker reports the start and end offsets of its replica, and the epoch of the last record', async () => {
   const w = await fixture({ start: 3, end: 9, epoch: 2 })
-  assert.deepEqual(await w.ask(50), { startOffset: 3, endOffset: 9, lastEpoch: 2 })
+  assert.deepEqual(await w.query(50), { startOffset: 3, endOffset: 9, lastEpoch: 2 })
 })
 
 test('treats the last record’s epoch as unknown if an older broker reports the partition’s leader epoch instead', async () => {
   const w = await fixture({ start: 3, end: 9, epoch: EPOCH })
-  assert.deepEqual(await w.ask(50), { startOffset: 3, endOffset: 9, lastEpoch: null })
+  assert.deepEqual(await w.query(50), { startOffset: 3, endOffset: 9, lastEpoch: null })
 })
 
 for (const [what, first] of [
@@ -105,13 +105,13 @@ for (const [what, first] of [
 ] as const) {
   test(`retries the query for ${what}`, async () => {
     const w = await fixture(first, { start: 0, end: 9, epoch: 2 })
-    assert.deepEqual(await w.ask(2500), { startOffset: 0, endOffset: 9, lastEpoch: 2 })
+    assert.deepEqual(await w.query(2500), { startOffset: 0, endOffset: 9, lastEpoch: 2 })
   })
 }
 
 test('the query waits until its deadline if a broker is unresponsive or keeps reporting a failed log', async () => {
-  assert.equal(await (await fixture(null)).ask(12_000), 'silent')
-  assert.equal(await (await fixture('KAFKA_STORAGE_ERROR')).ask(9000), 'failed')
+  assert.equal(await (await fixture(null)).query(12_000), 'silent')
+  assert.equal(await (await fixture('KAFKA_STORAGE_ERROR')).query(9000), 'failed')
 })
 
 test('stops querying a broker once it is fenced', async () => {
@@ -119,7 +119,7 @@ test('stops querying a broker once it is fenced', async () => {
   w.time.after(500, () => {
     w.state.image = clusterImage([{ leader: -1, isr: [] }], { fenced: [2] })
   })
-  assert.equal(await w.ask(700), 'silent')
+  assert.equal(await w.query(700), 'silent')
 })
 
 test('the query for a partition does not wait for a broker that has no replica of that partition', async () => {
@@ -134,7 +134,7 @@ test('the query for a partition does not wait for a broker that has no replica o
 
 test('a broker with a failed log is queried with increasing backoff, on one connection', async () => {
   const w = await fixture('KAFKA_STORAGE_ERROR')
-  assert.equal(await w.ask(9000), 'failed')
+  assert.equal(await w.query(9000), 'failed')
   const count = (api: string) => w.other.requests.filter(({ name }) => name === api).length
   assert.equal(count('ApiVersions'), 1)
   assert.ok(count('ListOffsets') < 30, `${count('ListOffsets')} requests`)
@@ -142,6 +142,6 @@ test('a broker with a failed log is queried with increasing backoff, on one conn
 
 test('reconnects and retries the query if the connection was not authorized as an inter-broker connection', async () => {
   const w = await fixture('TOPIC_AUTHORIZATION_FAILED', { start: 0, end: 9, epoch: 2 })
-  assert.deepEqual(await w.ask(2500), { startOffset: 0, endOffset: 9, lastEpoch: 2 })
+  assert.deepEqual(await w.query(2500), { startOffset: 0, endOffset: 9, lastEpoch: 2 })
   assert.equal(w.other.requests.filter(({ name }) => name === 'ApiVersions').length, 2)
 })

@@ -65,7 +65,7 @@ export class ReplicaLogQueries {
   }
 
   /** Yields each partition once: as soon as all its replicas have responded, or at the deadline. */
-  async *ask(
+  async *query(
     queries: readonly ReplicaQuery[],
     { deadlineMs, signal }: { deadlineMs: number; signal: AbortSignal },
   ): AsyncIterable<KnownReplicas> {

@@ -44,7 +44,7 @@ function responsesTo(queries: readonly ReplicaQuery[]): KnownReplicas {
 }
 
 const responsive: ReplicaLogs = {
-  ask: async function* (queries) {
+  query: async function* (queries) {
     yield responsesTo(queries)
   },
 }
@@ -55,7 +55,7 @@ const elect = (broker: ControllerFixture) => broker.client.electLeaders({ electi
 test('a requested unclean election chooses the most complete replica without blocking other controller operations', async () => {
   const queried = deferred<void>()
   await using broker = await withoutLeader({
-    ask: async function* (queries) {
+    query: async function* (queries) {
       await queried.promise
       yield responsesTo(queries)
     },
@@ -78,7 +78,7 @@ test('an unclean election starts automatically if unclean.leader.election.enable
 test('the replicas are queried again if the leader epoch changes during the query', async () => {
   let rounds = 0
   await using broker = await withoutLeader({
-    ask: async function* (queries) {
+    query: async function* (queries) {
       if (++rounds === 1) await setPartition(broker, { leaderEpoch: 7, partitionEpoch: 9 })
       yield responsesTo(queries)
     },
@@ -90,10 +90,10 @@ test('the replicas are queried again if the leader epoch changes during the quer
 test('no leader is elected if the controller’s term ends while it queries the replicas', async () => {
   let signal: AbortSignal | null = null
   const replicaLogs: ReplicaLogs = {
-    ask: async function* (queries, options) {
+    query: async function* (queries, options) {
       signal = options.signal
       await broker.controller[Symbol.asyncDispose]()
-      yield* equalLogs.ask(queries, options)
+      yield* equalLogs.query(queries, options)
     },
   }
   await using broker = await withoutLeader(replicaLogs)
@@ -105,7 +105,7 @@ test('no leader is elected if the controller’s term ends while it queries the 
 test('queries the replicas only once for a partition that is duplicated in the request', async () => {
   const queried: number[] = []
   await using broker = await withoutLeader({
-    ask: async function* (queries) {
+    query: async function* (queries) {
       queried.push(queries.length)
       yield responsesTo(queries)
     },
@@ -122,7 +122,7 @@ test('queries the replicas only once for a partition that is duplicated in the r
 test('an election with unresponsive replicas does not block later elections', async () => {
   const never = deferred<void>()
   const replicaLogs: ReplicaLogs = {
-    ask: async function* (queries) {
+    query: async function* (queries) {
       if (queries[0]!.leaderEpoch === 5) await never.promise
       yield responsesTo(queries)
     },
@@ -139,7 +139,7 @@ test('an exception during an election ends the controller’s term, and the elec
   const ended = new AbortController()
   const never = deferred<void>()
   const waiting: ReplicaLogs = {
-    ask: async function* (queries) {
+    query: async function* (queries) {
       await never.promise
       yield responsesTo(queries)
     },

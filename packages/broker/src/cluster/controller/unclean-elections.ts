@@ -20,7 +20,7 @@ import { placeKey } from './replica-logs.ts'
 export interface UncleanElectionOptions {
   readonly recovery: Recovery
   readonly counters: Pick<PartitionChangeCounters, 'uncleanElections' | 'uncleanRecoveries'>
-  readonly replicaLogs: Pick<ReplicaLogQueries, 'ask'>
+  readonly replicaLogs: Pick<ReplicaLogQueries, 'query'>
   readonly image: () => MetadataImage
   readonly config: () => BrokerConfig
   readonly clock: Clock
@@ -49,7 +49,7 @@ export async function electUncleanly(
   // The recovery timeout applies to one leader epoch only, so do not retry here. `election-scheduler.ts` schedules any retry.
   const again = recovery === 'timeout' ? () => [] : left
   for (let queries = left(); queries.length > 0 && !ended.aborted; queries = again()) {
-    for await (const known of replicaLogs.ask(queries, { deadlineMs, signal: ended })) {
+    for await (const known of replicaLogs.query(queries, { deadlineMs, signal: ended })) {
       if (ended.aborted) break
       const responded = queries.filter(({ topicId, index }) => known.has(placeKey(topicId, index)))
       const isPastDeadline = recovery === 'unclean' && clock.monotonicMs() >= deadlineMs

@@ -35,7 +35,7 @@ async function fixture(others = [plaintext(2)]) {
     directories,
     missing,
   })
-  return { one, noted, state, generations, told: () => publishedBy(one) }
+  return { one, noted, state, generations, signed: () => publishedBy(one) }
 }
 
 function publishedBy(one: ControllerFixture): number | undefined {
@@ -43,10 +43,10 @@ function publishedBy(one: ControllerFixture): number | undefined {
 }
 
 test('bumps the data generation at startup and every minute, and writes it to disk before publishing it', async () => {
-  const { one, noted, state, generations, told } = await fixture()
+  const { one, noted, state, generations, signed } = await fixture()
   await using _ = one
   await generations.begin()
-  const first = told()!
+  const first = signed()!
   assert.deepEqual(noted, { x: first, y: first })
   assert.deepEqual(
     [...one.image().brokerData.get(1)!.directories.entries()],
@@ -56,36 +56,36 @@ test('bumps the data generation at startup and every minute, and writes it to di
     ],
   )
   await one.timers.run(MINUTE_MS)
-  assert.ok(told()! > first)
+  assert.ok(signed()! > first)
   state.isFull = true
-  const second = told()!
+  const second = signed()!
   await one.timers.run(MINUTE_MS)
-  assert.deepEqual([told(), noted.y], [second, second], 'the store is not ahead of any directory')
+  assert.deepEqual([signed(), noted.y], [second, second], 'the store is not ahead of any directory')
   state.isFull = false
   await one.timers.run(MINUTE_MS)
-  assert.deepEqual([told()! > second, noted.x, noted.y], [true, told(), told()])
+  assert.deepEqual([signed()! > second, noted.x, noted.y], [true, signed(), signed()])
   await generations[Symbol.asyncDispose]()
 })
 
 test('startup waits until the metadata store has recorded the data generation, even if responses are lost', async () => {
-  const { one, generations, told } = await fixture()
+  const { one, generations, signed } = await fixture()
   await using _ = one
   one.faults.nextCommit = 'unknown, lost'
   const started = generations.begin()
   await one.timers.run(1000)
   await started
-  assert.notEqual(told(), undefined)
+  assert.notEqual(signed(), undefined)
   await generations[Symbol.asyncDispose]()
 })
 
 test('a broker process that has been replaced stops publishing data generations', async () => {
-  const { one, generations, told } = await fixture()
+  const { one, generations, signed } = await fixture()
   await using _ = one
   await generations.begin()
-  const before = told()
+  const before = signed()
   const value = encodeBroker({ ...one.image().brokers.get(1)!, epoch: null })
   await one.store.commit({ ifRevision: [], puts: [{ key: 'brokers/1', value }], deletes: [] })
   await one.timers.run(MINUTE_MS)
-  assert.equal(told(), before)
+  assert.equal(signed(), before)
   await generations[Symbol.asyncDispose]()
 })

@@ -171,20 +171,20 @@ class ClassicClient implements Client {
   readonly groupId: string
   memberId = ''
   reads: readonly number[] = []
-  readonly #life: Simulation
+  readonly #simulation: Simulation
   readonly #instanceId: string | null
   #generation = -1
   #members: readonly string[] = []
   #state: 'out' | 'waiting' | 'joined' | 'in' = 'out'
 
   constructor(simulation: Simulation, groupId: string, instanceId: string | null) {
-    this.#life = simulation
+    this.#simulation = simulation
     this.groupId = groupId
     this.#instanceId = instanceId
   }
 
   act(): void {
-    const chance = this.#life.isSteady ? -1 : this.#life.random.below(40)
+    const chance = this.#simulation.isSteady ? -1 : this.#simulation.random.below(40)
     if (chance === 0) return this.#restart()
     if (this.#state === 'waiting') return chance === 1 ? this.#join() : undefined
     if (this.#state === 'out' || chance === 2) return this.#join()
@@ -216,7 +216,7 @@ class ClassicClient implements Client {
     this.#state = 'waiting'
     const caller = testCaller({ apiVersion: 9 })
     const isStill = this.#trackRequest()
-    this.#life.log.submit<JoinReply>(
+    this.#simulation.log.submit<JoinReply>(
       this.groupId,
       (machine, ticket, nowMs) => machine.join({ request, caller, ticket }, nowMs),
       ticketOf(
@@ -255,7 +255,7 @@ class ClassicClient implements Client {
     this.#state = 'waiting'
     const caller = testCaller({ apiVersion: 5 })
     const isStill = this.#trackRequest()
-    this.#life.log.submit<SyncReply>(
+    this.#simulation.log.submit<SyncReply>(
       this.groupId,
       (machine, ticket, nowMs) => machine.sync({ request, caller, ticket }, nowMs),
       ticketOf(
@@ -268,7 +268,7 @@ class ClassicClient implements Client {
   #synced({ errorCode, assignment }: SyncReply): void {
     const error = errorName(errorCode)
     if (error !== 'NONE') return this.#failed(error)
-    this.#life.isFact(`${this.groupId} ${this.memberId} has ${partitionsIn(assignment)}`)
+    this.#simulation.isFact(`${this.groupId} ${this.memberId} has ${partitionsIn(assignment)}`)
     this.reads = partitionsIn(assignment)
     this.#state = 'in'
   }
@@ -282,7 +282,7 @@ class ClassicClient implements Client {
     }
     const caller = testCaller()
     const isStill = this.#trackRequest()
-    this.#life.log.submit<{ errorCode: number }>(
+    this.#simulation.log.submit<{ errorCode: number }>(
       this.groupId,
       (machine, ticket, nowMs) => machine.heartbeat({ request, caller, ticket }, nowMs),
       ticketOf(
@@ -296,7 +296,7 @@ class ClassicClient implements Client {
     this.#state = 'out'
     this.reads = []
     if (error !== 'UNKNOWN_MEMBER_ID' && error !== 'FENCED_INSTANCE_ID') return
-    this.#life.thrownOut.push(this.memberId)
+    this.#simulation.thrownOut.push(this.memberId)
     this.memberId = ''
   }
 

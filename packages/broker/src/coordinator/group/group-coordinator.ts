@@ -1,5 +1,5 @@
 /**
- * The group coordinator. Handlers reach a group through `ask` and `read` of `runtime/coordinator.ts`. This class adds group settings, and
+ * The group coordinator. Handlers reach a group through `submit` and `read` of `runtime/coordinator.ts`. This class adds group settings, and
  * queries across all groups on this broker.
  */
 import { type Random, randomUuid } from '@ottla/base'

@@ -32,9 +32,9 @@ test('a transaction marker waiting for a slow replica does not block requests fo
   broker.on(AddPartitionsToTxn, () => ({ resultsByTransaction: [] }))
   await using lines = linesOf(time, network)
   const order: string[] = []
-  const marking = lines.ask(2, WriteTxnMarkers, { markers: [] }).then(() => order.push('markers'))
+  const marking = lines.send(2, WriteTxnMarkers, { markers: [] }).then(() => order.push('markers'))
   await time.settle()
-  const adding = lines.ask(2, AddPartitionsToTxn, { transactions: [] }).then(() => order.push('partitions'))
+  const adding = lines.send(2, AddPartitionsToTxn, { transactions: [] }).then(() => order.push('partitions'))
   await time.settle()
   marked.resolve({ markers: [] })
   await time.settle()
@@ -55,7 +55,7 @@ test('a transaction marker that times out waiting for replication does not fail 
   await using lines = linesOf(time, network)
   const outcomes: string[] = []
   for (const name of ['stuck', 'next']) {
-    const pending = lines.ask(2, WriteTxnMarkers, { markers: [] })
+    const pending = lines.send(2, WriteTxnMarkers, { markers: [] })
     void pending.then(
       () => outcomes.push(`${name}: answered`),
       () => outcomes.push(`${name}: lost`),
@@ -72,11 +72,11 @@ test('an abandoned transaction marker is not delivered during the producer’s n
   const broker = await FakeBroker.start(network.join('other'), 9092)
   broker.on(WriteTxnMarkers, () => ({ markers: [] }))
   await using lines = linesOf(time, network)
-  const first = lines.ask(2, WriteTxnMarkers, { markers: [] })
+  const first = lines.send(2, WriteTxnMarkers, { markers: [] })
   await time.run(10)
   await first
   network.slow('this', 'other', 50_000)
-  const lost = assert.rejects(lines.ask(2, WriteTxnMarkers, { markers: [] }))
+  const lost = assert.rejects(lines.send(2, WriteTxnMarkers, { markers: [] }))
   await time.run(60_000)
   await lost
   assert.equal(broker.count(WriteTxnMarkers), 1)
@@ -91,7 +91,7 @@ test('a restarted broker is contacted on a new connection, even if the old one a
   await using lines = linesOf(time, network, () => place)
   for (const incarnation of ['a', 'a', 'b', 'b']) {
     place.incarnation = incarnation
-    const pending = lines.ask(2, WriteTxnMarkers, { markers: [] })
+    const pending = lines.send(2, WriteTxnMarkers, { markers: [] })
     await time.settle()
     await pending
   }
@@ -108,12 +108,12 @@ test('reconnects without failing the transaction if the coordinator does not rec
   })
   await using lines = linesOf(time, network)
   const first = assert.rejects(
-    lines.ask(2, AddPartitionsToTxn, { transactions: [] }),
+    lines.send(2, AddPartitionsToTxn, { transactions: [] }),
     /did not authenticate this connection/,
   )
   await time.settle()
   await first
-  const second = lines.ask(2, AddPartitionsToTxn, { transactions: [] })
+  const second = lines.send(2, AddPartitionsToTxn, { transactions: [] })
   await time.settle()
   await second
   assert.equal(broker.count(ApiVersions), 2, 'ApiVersions is sent once per connection')

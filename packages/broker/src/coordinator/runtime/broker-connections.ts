@@ -52,7 +52,7 @@ export class BrokerConnections implements AsyncDisposable {
   }
 
   /** Rejects if no response arrives in time. The broker may still have executed the request. */
-  async ask<A extends AnyApi>(brokerId: number, api: A, request: RequestInputOf<A>): Promise<ResponseOf<A>> {
+  async send<A extends AnyApi>(brokerId: number, api: A, request: RequestInputOf<A>): Promise<ResponseOf<A>> {
     const key = connectionKey(brokerId, api)
     const line = this.#connectionTo(brokerId, key)
     try {

@@ -45,7 +45,7 @@ export class CommittedResponses {
   }
 
   /** Whether a response computed now would be sent immediately. */
-  get isSure(): boolean {
+  get hasLease(): boolean {
     return this.#options.partition.leaderRole?.hasLease === true
   }
 

@@ -85,7 +85,7 @@ test('a read-only request completes immediately if the whole log is committed', 
     given = reply
   }
   const ticket = { resolve, reject: () => {} }
-  void fixture.coordinator.ask<void>('k', () => step({ responses: [respond(ticket, 'now')] }))
+  void fixture.coordinator.submit<void>('k', () => step({ responses: [respond(ticket, 'now')] }))
   assert.equal(given, 'now', 'the response is sent synchronously')
 })
 

@@ -129,16 +129,16 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
    * parked responses, or could not commit in time; the records may still be committed later), NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS
    * or UNKNOWN_SERVER_ERROR.
    */
-  ask<Reply>(key: string, operation: Operation<M, Reply>): Promise<Reply> {
+  submit<Reply>(key: string, operation: Operation<M, Reply>): Promise<Reply> {
     const runner = this.#options.probes?.buggify('coordinator.not-coordinator')
       ? 'NOT_COORDINATOR'
       : this.#runnerOf(key)
     return typeof runner === 'string' ? rejected(runner) : runner.submit(operation, key)
   }
 
-  /** Like `ask`, for a read-only request. */
+  /** Like `submit`, for a read-only request. */
   read<Reply>(key: string, query: (machine: M) => StateRead<Reply>): Promise<Reply> {
-    return this.ask(key, reading(query))
+    return this.submit(key, reading(query))
   }
 
   /**
@@ -174,7 +174,7 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
 
   /**
    * Writes the marker that ends a producer's transaction to a partition of the topic, and resolves once the marker is committed. Rejects
-   * with the same errors as `ask`.
+   * with the same errors as `submit`.
    */
   endTransaction(partitionIndex: number, marker: TransactionMarker): Promise<null> {
     const runner = this.#runnerAt(partitionIndex)

@@ -76,7 +76,7 @@ class Run {
       const value = this.random.below(4) === 0 ? null : `${count}`
       return recordOf(`k${this.random.below(KEYS)}`, value)
     })
-    const submitted = this.fixture.coordinator.ask<number>('k', (_machine, ticket) =>
+    const submitted = this.fixture.coordinator.submit<number>('k', (_machine, ticket) =>
       step({ records: [...records, recordOf('count', `${count}`)], responses: [respond(ticket, count)] }),
     )
     // A write that was rejected while the machine was loading was not applied.

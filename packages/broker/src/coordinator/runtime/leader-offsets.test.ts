@@ -12,7 +12,7 @@ test('end offset requests include the leader epoch, because a stale leader may h
   ]
   const topicsById = new Map([['id', { id: 'id', name: 't', partitions }]])
   const requests: RequestInputOf<typeof ListOffsets>[] = []
-  const ask = async (_: number, __: unknown, request: RequestInputOf<typeof ListOffsets>) => {
+  const send = async (_: number, __: unknown, request: RequestInputOf<typeof ListOffsets>) => {
     requests.push(request)
     return {
       topics: [
@@ -28,7 +28,7 @@ test('end offset requests include the leader epoch, because a stale leader may h
   const offsets = new LeaderOffsets({
     brokerId: 1,
     partitions: { find: () => undefined },
-    lines: { ask } as unknown as LeaderOffsetsOptions['lines'],
+    lines: { send } as unknown as LeaderOffsetsOptions['lines'],
     image: () => ({ topicsById }) as unknown as MetadataImage,
   })
   const of = await offsets.of(new Map([['id', [0, 1]]]), 'log end')

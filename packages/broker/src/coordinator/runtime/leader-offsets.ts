@@ -9,7 +9,7 @@ import type { BrokerConnections } from './broker-connections.ts'
 export interface LeaderOffsetsOptions {
   readonly brokerId: number
   readonly partitions: { find(topicId: Uuid, index: number): Partition | undefined }
-  readonly lines: Pick<BrokerConnections, 'ask'>
+  readonly lines: Pick<BrokerConnections, 'send'>
   readonly image: () => MetadataImage
 }
 
@@ -81,7 +81,7 @@ export class LeaderOffsets {
     }))
     const ids = [...byTopic.keys()]
     const replicaId = isReplica ? brokerId : -1
-    const response = await lines.ask(leader, ListOffsets, { replicaId, topics }).catch(() => null)
+    const response = await lines.send(leader, ListOffsets, { replicaId, topics }).catch(() => null)
     for (const [at, { partitions }] of (response?.topics ?? []).entries()) {
       for (const { partitionIndex, errorCode, offset } of partitions) {
         known.set(`${ids[at]} ${partitionIndex}`, errorCode === 0 ? offset : errorName(errorCode))

@@ -331,7 +331,7 @@ export class MachineRunner<M extends Machine> {
 
   /** Whether the whole state is committed, and no other broker can have newer state. */
   get isCommitted(): boolean {
-    return this.#partition.highWatermark >= this.#stateEndOffset && this.#committed.isSure
+    return this.#partition.highWatermark >= this.#stateEndOffset && this.#committed.hasLease
   }
 
   /** Whether nothing can be committed now, and requests fail immediately instead of waiting. */

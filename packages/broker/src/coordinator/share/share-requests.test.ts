@@ -8,7 +8,7 @@ import { readStates } from './share-requests.ts'
 test('state batches include the highest completed offset, for compatibility with leaders that ignore the packed offset set', async () => {
   const finished = new OffsetSet()
   finished.add(Array.from({ length: PLAIN_RUNS_MAX + 1 }, (_, i) => ({ first: 2 * i + 1, last: 2 * i + 1 })))
-  const coordinator = { ask: async () => ({ ...NO_STATE, startOffset: 0, finished }) } as unknown as ShareCoordinator
+  const coordinator = { submit: async () => ({ ...NO_STATE, startOffset: 0, finished }) } as unknown as ShareCoordinator
   const topics = [{ topicId: 'A'.repeat(22), partitions: [{ partition: 0, leaderEpoch: 1 }] }]
   const { results } = await readStates(coordinator, { groupId: 'g', topics })
   const { stateBatches } = results[0]!.partitions[0]!

@@ -39,7 +39,7 @@ export function initializeStates(
   request: RequestOf<typeof InitializeShareGroupState>,
 ): Promise<StatesResponse> {
   return eachPartition(request, {}, async (id, { stateEpoch, startOffset }) => {
-    await coordinator.ask<null>(coordinatorKey(id), (machine, ticket, nowMs) =>
+    await coordinator.submit<null>(coordinatorKey(id), (machine, ticket, nowMs) =>
       machine.initialize({ id, stateEpoch, startOffset }, ticket, nowMs),
     )
     return {}
@@ -49,7 +49,7 @@ export function initializeStates(
 export function readStates(coordinator: ShareCoordinator, request: RequestOf<typeof ReadShareGroupState>) {
   return eachPartition(request, readFields(NOT_READ), async (id, { leaderEpoch }) =>
     readFields(
-      await coordinator.ask<SharePartitionState>(coordinatorKey(id), (machine, ticket, nowMs) =>
+      await coordinator.submit<SharePartitionState>(coordinatorKey(id), (machine, ticket, nowMs) =>
         machine.read({ id, leaderEpoch }, ticket, nowMs),
       ),
     ),
@@ -61,7 +61,7 @@ export function writeStates(
   request: RequestOf<typeof WriteShareGroupState>,
 ): Promise<StatesResponse> {
   return eachPartition(request, {}, async (id, { stateBatches, ...changes }) => {
-    await coordinator.ask<null>(coordinatorKey(id), (machine, ticket, nowMs) =>
+    await coordinator.submit<null>(coordinatorKey(id), (machine, ticket, nowMs) =>
       machine.write({ id, ...changes, batches: stateBatches }, ticket, nowMs),
     )
     return {}
@@ -73,7 +73,7 @@ export function deleteStates(
   request: RequestOf<typeof DeleteShareGroupState>,
 ): Promise<StatesResponse> {
   return eachPartition(request, {}, async (id) => {
-    await coordinator.ask<null>(coordinatorKey(id), (machine, ticket) => machine.delete(id, ticket))
+    await coordinator.submit<null>(coordinatorKey(id), (machine, ticket) => machine.delete(id, ticket))
     return {}
   })
 }
@@ -81,7 +81,9 @@ export function deleteStates(
 export function summarizeStates(coordinator: ShareCoordinator, request: RequestOf<typeof ReadShareGroupStateSummary>) {
   return eachPartition(request, summaryFields(NOT_READ), async (id) =>
     summaryFields(
-      await coordinator.ask<SharePartitionState>(coordinatorKey(id), (machine, ticket) => machine.summary(id, ticket)),
+      await coordinator.submit<SharePartitionState>(coordinatorKey(id), (machine, ticket) =>
+        machine.summary(id, ticket),
+      ),
     ),
   )
 }

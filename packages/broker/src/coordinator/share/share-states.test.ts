@@ -24,13 +24,13 @@ function fixture(leaders: readonly (number | undefined)[], scripted: readonly (E
           return id === undefined ? undefined : { leader: id }
         },
       },
-      ask: async () => {
+      send: async () => {
         requests.push('here')
         return null
       },
     } as unknown as ShareStatesOptions['coordinator'],
     lines: {
-      ask: async (brokerId: number, { name }: AnyApi) => {
+      send: async (brokerId: number, { name }: AnyApi) => {
         requests.push(`${name} ${brokerId}`)
         const outcome = scriptedLeft.length > 1 ? scriptedLeft.shift()! : scriptedLeft[0]!
         if (outcome instanceof Error) throw outcome
@@ -57,7 +57,7 @@ test('operations of one group in the same event loop iteration are batched into 
   const time = new FakeTime()
   const requests: string[] = []
   const lines = {
-    ask: async (brokerId: number, { name }: AnyApi, { groupId, topics }: RequestOf<typeof WriteShareGroupState>) => {
+    send: async (brokerId: number, { name }: AnyApi, { groupId, topics }: RequestOf<typeof WriteShareGroupState>) => {
       const text = topics.map(({ topicId, partitions }) => `${topicId}:${partitions.map(({ partition }) => partition)}`)
       requests.push(`${name} ${brokerId} ${groupId} ${text.join(' ')}`)
       const results = topics.map(({ topicId, partitions }) => ({

@@ -33,7 +33,7 @@ import {
 export interface ShareStatesOptions extends WithProbes {
   readonly brokerId: number
   readonly coordinator: ShareCoordinator
-  readonly lines: Pick<BrokerConnections, 'ask'>
+  readonly lines: Pick<BrokerConnections, 'send'>
   readonly timers: Timers
 }
 
@@ -64,7 +64,7 @@ type LocalHandler<A extends AnyApi, Fields> = (
 interface Gathered {
   readonly topics: Map<string, Map<number, object>>
   count: number
-  readonly answered: Promise<StatesResponse<unknown>>
+  readonly response: Promise<StatesResponse<unknown>>
 }
 
 /** Methods reject with the coordinator's ProtocolError, or with COORDINATOR_NOT_AVAILABLE if no coordinator responds. */
@@ -82,7 +82,7 @@ export class ShareStates implements Disposable {
     id: SharePartitionId,
     start: Pick<SharePartitionState, 'stateEpoch' | 'startOffset'>,
   ): Promise<void> {
-    await this.#request({ api: InitializeShareGroupState, answer: initializeStates }, id, start)
+    await this.#request({ api: InitializeShareGroupState, handle: initializeStates }, id, start)
   }
 
   /** Reads the share-partition state, and fences the writes of earlier leaders. Called by the partition leader. */
@@ -92,7 +92,7 @@ export class ShareStates implements Disposable {
   ): Promise<
     Pick<SharePartitionState, 'stateEpoch' | 'startOffset' | 'writerEpoch' | 'batches' | 'finished' | 'dueIndex'>
   > {
-    const route = { api: ReadShareGroupState, answer: readStates }
+    const route = { api: ReadShareGroupState, handle: readStates }
     const { stateBatches: batches, ...read } = await this.#request(route, id, { leaderEpoch })
     const { stateEpoch, startOffset, writerEpoch, dueIndex } = read
     const finished = read.finished === null ? new OffsetSet() : OffsetSet.decode(read.finished)
@@ -105,19 +105,19 @@ export class ShareStates implements Disposable {
     const { probes, timers } = this.#options
     if (probes?.buggify('share.write-delayed')) await timers.sleep(DELAYED_WRITE_MS)
     if (probes?.buggify('share.write-lost')) throw new ProtocolError('COORDINATOR_NOT_AVAILABLE')
-    await this.#request({ api: WriteShareGroupState, answer: writeStates }, id, { ...fields, stateBatches })
+    await this.#request({ api: WriteShareGroupState, handle: writeStates }, id, { ...fields, stateBatches })
     if (probes?.buggify('share.write-reply-lost')) throw new ProtocolError('COORDINATOR_NOT_AVAILABLE')
   }
 
   async delete(id: SharePartitionId): Promise<void> {
-    await this.#request({ api: DeleteShareGroupState, answer: deleteStates }, id, {})
+    await this.#request({ api: DeleteShareGroupState, handle: deleteStates }, id, {})
   }
 
   /** Reads the state summary without side effects. The start offset and the delivery complete count are -1 if unknown. */
   summary(
     id: SharePartitionId,
   ): Promise<Pick<SharePartitionState, 'stateEpoch' | 'leaderEpoch' | 'startOffset' | 'deliveryCompleteCount'>> {
-    return this.#request({ api: ReadShareGroupStateSummary, answer: summarizeStates }, id, { leaderEpoch: -1 })
+    return this.#request({ api: ReadShareGroupStateSummary, handle: summarizeStates }, id, { leaderEpoch: -1 })
   }
 
   /** Aborts the requests that are waiting for a coordinator. */
@@ -126,7 +126,7 @@ export class ShareStates implements Disposable {
   }
 
   #request<A extends AnyApi, Fields>(
-    how: { readonly api: A; readonly answer: LocalHandler<A, Fields> },
+    how: { readonly api: A; readonly handle: LocalHandler<A, Fields> },
     id: SharePartitionId,
     fields: object,
   ): Promise<Fields> {
@@ -140,7 +140,7 @@ export class ShareStates implements Disposable {
   }
 
   async #requestOnce<A extends AnyApi, Fields>(
-    { api, answer }: { readonly api: A; readonly answer: LocalHandler<A, Fields> },
+    { api, handle }: { readonly api: A; readonly handle: LocalHandler<A, Fields> },
     id: SharePartitionId,
     fields: object,
   ): Promise<Fields> {
@@ -152,11 +152,11 @@ export class ShareStates implements Disposable {
     let gathered = this.#gathered.get(key)
     const isFull = gathered === undefined || gathered.count >= GATHERED_MAX
     if (isFull || gathered?.topics.get(topicId)?.has(partition) === true) {
-      gathered = this.#gather({ api, answer }, { key, leader, groupId })
+      gathered = this.#gather({ api, handle }, { key, leader, groupId })
     }
     getOrInsert(gathered!.topics, topicId, () => new Map()).set(partition, fields)
     gathered!.count++
-    const { results } = (await gathered!.answered) as StatesResponse<Fields>
+    const { results } = (await gathered!.response) as StatesResponse<Fields>
     const partitions = results.find((topic) => topic.topicId === topicId)?.partitions
     const result = partitions?.find((one) => one.partition === partition)
     if (result === undefined)
@@ -170,13 +170,13 @@ export class ShareStates implements Disposable {
 
   /** Adds the operation to a request that is sent at the end of the event loop turn. */
   #gather<A extends AnyApi, Fields>(
-    { api, answer }: { readonly api: A; readonly answer: LocalHandler<A, Fields> },
+    { api, handle }: { readonly api: A; readonly handle: LocalHandler<A, Fields> },
     { key, leader, groupId }: { readonly key: string; readonly leader: number; readonly groupId: string },
   ): Gathered {
     const { brokerId, coordinator, lines, timers } = this.#options
     const topics: Gathered['topics'] = new Map()
     const { promise, resolve, reject } = deferred<StatesResponse<unknown>>()
-    const gathered: Gathered = { topics, count: 0, answered: promise }
+    const gathered: Gathered = { topics, count: 0, response: promise }
     this.#gathered.set(key, gathered)
     timers.soon(() => {
       if (this.#gathered.get(key) === gathered) this.#gathered.delete(key)
@@ -186,7 +186,7 @@ export class ShareStates implements Disposable {
       }))
       const request = { groupId, topics: rows } as unknown as RequestOf<A>
       const response =
-        leader === brokerId ? answer(coordinator, request) : lines.ask(leader, api, request).catch(throwUnavailable)
+        leader === brokerId ? handle(coordinator, request) : lines.send(leader, api, request).catch(throwUnavailable)
       ;(response as Promise<StatesResponse<unknown>>).then(resolve, reject)
     })
     return gathered

@@ -45,17 +45,17 @@ export class Transactions {
       ...options,
       finalized: () => transactionVersion(image().features),
       writeMarkers: (id, request) =>
-        id === brokerId ? markPartitions(options, request) : lines.ask(id, WriteTxnMarkers, request),
+        id === brokerId ? markPartitions(options, request) : lines.send(id, WriteTxnMarkers, request),
     })
     const enlistments = new Enlistments({
       coordinatorOf: (transactionalId) => {
         const leader = this.coordinator.topic.partitionOf(transactionalId)?.leader ?? NO_LEADER
         return leader === NO_LEADER ? null : leader
       },
-      ask: (id, request) =>
+      send: (id, request) =>
         id === brokerId
           ? enlist({ transactions: this.coordinator, image }, request)
-          : lines.ask(id, AddPartitionsToTxn, request),
+          : lines.send(id, AddPartitionsToTxn, request),
     })
     this.leader = new LeaderTransactions({
       enlistments,

@@ -49,7 +49,7 @@ function outcome<Reply>(decision: Decision<Reply>): string {
   const result = reply === null ? 'ok' : (reply.error ?? `${reply.producerId}/${reply.epoch}`)
   if (decision.kind === 'answered') return result
   const { state, producerId, epoch } = decision.next
-  return `${state} ${producerId}/${epoch}, told ${result}`
+  return `${state} ${producerId}/${epoch}, returns ${result}`
 }
 
 const end = (present: Transaction | undefined, { version = 2, ...request }: Partial<Parameters<typeof decideEnd>[1]>) =>
@@ -57,16 +57,16 @@ const end = (present: Transaction | undefined, { version = 2, ...request }: Part
 
 test('with transaction version 2, EndTxn with the previous epoch is treated as a retry', () => {
   const rows: [TransactionState, 'commit' | 'abort', current: string, repeat: string][] = [
-    ['Ongoing', 'commit', 'PrepareCommit 7/6, told 7/6', 'PRODUCER_FENCED'],
-    ['Ongoing', 'abort', 'PrepareAbort 7/6, told 7/6', 'PRODUCER_FENCED'],
+    ['Ongoing', 'commit', 'PrepareCommit 7/6, returns 7/6', 'PRODUCER_FENCED'],
+    ['Ongoing', 'abort', 'PrepareAbort 7/6, returns 7/6', 'PRODUCER_FENCED'],
     ['PrepareCommit', 'commit', 'CONCURRENT_TRANSACTIONS', '7/5'],
     ['PrepareAbort', 'commit', 'CONCURRENT_TRANSACTIONS', 'PRODUCER_FENCED'],
     ['CompleteCommit', 'commit', 'INVALID_TXN_STATE', '7/5'],
-    ['CompleteCommit', 'abort', 'PrepareAbort 7/6, told 7/6', 'INVALID_TXN_STATE'],
+    ['CompleteCommit', 'abort', 'PrepareAbort 7/6, returns 7/6', 'INVALID_TXN_STATE'],
     ['CompleteAbort', 'commit', 'INVALID_TXN_STATE', 'PRODUCER_FENCED'],
-    ['CompleteAbort', 'abort', 'PrepareAbort 7/6, told 7/6', '7/5'],
+    ['CompleteAbort', 'abort', 'PrepareAbort 7/6, returns 7/6', '7/5'],
     ['Empty', 'commit', 'INVALID_TXN_STATE', 'PRODUCER_FENCED'],
-    ['Empty', 'abort', 'PrepareAbort 7/6, told 7/6', 'PRODUCER_FENCED'],
+    ['Empty', 'abort', 'PrepareAbort 7/6, returns 7/6', 'PRODUCER_FENCED'],
   ]
   for (const [state, requested, current, retry] of rows) {
     const present = transaction({ state, lastEpoch: 4 })
@@ -96,7 +96,7 @@ test('after a transaction with transaction version 1, EndTxn with the previous e
 
 test('with transaction version 1, EndTxn detects a retry from the transaction state and does not bump the epoch', () => {
   const rows: [TransactionState, commit: string, abort: string][] = [
-    ['Ongoing', 'PrepareCommit 7/5, told 7/5', 'PrepareAbort 7/5, told 7/5'],
+    ['Ongoing', 'PrepareCommit 7/5, returns 7/5', 'PrepareAbort 7/5, returns 7/5'],
     ['PrepareCommit', '7/5', 'CONCURRENT_TRANSACTIONS'],
     ['CompleteCommit', '7/5', 'INVALID_TXN_STATE'],
     ['CompleteAbort', 'INVALID_TXN_STATE', '7/5'],
@@ -115,7 +115,7 @@ test('on producer epoch exhaustion, EndTxn returns a new producer id for the nex
   const request = { producerId: PID, epoch: EPOCH_MAX, outcome: 'commit', version: 2 } as const
   assert.equal(outcome(decideEnd(last, request, context)), 'needs producer id')
   const decided = decideEnd(last, request, { ...context, newProducerId: NEW_PID })
-  assert.equal(outcome(decided), `PrepareCommit 7/32767, told ${NEW_PID}/0`)
+  assert.equal(outcome(decided), `PrepareCommit 7/32767, returns ${NEW_PID}/0`)
   assert.ok(decided.kind === 'changed')
   assert.equal(outcome(decideEnd(decided.next, request, context)), `${NEW_PID}/0`)
   const completed = complete(decided.next, 200)
@@ -129,11 +129,11 @@ test('the epoch used to fence a producer is never issued to a client', () => {
   const request = { producerId: PID, epoch: EPOCH_MAX, outcome: 'abort', version: 2 } as const
   assert.equal(outcome(decideEnd(aborted, request, context)), 'needs producer id')
   const decided = decideEnd(aborted, request, { ...context, newProducerId: NEW_PID })
-  assert.equal(outcome(decided), `CompleteAbort ${NEW_PID}/0, told ${NEW_PID}/0`)
+  assert.equal(outcome(decided), `CompleteAbort ${NEW_PID}/0, returns ${NEW_PID}/0`)
   const again = { transactionalId: 'app', timeoutMs: 60_000, expected: { producerId: PID, epoch: EPOCH_MAX } }
   assert.equal(outcome(decideInitProducerId(aborted, again, context)), 'needs producer id')
   const started = decideInitProducerId(aborted, again, { ...context, newProducerId: NEW_PID })
-  assert.equal(outcome(started), `Empty ${NEW_PID}/0, told ${NEW_PID}/0`)
+  assert.equal(outcome(started), `Empty ${NEW_PID}/0, returns ${NEW_PID}/0`)
 })
 
 test('a new producer bumps the epoch, which fences the previous producer', () => {
@@ -150,22 +150,22 @@ test('a new producer bumps the epoch, which fences the previous producer', () =>
     return outcome(decideInitProducerId(present, request, { ...context, newProducerId }))
   }
   assert.equal(init(undefined, null), 'needs producer id')
-  assert.equal(init(undefined, [3, 3], NEW_PID), 'Empty 8/0, told 8/0')
+  assert.equal(init(undefined, [3, 3], NEW_PID), 'Empty 8/0, returns 8/0')
   for (const state of ['Empty', 'CompleteCommit', 'CompleteAbort'] as const) {
     const present = transaction({ state, lastEpoch: 4 })
-    assert.equal(init(present, null), 'Empty 7/6, told 7/6')
-    assert.equal(init(present, [PID, 5]), 'Empty 7/6, told 7/6')
+    assert.equal(init(present, null), 'Empty 7/6, returns 7/6')
+    assert.equal(init(present, [PID, 5]), 'Empty 7/6, returns 7/6')
     // A stale duplicate must not erase the outcome of a transaction that the producer committed later.
-    assert.equal(init(present, [PID, 4]), state === 'CompleteCommit' ? '7/5' : 'Empty 7/5, told 7/5', 'a repeat')
+    assert.equal(init(present, [PID, 4]), state === 'CompleteCommit' ? '7/5' : 'Empty 7/5, returns 7/5', 'a repeat')
     assert.equal(init(present, [PID, 3]), 'PRODUCER_FENCED')
     assert.equal(init(present, [OLD_PID, 5]), 'PRODUCER_FENCED')
   }
-  assert.equal(init(transaction(), null), 'PrepareAbort 7/6, told CONCURRENT_TRANSACTIONS')
+  assert.equal(init(transaction(), null), 'PrepareAbort 7/6, returns CONCURRENT_TRANSACTIONS')
   assert.equal(init(transaction({ state: 'PrepareCommit' }), null), 'markers in flight')
   const exhausted = transaction({ state: 'Empty', epoch: EPOCH_MAX, lastEpoch: EPOCH_MAX - 1 })
   assert.equal(init(exhausted, null), 'needs producer id')
-  assert.equal(init(exhausted, null, NEW_PID), 'Empty 8/0, told 8/0')
-  assert.equal(init(exhausted, [PID, EPOCH_MAX - 1]), 'Empty 7/32766, told 7/32766', 'a retry needs no new id')
+  assert.equal(init(exhausted, null, NEW_PID), 'Empty 8/0, returns 8/0')
+  assert.equal(init(exhausted, [PID, EPOCH_MAX - 1]), 'Empty 7/32766, returns 7/32766', 'a retry needs no new id')
 })
 
 test('InitProducerId rejects a fenced producer, but lets the current producer bump its epoch', () => {
@@ -181,7 +181,7 @@ test('InitProducerId rejects a fenced producer, but lets the current producer bu
   assert.equal(end(fenced, { outcome: 'abort' }), 'PRODUCER_FENCED')
   assert.equal(outcome(init(fenced, [PID, 5])), 'PRODUCER_FENCED')
   const own = aborted(init(transaction(), [PID, 5]))
-  assert.equal(outcome(init(own, [PID, 5])), 'Empty 7/6, told 7/6')
+  assert.equal(outcome(init(own, [PID, 5])), 'Empty 7/6, returns 7/6')
   assert.equal(outcome(init(transaction(), [PID, 4])), 'PRODUCER_FENCED', "it cannot abort its successor's transaction")
 })
 

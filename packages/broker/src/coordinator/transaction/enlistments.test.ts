@@ -14,7 +14,7 @@ function fixture() {
   const responses: PromiseWithResolvers<EnlistmentResponse>[] = []
   const enlistments = new Enlistments({
     coordinatorOf: (id) => (id === 'nowhere' ? null : 1),
-    ask: (_broker, request) => {
+    send: (_broker, request) => {
       requests.push(request)
       const response = deferred<EnlistmentResponse>()
       responses.push(response as PromiseWithResolvers<EnlistmentResponse>)
@@ -45,8 +45,8 @@ function fixture() {
 
 test('partition verifications in the same event loop iteration are batched into one request, with a separate result for each', async () => {
   const { enlistments, rows, respondToLatest } = fixture()
-  const pending = [enlistments.ask(CHECK), enlistments.ask({ ...CHECK, index: 1 }), enlistments.ask(CHECK)]
-  const other = enlistments.ask({ ...CHECK, transactionalId: 'b' })
+  const pending = [enlistments.send(CHECK), enlistments.send({ ...CHECK, index: 1 }), enlistments.send(CHECK)]
+  const other = enlistments.send({ ...CHECK, transactionalId: 'b' })
   await time.settle()
   assert.deepEqual(rows(), [['a [{"name":"t","partitions":[0,1]}]', 'b [{"name":"t","partitions":[0]}]']])
   respondToLatest()
@@ -55,9 +55,9 @@ test('partition verifications in the same event loop iteration are batched into 
 
 test('verifications of different producers do not block each other, and a request lists each transaction once', async () => {
   const { enlistments, rows, responses, respondToLatest } = fixture()
-  const first = enlistments.ask(CHECK)
+  const first = enlistments.send(CHECK)
   await time.settle()
-  const later = [enlistments.ask(CHECK), enlistments.ask({ ...CHECK, epoch: 2 })]
+  const later = [enlistments.send(CHECK), enlistments.send({ ...CHECK, epoch: 2 })]
   await time.settle()
   assert.deepEqual(
     rows().map((row) => row.length),
@@ -74,10 +74,10 @@ test('verifications of different producers do not block each other, and a reques
 test('queues and batches verifications while ten requests are in flight', async () => {
   const { enlistments, rows, respondToLatest } = fixture()
   for (let i = 0; i < 10; i++) {
-    void enlistments.ask({ ...CHECK, transactionalId: `in flight ${i}` })
+    void enlistments.send({ ...CHECK, transactionalId: `in flight ${i}` })
     await time.settle()
   }
-  const pending = ['b', 'c'].map((transactionalId) => enlistments.ask({ ...CHECK, transactionalId }))
+  const pending = ['b', 'c'].map((transactionalId) => enlistments.send({ ...CHECK, transactionalId }))
   await time.settle()
   assert.equal(rows().length, 10)
   respondToLatest()
@@ -89,12 +89,12 @@ test('queues and batches verifications while ten requests are in flight', async 
 
 test('returns a retriable error to the producer if there is no coordinator or the coordinator does not respond', async () => {
   const { enlistments, responses } = fixture()
-  assert.equal(await enlistments.ask({ ...CHECK, transactionalId: 'nowhere' }), 'COORDINATOR_NOT_AVAILABLE')
-  const pending = enlistments.ask(CHECK)
+  assert.equal(await enlistments.send({ ...CHECK, transactionalId: 'nowhere' }), 'COORDINATOR_NOT_AVAILABLE')
+  const pending = enlistments.send(CHECK)
   await time.settle()
   responses[0]!.reject(new Error('Connection closed'))
   assert.equal(await pending, 'NETWORK_EXCEPTION')
-  const again = enlistments.ask(CHECK)
+  const again = enlistments.send(CHECK)
   await time.settle()
   responses[1]!.resolve({ errorCode: errorCode('CLUSTER_AUTHORIZATION_FAILED'), resultsByTransaction: [] })
   assert.equal(await again, 'CLUSTER_AUTHORIZATION_FAILED')

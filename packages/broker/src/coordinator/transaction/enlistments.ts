@@ -26,7 +26,7 @@ export interface EnlistmentsOptions {
   /** Returns the broker that coordinates the transactional id, or null if there currently is none. */
   readonly coordinatorOf: (transactionalId: string) => number | null
   /** Sends the request to a broker, which may be this one. Rejects if there is no response. */
-  readonly ask: (brokerId: number, request: EnlistmentRequest) => Promise<EnlistmentResponse>
+  readonly send: (brokerId: number, request: EnlistmentRequest) => Promise<EnlistmentResponse>
 }
 
 /** The maximum number of transactions in one request. */
@@ -57,7 +57,7 @@ export class Enlistments {
   }
 
   /** Resolves with the coordinator's result, or with COORDINATOR_NOT_AVAILABLE or NETWORK_EXCEPTION if there is none. Never rejects. */
-  ask(check: PartitionCheck): Promise<ErrorName> {
+  send(check: PartitionCheck): Promise<ErrorName> {
     const coordinator = this.#options.coordinatorOf(check.transactionalId)
     if (coordinator === null) return Promise.resolve('COORDINATOR_NOT_AVAILABLE')
     const { promise, resolve } = deferred<ErrorName>()
@@ -94,7 +94,7 @@ export class Enlistments {
 
   async #request(coordinator: number, entries: readonly Entry[]): Promise<void> {
     try {
-      completeAll(entries, await this.#options.ask(coordinator, { transactions: entries.map(transactionRow) }))
+      completeAll(entries, await this.#options.send(coordinator, { transactions: entries.map(transactionRow) }))
     } catch {
       for (const entry of entries) completeEntry(entry, () => 'NETWORK_EXCEPTION')
     }

@@ -155,7 +155,7 @@ export class TransactionCoordinator extends Coordinator<TransactionMachine> {
   ): Promise<Reply> {
     let newProducerId: number | null = null
     for (let attempts = 1; ; attempts++) {
-      const reply = await this.ask(transactionalId, operation(newProducerId))
+      const reply = await this.submit(transactionalId, operation(newProducerId))
       if (reply !== 'needs producer id' && reply !== 'markers in flight') return reply as Reply
       const isOver = attempts === ATTEMPTS_MAX
       if (isOver) throw new ProtocolError('CONCURRENT_TRANSACTIONS')

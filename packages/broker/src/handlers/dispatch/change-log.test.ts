@@ -20,7 +20,7 @@ test('an admin change is logged with the client and the affected resources, but 
   const resource = { resourceType: 4, resourceName: '' }
   const configs = [{ name: 'ssl.keystore.password', value: 'hunter2' }]
   const entity = [{ entityType: 'user', entityName: null }]
-  const rows: [api: string, request: object, reply: object, told: string][] = [
+  const rows: [api: string, request: object, reply: object, signed: string][] = [
     [
       'DeleteTopics',
       {},

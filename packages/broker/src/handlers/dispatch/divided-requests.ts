@@ -52,7 +52,7 @@ interface Division {
   /** The name of a nested array field that may also need to be split, or null if there is none. */
   readonly inner: string | null
   /** The field of the response that contains the results. */
-  readonly answers: string
+  readonly resultsField: string
   readonly innerResults: string | null
   readonly pieceMax: number
 }
@@ -104,7 +104,7 @@ function division(requestFields: readonly string[], resultPath: string): Divisio
   return {
     requestFields: requestFields.map((path) => path.split('.')[0]!),
     inner,
-    answers: outer,
+    resultsField: outer,
     innerResults,
     pieceMax: PIECE_MAX,
   }
@@ -170,11 +170,11 @@ export class DividedRequests {
       let reply: Struct = {}
       for (const piece of pieces) {
         reply = await this.#handlePiece(large, piece)
-        join(results, (reply[division.answers] ?? []) as readonly Struct[], division.innerResults)
+        join(results, (reply[division.resultsField] ?? []) as readonly Struct[], division.innerResults)
         // Stop after a top-level error, such as a missing cluster permission, because the next chunk would fail in the same way.
         if (hasFailed(reply) || large.context.closed.aborted) break
       }
-      return { ...reply, [division.answers]: results }
+      return { ...reply, [division.resultsField]: results }
     } finally {
       this.#waitingElements -= large.elements
     }
@@ -241,11 +241,11 @@ function* partsOf(things: readonly unknown[], lengthMax: number): Generator<read
 }
 
 /** Appends the results of a chunk. Its first result may continue the last topic of the previous chunk. */
-function join(answers: Struct[], more: readonly Struct[], inner: string | null): void {
-  const last = answers.at(-1)
+function join(resultsField: Struct[], more: readonly Struct[], inner: string | null): void {
+  const last = resultsField.at(-1)
   const isSame = inner !== null && last !== undefined && more.length > 0 && nameOf(last) === nameOf(more[0]!)
   if (isSame) for (const result of more[0]![inner] as readonly unknown[]) (last[inner] as unknown[]).push(result)
-  for (let i = isSame ? 1 : 0; i < more.length; i++) answers.push(more[i]!)
+  for (let i = isSame ? 1 : 0; i < more.length; i++) resultsField.push(more[i]!)
 }
 
 function nameOf({ name, topic, topicId }: Struct): unknown {

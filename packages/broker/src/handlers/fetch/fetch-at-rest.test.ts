@@ -78,7 +78,7 @@ test('every change to an idle partition is reported in the next response', async
     image: PartitionImage,
     reader: FetchParams,
     change: (one: FetchFixture) => unknown,
-    told: string,
+    signed: string,
   ][] = [
     ['its log start offset advances', LEADER, CONSUMER, ({ partition }) => partition.logStart.advance(1), 'start 1'],
     [

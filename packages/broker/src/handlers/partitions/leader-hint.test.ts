@@ -56,7 +56,7 @@ test('Produce returns the current leader even if this broker has no replica of t
 test('a produce returns the new leader if leadership changed during the upload of a diskless batch', async (t) => {
   const fixture = await FetchFixture.open({ image: LED_HERE, brokers: [broker(1), broker(2)] })
   const upload = deferred<AppendResult>()
-  t.mock.method(fixture.partition, 'append', () => ({ kind: 'storing', result: upload.promise, whenRoom: null }))
+  t.mock.method(fixture.partition, 'append', () => ({ kind: 'storing', result: upload.promise, whenWritable: null }))
   const waiting = await produceAt(fixture, 13)
   await fixture.publish(LED_ELSEWHERE)
   upload.resolve(rejectBatch('NOT_LEADER_OR_FOLLOWER'))

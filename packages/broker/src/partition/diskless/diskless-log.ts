@@ -44,8 +44,8 @@ export class DisklessLog implements DisklessRecords {
     this.#id = `${partition.topicId} ${partition.index}`
   }
 
-  get whenRoom(): Promise<void> | null {
-    return this.#parts.writer.whenRoom
+  get whenWritable(): Promise<void> | null {
+    return this.#parts.writer.whenWritable
   }
 
   store({ bytes, onResult }: StoringBatch): boolean {
@@ -53,7 +53,7 @@ export class DisklessLog implements DisklessRecords {
     return this.#parts.writer.add({
       partition: this.#id,
       bytes,
-      answer: (outcome) => onResult(outcome instanceof Error ? outcome : formatReference(header, outcome)),
+      onResult: (outcome) => onResult(outcome instanceof Error ? outcome : formatReference(header, outcome)),
     })
   }
 

@@ -51,7 +51,7 @@ async function fixture() {
       image: () => image,
       isController: () => true,
       session: { isLive: () => now.isLive, confirm: async () => now.isLive && now.isRegistered },
-      ask: queryLeaders,
+      queryLeaders: queryLeaders,
       roundMsMax: () => ROUND_MS_MAX,
     })
   const put = (number: number, { brokerId = OWN, id = WRITER } = {}) =>

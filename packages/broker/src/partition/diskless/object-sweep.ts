@@ -69,7 +69,7 @@ export interface ObjectSweepOptions extends WithProbes {
   readonly image: () => MetadataImage
   readonly isController: () => boolean
   readonly session: SweepSession
-  readonly ask: QueryLeaders
+  readonly queryLeaders: QueryLeaders
   /** The duration after which a round is reported as blocked. */
   readonly roundMsMax: () => number
 }
@@ -177,20 +177,20 @@ export class ObjectSweep {
   async #learnEnds(waiting: Round['waiting']): Promise<void> {
     const unknown = [...waiting.values()].filter(({ endOffset }) => endOffset === null)
     if (unknown.length === 0) return
-    const endOf = await this.#options.ask(unknown, 'log end')
+    const endOf = await this.#options.queryLeaders(unknown, 'log end')
     for (const one of unknown) one.endOffset = endOf(one)
   }
 
   async #dropDone(waiting: Round['waiting']): Promise<void> {
-    const { image, ask } = this.#options
+    const { image, queryLeaders } = this.#options
     const { topicsById } = image()
     for (const [key, { topicId }] of waiting) if (!topicsById.has(topicId)) waiting.delete(key)
     const known = [...waiting].filter(([, { endOffset }]) => endOffset !== null)
     if (known.length === 0) return
     const places = known.map(([, place]) => place)
     // After an unclean election the log may end earlier than at the beginning of the round.
-    const endOf = await ask(places, 'log end')
-    const startOf = await ask(places, 'local start')
+    const endOf = await queryLeaders(places, 'log end')
+    const startOf = await queryLeaders(places, 'local start')
     for (const [key, place] of known) {
       const endOffset = Math.min(place.endOffset!, endOf(place) ?? Number.POSITIVE_INFINITY)
       if ((startOf(place) ?? -1) >= endOffset && !this.#isOutOfSync(place)) waiting.delete(key)

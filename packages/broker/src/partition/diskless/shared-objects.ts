@@ -70,7 +70,7 @@ export class SharedObjects implements AsyncDisposable {
   }
 
   /** The statistics for the metrics. `writer` is null if this broker has no diskless partitions. */
-  get figures(): { readonly writer: Pick<ObjectWriter, 'traffic' | 'heldBytes'> | null; readonly sweep: SweepStats } {
+  get stats(): { readonly writer: Pick<ObjectWriter, 'traffic' | 'heldBytes'> | null; readonly sweep: SweepStats } {
     return { writer: this.#writer, sweep: this.#sweep.stats }
   }
 

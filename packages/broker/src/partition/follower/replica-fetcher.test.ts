@@ -158,7 +158,7 @@ async function fixture() {
       const named = rows.map(({ partition, fetchOffset }) => `${partition}@${fetchOffset}`)
       return `${sessionId}/${sessionEpoch}: ${[...named, ...forgotten].join(' ')}`.trim()
     })
-  const answer = (...rows: Row[]) =>
+  const respondWith = (...rows: Row[]) =>
     state.answers.push(() => ({ sessionId: state.session, responses: [responseOf(rows)] }))
   return {
     time,
@@ -170,7 +170,7 @@ async function fixture() {
     quota,
     logger,
     requested,
-    answer,
+    respondWith,
     async [Symbol.asyncDispose]() {
       const disposed = fetcher[Symbol.asyncDispose]()
       await time.run(1)
@@ -194,7 +194,7 @@ function errorRow(error: ErrorName): Row {
 test('appends fetched records, and sends the new fetch offsets in an incremental fetch', async () => {
   await using w = await fixture()
   const log = new FollowedLog()
-  w.answer({ records: BYTES, highWatermark: 6 })
+  w.respondWith({ records: BYTES, highWatermark: 6 })
   w.fetcher.add(log)
   await w.time.settle()
   assert.deepEqual(w.requested(), ['0/0: 0@5', '7/1: 0@6'])
@@ -224,7 +224,7 @@ test('divides replica.fetch.response.max.bytes among the partitions unless repli
 test('does not read the fetch position of unchanged partitions when building a fetch request', async () => {
   await using w = await fixture()
   const logs = Array.from({ length: 100 }, (_, index) => new FollowedLog(index))
-  w.answer({ partitionIndex: 7, records: BYTES })
+  w.respondWith({ partitionIndex: 7, records: BYTES })
   for (const log of logs) w.fetcher.add(log)
   await w.time.run(10 * WAIT_MS)
   assert.equal(w.requested()[1], '7/1: 7@6')
@@ -251,7 +251,7 @@ test('fetches throttled partitions in round-robin order if the quota allows only
     log.rules = { throttle: { leader: null, follower: '*' } }
     w.fetcher.add(log)
   }
-  for (const partitionIndex of [0, 1, 2]) w.answer({ partitionIndex, records: BYTES })
+  for (const partitionIndex of [0, 1, 2]) w.respondWith({ partitionIndex, records: BYTES })
   await w.time.settle()
   assert.deepEqual(w.requested(), ['0/0: 0@5', '7/1: 1@5 -0', '7/2: 2@5 -1', '7/3: 0@6 -2'])
 })
@@ -272,7 +272,7 @@ test('removes a partition from the fetch session during a slow fsync, and fetche
   await using w = await fixture()
   const [slow, quick, gate] = [new FollowedLog(0), new FollowedLog(1), deferred<void>()]
   slow.gate = gate.promise
-  w.answer({ records: BYTES }, { partitionIndex: 1, records: BYTES })
+  w.respondWith({ records: BYTES }, { partitionIndex: 1, records: BYTES })
   w.fetcher.add(slow)
   w.fetcher.add(quick)
   await w.time.run(20)
@@ -294,18 +294,18 @@ test('reuses the response buffer across fetches, and releases it when the leader
   const [slow, quick, gate] = [new FollowedLog(0), new FollowedLog(1), deferred<void>()]
   const records = Buffer.alloc(10_000, 1)
   slow.gate = gate.promise
-  w.answer({ records }, { partitionIndex: 1, records })
+  w.respondWith({ records }, { partitionIndex: 1, records })
   w.fetcher.add(slow)
   w.fetcher.add(quick)
   await w.time.run(20)
   assert.ok(w.requests.length > 2, 'A fetch that omitted the slow partition returned no records')
-  w.answer({ partitionIndex: 1, records })
+  w.respondWith({ partitionIndex: 1, records })
   await w.time.run(20)
   assert.equal(quick.memories.length, 2)
   assert.ok(quick.memories[1] === quick.memories[0])
   gate.resolve()
   await w.time.run(2 * WAIT_MS)
-  w.answer({ partitionIndex: 1, records })
+  w.respondWith({ partitionIndex: 1, records })
   await w.time.run(WAIT_MS)
   assert.equal(quick.memories.length, 3)
   assert.ok(quick.memories[2] !== quick.memories[0])
@@ -330,7 +330,7 @@ test('ignores a fetch response if the leader epoch, log end offset or leader has
 test('truncates a diverging log to the divergence point, and resumes fetching from there', async () => {
   await using w = await fixture()
   const log = new FollowedLog()
-  w.answer({ divergingEpoch: { epoch: 2, endOffset: 3 } })
+  w.respondWith({ divergingEpoch: { epoch: 2, endOffset: 3 } })
   w.fetcher.add(log)
   await w.time.settle()
   assert.deepEqual(log.done, ['cut to 3 of epoch 2'])
@@ -340,7 +340,7 @@ test('truncates a diverging log to the divergence point, and resumes fetching fr
 test('resets the log to the leader’s start offset if the fetch offset is out of range', async () => {
   await using w = await fixture()
   const log = new FollowedLog()
-  w.answer(errorRow('OFFSET_OUT_OF_RANGE'))
+  w.respondWith(errorRow('OFFSET_OUT_OF_RANGE'))
   w.fetcher.add(log)
   await w.time.run(5)
   assert.deepEqual(log.done, ['reset to 40…90'])
@@ -376,7 +376,7 @@ test('ignores a ListOffsets response if the partition’s leader or leader epoch
     const log = new FollowedLog()
     const held = deferred<void>()
     w.state.listed = held.promise
-    w.answer(errorRow('OFFSET_OUT_OF_RANGE'))
+    w.respondWith(errorRow('OFFSET_OUT_OF_RANGE'))
     w.fetcher.add(log)
     await w.time.run(5)
     if (change === 'removed') w.fetcher.remove(log)
@@ -390,7 +390,7 @@ test('ignores a ListOffsets response if the partition’s leader or leader epoch
 test('backs off a partition whose fetch is rejected, and keeps fetching the other partitions', async () => {
   await using w = await fixture()
   const [rejected, other] = [new FollowedLog(0), new FollowedLog(1)]
-  w.answer(errorRow('NOT_LEADER_OR_FOLLOWER'), { partitionIndex: 1, records: BYTES })
+  w.respondWith(errorRow('NOT_LEADER_OR_FOLLOWER'), { partitionIndex: 1, records: BYTES })
   w.fetcher.add(rejected)
   w.fetcher.add(other)
   await w.time.run(BACKOFF_MS / 2)
@@ -414,7 +414,7 @@ test('backs off a partition whose fetch is rejected, and keeps fetching the othe
 test('a partition in backoff is fetched immediately when its leader epoch changes', async () => {
   await using w = await fixture()
   const log = new FollowedLog()
-  w.answer(errorRow('UNKNOWN_LEADER_EPOCH'))
+  w.respondWith(errorRow('UNKNOWN_LEADER_EPOCH'))
   w.fetcher.add(log)
   await w.time.settle()
   log.leaderEpoch = 4
@@ -427,7 +427,7 @@ test('a partition in backoff is fetched immediately when its leader epoch change
 test('immediately starts a new fetch session with all partitions if the leader has evicted the session', async () => {
   for (const error of ['FETCH_SESSION_ID_NOT_FOUND', 'INVALID_FETCH_SESSION_EPOCH'] as const) {
     await using w = await fixture()
-    w.answer({ records: BYTES })
+    w.respondWith({ records: BYTES })
     w.state.answers.push(() => ({ errorCode: errorCode(error), sessionId: 0, responses: [] }))
     w.fetcher.add(new FollowedLog())
     await w.time.settle()
@@ -438,7 +438,7 @@ test('immediately starts a new fetch session with all partitions if the leader h
 test('always sends full fetch requests if the leader creates no fetch session', async () => {
   await using w = await fixture()
   w.state.session = 0
-  w.answer({ records: BYTES })
+  w.respondWith({ records: BYTES })
   w.fetcher.add(new FollowedLog())
   await w.time.settle()
   assert.deepEqual(w.requested(), ['0/0: 0@5', '0/0: 0@6'])
@@ -467,8 +467,8 @@ test('backs off from a leader that keeps closing the connection', async () => {
 
 test('reconnects and re-authenticates if the leader does not recognize the fetcher as a broker', async () => {
   await using w = await fixture()
-  w.answer(errorRow('TOPIC_AUTHORIZATION_FAILED'))
-  w.answer(errorRow('NOT_LEADER_OR_FOLLOWER'))
+  w.respondWith(errorRow('TOPIC_AUTHORIZATION_FAILED'))
+  w.respondWith(errorRow('NOT_LEADER_OR_FOLLOWER'))
   w.fetcher.add(new FollowedLog())
   await w.time.run(5 * BACKOFF_MS)
   assert.equal(w.leader.count(ApiVersions), 2, 'each connection begins with an ApiVersions request')
@@ -524,7 +524,7 @@ test('keeps sending fetches to a leader while all partitions wait for a slow dis
   await using w = await fixture()
   const log = new FollowedLog()
   log.gate = deferred<void>().promise
-  w.answer({ records: BYTES })
+  w.respondWith({ records: BYTES })
   w.fetcher.add(log)
   await w.time.run(10_000)
   assert.deepEqual(log.done, ['append 1 at 5'])

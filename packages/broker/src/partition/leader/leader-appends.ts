@@ -188,7 +188,7 @@ export class LeaderAppends {
     })
     if (!isTaken)
       return rejectBatch('KAFKA_STORAGE_ERROR', 'Too many records are waiting for upload to the object store')
-    return { kind: 'storing', result, whenRoom: objects.whenRoom }
+    return { kind: 'storing', result, whenWritable: objects.whenWritable }
   }
 
   /**

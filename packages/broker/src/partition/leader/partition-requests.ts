@@ -55,7 +55,7 @@ export type AppendOutcome =
       readonly kind: 'storing'
       readonly result: Promise<AppendResult>
       /** Backpressure: the producer should pause until this promise resolves. */
-      readonly whenRoom: Promise<void> | null
+      readonly whenWritable: Promise<void> | null
     }
 
 export interface Appended {

@@ -7,7 +7,7 @@
  */
 import { type RemoteSegment, segmentFrom, segmentsFrom, sharedEndOffset } from '@ottla/storage/remote'
 import type { RemoteParts } from './remote-parts.ts'
-import type { LogDoubt, TieredPartition } from './remote-records.ts'
+import type { LogVerification, TieredPartition } from './remote-records.ts'
 
 /** How long producers wait for the first comparison. After that, an outage of the object store does not block them. */
 const WAIT_MS_MAX = 5000
@@ -23,7 +23,7 @@ export type Comparison =
   /** From `offset` on, the manifest has records that do not belong to this log. */
   | { readonly kind: 'conflict'; readonly offset: number }
 
-export class LogComparison implements LogDoubt {
+export class LogComparison implements LogVerification {
   readonly #partition: TieredPartition
   readonly #parts: RemoteParts
   /** `unverified` means that the log may be older than the manifest, and `behind` that it is known to be older. */
@@ -70,7 +70,7 @@ export class LogComparison implements LogDoubt {
     return this.#isUnproven
   }
 
-  doubt(): void {
+  markUnverified(): void {
     this.#dueSinceMs = this.#parts.clock.monotonicMs()
     this.#state = 'unverified'
     this.#firstAttemptMs = null
@@ -79,7 +79,7 @@ export class LogComparison implements LogDoubt {
   elected(highWatermark = this.#partition.highWatermark): void {
     this.#elected = { logEndOffset: this.#partition.log.logEndOffset, highWatermark }
     this.#isUnproven = this.#state !== 'verified'
-    if (this.#isUnproven) this.doubt()
+    if (this.#isUnproven) this.markUnverified()
   }
 
   compareSoon(): void {

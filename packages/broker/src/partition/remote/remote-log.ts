@@ -80,7 +80,7 @@ export class RemoteLog implements RemoteRecords {
   /** The view that a leader uses while it cannot write the manifest. It is sufficient for reads. */
   #unwritten: View | null = null
   /** The writer's last error. */
-  trouble: Error | null = null
+  lastError: Error | null = null
   #loading: { readonly leaderEpoch: number; readonly view: Promise<View> } | null = null
 
   /** `readOwn`: see `RemoteReader`. */
@@ -126,14 +126,14 @@ export class RemoteLog implements RemoteRecords {
     return this.knownSegments !== null
   }
 
-  get figures(): RemoteMetrics {
-    const { partition, knownSegments, trouble } = this
+  get stats(): RemoteMetrics {
+    const { partition, knownSegments, lastError } = this
     const { objects: quarantinedObjects, bytes: quarantinedBytes } = this.quarantine.size
     return {
       ...this.traffic.counts,
       ...this.#sizes.of(partition, knownSegments),
       ...{ quarantinedObjects, quarantinedBytes },
-      waitingForRoom: partition.isLeader && hasFailed(trouble, 'full') ? 1 : 0,
+      waitingForSpace: partition.isLeader && hasFailed(lastError, 'full') ? 1 : 0,
       missingOffsets: partition.isLeader ? this.#missingOffsets + (this.reader.missing?.offsets ?? 0) : 0,
     }
   }

@@ -97,7 +97,7 @@ export interface RemoteMetrics {
   readonly waitingBytes: number
   readonly waitingSegments: number
   /** 1 if the object store was full at this partition's last upload. */
-  readonly waitingForRoom: number
+  readonly waitingForSpace: number
   /** See quarantine.ts. */
   readonly quarantinedObjects: number
   readonly quarantinedBytes: number
@@ -106,7 +106,7 @@ export interface RemoteMetrics {
 }
 
 /** Tracks whether the log may be older than the object store: see log-comparison.ts. */
-export interface LogDoubt {
+export interface LogVerification {
   /** Whether appends and the high watermark must wait for the comparison. Called only on the leader. */
   blocksAppends(): boolean
   /** Whether a comparison has been pending for at most a few seconds. */
@@ -116,7 +116,7 @@ export interface LogDoubt {
   /** Whether this replica was elected with a possibly stale log, and has not yet verified that log or taken over the manifest. */
   readonly isUnproven: boolean
   /** Marks the log as possibly lacking committed records. */
-  doubt(): void
+  markUnverified(): void
   /**
    * Called when this replica has become the leader, or its log was truncated after that. Records below `highWatermark` take precedence over
    * different records in the manifest. Default: the partition's high watermark.
@@ -147,12 +147,12 @@ export interface RemoteReads {
  * the leader has taken over the manifest.
  */
 export interface RemoteRecords {
-  readonly figures: RemoteMetrics
+  readonly stats: RemoteMetrics
   /** The error of the leader's last upload or deletion; null if it succeeded. */
-  readonly trouble: Error | null
+  readonly lastError: Error | null
   /** Whether this replica has loaded the list of remote segments in this leader epoch. */
   readonly isKnown: boolean
-  readonly comparison: LogDoubt
+  readonly comparison: LogVerification
   readonly reader: RemoteReads
   /** Called when tiering is enabled or disabled. Operations that are still in flight have no further effect. */
   close(): void

@@ -121,7 +121,7 @@ test('orphaned objects of earlier leaders are quarantined for three days, and ob
     await fixture.time.run(hours * 3_600_000)
     await current.run()
     assert.ok((await namesIn(objects)).includes(early!))
-    assert.deepEqual([remote.figures.quarantinedObjects, remote.figures.quarantinedBytes], [1, 1])
+    assert.deepEqual([remote.stats.quarantinedObjects, remote.stats.quarantinedBytes], [1, 1])
   }
   const logged = fixture.logger.lines.filter(({ message }) => message.startsWith('Quarantined'))
   assert.deepEqual(
@@ -130,7 +130,7 @@ test('orphaned objects of earlier leaders are quarantined for three days, and ob
   )
   await fixture.time.run(3_600_000)
   await current.run()
-  assert.equal(remote.figures.quarantinedObjects, 0)
+  assert.equal(remote.stats.quarantinedObjects, 0)
   const names = await namesIn(objects)
   assert.deepEqual([names.includes(early!), names.includes(later!), names.length], [false, true, 4])
 })
@@ -252,13 +252,13 @@ test('a gap between the tiers is reported to readers and operators, and suspends
     await fixture.time.run(days * 86_400_000)
     await assert.rejects(run(), /offsets from 1 to 2/)
   }
-  assert.deepEqual([await namesIn(objects), remote.figures.missingOffsets], [names, 2])
+  assert.deepEqual([await namesIn(objects), remote.stats.missingOffsets], [names, 2])
   assert.ok(fixture.logger.lines.some(({ level, fields }) => level === 'error' && fields['firstOffset'] === 1))
   ;(await fixture.finished(read(0))).release()
   await assert.rejects(fixture.finished(read(1)), RemoteLogError)
   Object.assign(remote.partition, { logStartOffset: 3, knownStartOffset: 3 })
   await run()
-  assert.deepEqual([await namesIn(objects), remote.figures.missingOffsets], [[MANIFEST_NAME], 0])
+  assert.deepEqual([await namesIn(objects), remote.stats.missingOffsets], [[MANIFEST_NAME], 0])
 })
 
 test('retries a failed manifest write with backoff, without uploading the segment again', async () => {

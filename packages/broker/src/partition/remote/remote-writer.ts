@@ -129,7 +129,7 @@ export class RemoteWriter {
     await this.#deleteBelowStart(leaderEpoch)
     await this.#removeLeftovers(leaderEpoch)
     if (full !== null) throw full
-    this.#remote.trouble = null
+    this.#remote.lastError = null
     return waitMs
   }
 
@@ -355,16 +355,16 @@ export class RemoteWriter {
   async #expire(leaderEpoch: number): Promise<void> {
     const { partition, parts } = this.#remote
     const { log } = partition
-    for (let asked = -1; this.#remote.leads(leaderEpoch); ) {
+    for (let lookedUp = -1; this.#remote.leads(leaderEpoch); ) {
       const { segments, localFrom } = this.#allSegments()
       const { logStartOffset, highWatermark } = partition
       const now = { segments, logStartOffset, highWatermark, logEndOffset: log.logEndOffset, canRoll: log.canRoll }
       const verdict = decideRetention(now, this.#retention, parts.clock.wallMs())
       if (verdict.kind === 'unknown time') {
         // Records were appended to the segment in the meantime.
-        if (verdict.segment === asked) return
-        asked = verdict.segment
-        await log.learnRetentionTime(asked - localFrom)
+        if (verdict.segment === lookedUp) return
+        lookedUp = verdict.segment
+        await log.learnRetentionTime(lookedUp - localFrom)
         continue
       }
       const endOffset = verdict.deletions.at(-1)?.endOffset ?? 0

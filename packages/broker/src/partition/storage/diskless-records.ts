@@ -31,7 +31,7 @@ export interface DisklessRecords {
    * `whenRoom` signals when the producer may continue.
    */
   store(batch: StoringBatch): boolean
-  readonly whenRoom: Promise<void> | null
+  readonly whenWritable: Promise<void> | null
   /** Like `Log.read`, but resolves references to their batches. Resolves to LATE_LEASE if the object store is too slow. */
   read(request: ReadRequest): Promise<ReadLease>
   /** Loads the batch that a reference points to. Rejects with RemoteLogError. */

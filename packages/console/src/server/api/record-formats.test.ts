@@ -39,7 +39,7 @@ async function open(records: readonly ProducerRecord[], masks: MaskRules = { hid
     await HttpServer.listen({
       host: '127.0.0.1',
       port: 0,
-      answer: ({ url }) => {
+      respond: ({ url }) => {
         const reply = SCHEMAS[url]
         const body = JSON.stringify(reply ?? { error_code: 40403, message: 'Schema not found' })
         return { status: reply ? 200 : 404, contentType: 'application/json', body }

@@ -16,7 +16,7 @@ export const SCHEMA_ROUTES: readonly Route[] = [
     summary: 'List the subjects of the schema registry',
     gives: 'SubjectEntry[]',
     async handle(_, context): Promise<SubjectEntry[]> {
-      const names = await context.registry?.askAny({ path: '/subjects' }).catch((error) => {
+      const names = await context.registry?.requestJson({ path: '/subjects' }).catch((error) => {
         if (!(error instanceof NoRegistryError)) throw httpErrorOf(error)
       })
       const entries = ((names ?? []) as string[]).map((name) => ({ name, topic: topicOf(name) }))
@@ -32,9 +32,11 @@ export const SCHEMA_ROUTES: readonly Route[] = [
     gives: 'SubjectDetail',
     handle: ({ part }, context) =>
       withSubject(part('name'), context, async (registry, segment): Promise<SubjectDetail> => {
-        const versions = (await registry.askAny({ path: `/subjects/${segment}/versions` })) as number[]
+        const versions = (await registry.requestJson({ path: `/subjects/${segment}/versions` })) as number[]
         // Ignore errors here: third-party registries may not reveal the compatibility level, and the page is useful without it.
-        const config = await registry.ask({ path: `/config/${segment}?defaultToGlobal=true` }).catch(() => null)
+        const config = await registry
+          .requestObject({ path: `/config/${segment}?defaultToGlobal=true` })
+          .catch(() => null)
         const compatibility = (config?.['compatibilityLevel'] ?? null) as string | null
         return { name: part('name'), topic: topicOf(part('name')), versions, compatibility }
       }),
@@ -47,7 +49,7 @@ export const SCHEMA_ROUTES: readonly Route[] = [
     handle: ({ part }, context) =>
       withSubject(part('name'), context, async (registry, segment): Promise<SchemaVersion> => {
         const version = wholeOf(part('version'), 'The version')
-        const found = await registry.ask({ path: `/subjects/${segment}/versions/${version}` })
+        const found = await registry.requestObject({ path: `/subjects/${segment}/versions/${version}` })
         const { id, schemaType = 'AVRO', schema } = found
         const references = (found['references'] ?? []) as SchemaVersion['references']
         return { version, id: Number(id), type: String(schemaType), schema: String(schema), references }

@@ -24,7 +24,7 @@ const NEVER = Number.MAX_SAFE_INTEGER
 
 /** Rejects with StoreUnavailable or StoreBroken, or with EtcdError if etcd rejects a request for another reason. */
 export async function checkAccess(
-  channel: Pick<EtcdChannel, 'ask' | 'endpoints'>,
+  channel: Pick<EtcdChannel, 'call' | 'endpoints'>,
   options: AccessOptions,
 ): Promise<void> {
   const { root, compacts, logger } = options
@@ -44,9 +44,9 @@ export const CANNOT_COMPACT =
   'This etcd user cannot compact the history, which requires the root role, so etcd will run out of space. Set --auto-compaction-mode and --auto-compaction-retention on etcd, and remove compact=true from metadata.store: see docs/operate/etcd.md'
 
 /** Returns null if only an administrator may read the version, as in later patch releases of 3.4 and 3.5, and early ones of 3.6. */
-async function versionOf(channel: Pick<EtcdChannel, 'ask'>): Promise<string | null> {
+async function versionOf(channel: Pick<EtcdChannel, 'call'>): Promise<string | null> {
   try {
-    return (await channel.ask(api.STATUS, {}, VERSION_TIMEOUT)).version
+    return (await channel.call(api.STATUS, {}, VERSION_TIMEOUT)).version
   } catch (error) {
     if (isForbidden(error)) return null
     throw error
@@ -54,11 +54,11 @@ async function versionOf(channel: Pick<EtcdChannel, 'ask'>): Promise<string | nu
 }
 
 /** Checks the permissions without writing, using a transaction whose comparison always fails. etcd still authorizes each operation. */
-async function checkPermissions(channel: Pick<EtcdChannel, 'ask'>, root: string): Promise<void> {
+async function checkPermissions(channel: Pick<EtcdChannel, 'call'>, root: string): Promise<void> {
   const key = `${root}~`
   const compare = [{ result: api.COMPARE_EQUAL, target: api.COMPARE_MOD_REVISION, key, modRevision: NEVER }]
   try {
-    await channel.ask(api.TXN, { compare, success: [{ put: { key, value: '', lease: 0n } }] }, TIMEOUT)
+    await channel.call(api.TXN, { compare, success: [{ put: { key, value: '', lease: 0n } }] }, TIMEOUT)
   } catch (error) {
     if (error instanceof EtcdError && (error.isOutOfSpace || error.isCorrupt)) return
     if (!isForbidden(error)) throw error
@@ -68,9 +68,9 @@ async function checkPermissions(channel: Pick<EtcdChannel, 'ask'>, root: string)
 }
 
 /** Tests whether the user may compact, by compacting up to the first revision, which removes nothing. */
-async function mayCompact(channel: Pick<EtcdChannel, 'ask'>): Promise<boolean> {
+async function mayCompact(channel: Pick<EtcdChannel, 'call'>): Promise<boolean> {
   try {
-    await channel.ask(api.COMPACT, { revision: 1 }, TIMEOUT)
+    await channel.call(api.COMPACT, { revision: 1 }, TIMEOUT)
     return true
   } catch (error) {
     return !isForbidden(error)

@@ -64,7 +64,7 @@ export class EtcdChannel implements Disposable {
    * Sends a request that is safe to retry. Rejects with StoreUnavailable, or with EtcdError if etcd definitely rejected it. If `accept`
    * throws a transient EtcdError, the response is discarded and the request is retried.
    */
-  ask<Request, Response>(
+  call<Request, Response>(
     method: Method<Request, Response>,
     request: Request,
     options: RequestOptions & { readonly accept?: (response: Response) => void },

@@ -53,14 +53,14 @@ export class Requests {
   }
 
   /** Sends a request that is safe to retry. */
-  ask<Request, Response>(
+  call<Request, Response>(
     method: Method<Request, Response>,
     request: Request,
     options: { signal?: AbortSignal | undefined; accept?: (response: Response) => void } = {},
   ): Promise<Response> {
     const { channel, disposed } = this.#options
     const signal = options.signal === undefined ? disposed : AbortSignal.any([options.signal, disposed])
-    return this.during(channel.ask(method, request, { ...options, timeoutMs: REQUEST_MS_MAX, signal }))
+    return this.during(channel.call(method, request, { ...options, timeoutMs: REQUEST_MS_MAX, signal }))
   }
 
   /**
@@ -117,7 +117,7 @@ export class Requests {
 
   #rangeOnce(request: api.RangeRequest, signal?: AbortSignal): Promise<api.RangeResponse> {
     const known = this.latestSeen.value
-    return this.ask(api.RANGE, request, { signal, accept: ({ header }) => this.#revisions.accept(header, known) })
+    return this.call(api.RANGE, request, { signal, accept: ({ header }) => this.#revisions.accept(header, known) })
   }
 
   /**

@@ -43,7 +43,7 @@ const TOO_LARGE: AlarmTexts = {
 
 export interface PermanentErrorsOptions {
   readonly channel: Pick<EtcdChannel, 'endpoints'>
-  readonly requests: Pick<Requests, 'ask'>
+  readonly requests: Pick<Requests, 'call'>
   readonly timers: Timers
   readonly logger: Logger
   /** Aborts when the store is disposed. */
@@ -100,7 +100,7 @@ export class PermanentErrors {
     const { requests, timers, disposed } = this.#options
     while (!disposed.aborted) {
       try {
-        const { alarms } = await requests.ask(api.ALARM, { action: 0 })
+        const { alarms } = await requests.call(api.ALARM, { action: 0 })
         const isRaised = (kind: number): boolean => alarms.some(({ alarm }) => alarm === kind)
         this.#saw(this.#space, isRaised(api.ALARM_NOSPACE))
         this.#saw(this.#damage, isRaised(api.ALARM_CORRUPT))

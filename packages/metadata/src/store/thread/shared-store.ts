@@ -69,7 +69,7 @@ export class SharedStore implements MetadataStore {
     const pending = this.#pending.get(reply.id)
     this.#pending.delete(reply.id)
     if ('error' in reply) pending?.result.reject(errorOf(reply.error))
-    else pending?.result.resolve(reply.answer)
+    else pending?.result.resolve(reply.response)
   }
 
   /** Marks the store as failed after the store server has exited. All subsequent calls reject. */
@@ -135,12 +135,15 @@ export class SharedStore implements MetadataStore {
     this.#abandon(null)
   }
 
-  #request<Call extends StoreCall>(call: Call, ask: StoreCalls[Call]['ask']): Promise<StoreCalls[Call]['answer']> {
+  #request<Call extends StoreCall>(
+    call: Call,
+    request: StoreCalls[Call]['request'],
+  ): Promise<StoreCalls[Call]['response']> {
     if (this.#failure !== null) return Promise.reject(this.#failure)
     const id = ++this.#lastId
-    const result = deferred<StoreCalls[Call]['answer']>()
+    const result = deferred<StoreCalls[Call]['response']>()
     this.#pending.set(id, { call, result: result as Deferred<unknown> })
-    this.#options.send({ id, call, ask } as StoreRequest)
+    this.#options.send({ id, call, request } as StoreRequest)
     return result.promise
   }
 
@@ -158,8 +161,8 @@ export class SharedStore implements MetadataStore {
   }
 
   /** Sends a request and ignores the response. Failures are ignored too, because the request is moot once the server has exited. */
-  #notify<Call extends StoreCall>(call: Call, ask: StoreCalls[Call]['ask']): void {
-    this.#request(call, ask).catch(() => {})
+  #notify<Call extends StoreCall>(call: Call, request: StoreCalls[Call]['request']): void {
+    this.#request(call, request).catch(() => {})
   }
 
   #isLive(epoch: number): boolean {

@@ -6,34 +6,34 @@ import type { ChangeSet, CommitOutcome, Snapshot, WatchEvent } from '../metadata
 
 /** The arguments and the result of each call. */
 export interface StoreCalls {
-  readonly read: { readonly ask: { readonly prefix: string }; readonly answer: Snapshot }
+  readonly read: { readonly request: { readonly prefix: string }; readonly response: Snapshot }
   readonly commit: {
     /** `lease` is the epoch of a lease. */
-    readonly ask: { readonly changes: ChangeSet; readonly lease: number | null }
-    readonly answer: CommitOutcome
+    readonly request: { readonly changes: ChangeSet; readonly lease: number | null }
+    readonly response: CommitOutcome
   }
   /** The next event of a watch. The first such request starts the watch. Returns null when the watch has ended. */
   readonly next: {
-    readonly ask: { readonly watch: number; readonly after: number }
-    readonly answer: WatchEvent | null
+    readonly request: { readonly watch: number; readonly after: number }
+    readonly response: WatchEvent | null
   }
   /** Ends a watch. */
-  readonly unwatch: { readonly ask: { readonly watch: number }; readonly answer: null }
+  readonly unwatch: { readonly request: { readonly watch: number }; readonly response: null }
   /** Returns the epoch of the new lease. With a TTL of Infinity, which JSON cannot represent, the lease lasts until it is released. */
-  readonly lease: { readonly ask: { readonly ttlMs: number }; readonly answer: number }
-  readonly release: { readonly ask: { readonly lease: number }; readonly answer: null }
+  readonly lease: { readonly request: { readonly ttlMs: number }; readonly response: number }
+  readonly release: { readonly request: { readonly lease: number }; readonly response: null }
   /** A heartbeat that renews the broker's leases. Every other request also serves as a heartbeat. */
-  readonly renew: { readonly ask: null; readonly answer: null }
+  readonly renew: { readonly request: null; readonly response: null }
 }
 
 export type StoreCall = keyof StoreCalls
 
 export type StoreRequest = {
-  [Call in StoreCall]: { readonly id: number; readonly call: Call; readonly ask: StoreCalls[Call]['ask'] }
+  [Call in StoreCall]: { readonly id: number; readonly call: Call; readonly request: StoreCalls[Call]['request'] }
 }[StoreCall]
 
 export type StoreReply =
-  | { readonly id: number; readonly answer: StoreCalls[StoreCall]['answer'] }
+  | { readonly id: number; readonly response: StoreCalls[StoreCall]['response'] }
   /** The response to a call that failed with an error. */
   | { readonly id: number; readonly error: { readonly name: string; readonly message: string } }
   /** A notification that the lease with this epoch has ended. */

@@ -56,42 +56,42 @@ export class StoreServer implements AsyncDisposable {
   async #reply(request: StoreRequest): Promise<void> {
     const { id } = request
     try {
-      this.#options.reply({ id, answer: await this.#execute(request) })
+      this.#options.reply({ id, response: await this.#execute(request) })
     } catch (error) {
       const { name, message } = error as Error
       this.#options.reply({ id, error: { name, message } })
     }
   }
 
-  async #execute(request: StoreRequest): Promise<StoreCalls[StoreCall]['answer']> {
+  async #execute(request: StoreRequest): Promise<StoreCalls[StoreCall]['response']> {
     switch (request.call) {
       case 'read':
-        return await this.#view.read(request.ask.prefix)
+        return await this.#view.read(request.request.prefix)
       case 'commit':
-        return await this.#commit(request.ask)
+        return await this.#commit(request.request)
       case 'next':
-        return await this.#next(request.ask)
+        return await this.#next(request.request)
       case 'unwatch':
-        this.#watches.get(request.ask.watch)?.stop.abort()
-        this.#watches.delete(request.ask.watch)
+        this.#watches.get(request.request.watch)?.stop.abort()
+        this.#watches.delete(request.request.watch)
         return null
       case 'lease':
-        return await this.#grant(request.ask.ttlMs)
+        return await this.#grant(request.request.ttlMs)
       case 'release':
-        await this.#leases.get(request.ask.lease)?.lease.release()
+        await this.#leases.get(request.request.lease)?.lease.release()
         return null
       case 'renew':
         return null
     }
   }
 
-  async #commit({ changes, lease }: StoreCalls['commit']['ask']): Promise<StoreCalls['commit']['answer']> {
+  async #commit({ changes, lease }: StoreCalls['commit']['request']): Promise<StoreCalls['commit']['response']> {
     if (lease === null) return await this.#view.commit(changes)
     const held = this.#leases.get(lease)
     return held === undefined ? { type: 'conflict' } : await this.#view.commit({ ...changes, lease: held.lease })
   }
 
-  async #next({ watch, after }: StoreCalls['next']['ask']): Promise<WatchEvent | null> {
+  async #next({ watch, after }: StoreCalls['next']['request']): Promise<WatchEvent | null> {
     const { events } = this.#watches.get(watch) ?? this.#watch(watch, after)
     const next = await events.next()
     return next.done === true ? null : next.value

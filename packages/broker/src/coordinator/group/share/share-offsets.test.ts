@@ -12,7 +12,7 @@ test('altering offsets returns an error if the group coordinator fails to record
     () => Promise.reject(new ProtocolError('COORDINATOR_NOT_AVAILABLE')),
     () => Promise.reject(new ProtocolError('NOT_COORDINATOR')),
   ]
-  const groups = { ask: () => outcomes.shift()!(), topic: { ledPartitionOf: () => undefined } }
+  const groups = { submit: () => outcomes.shift()!(), topic: { ledPartitionOf: () => undefined } }
   const states = { initialize: async () => undefined }
   const parts = { groups, states, timers: time, logger: { debug: () => undefined } }
   const offsets = new ShareOffsets(parts as unknown as ShareOffsetsOptions)
@@ -23,8 +23,8 @@ test('altering offsets returns an error if the group coordinator fails to record
 test('retries completing an offset change after a coordinator error if the broker is still the partition leader', async () => {
   const time = new FakeTime()
   let attempts = 0
-  const ask = async () => (++attempts < 3 ? Promise.reject(new ProtocolError('NOT_COORDINATOR')) : null)
-  const groups = { ask, topic: { ledPartitionOf: () => ({}) } }
+  const submit = async () => (++attempts < 3 ? Promise.reject(new ProtocolError('NOT_COORDINATOR')) : null)
+  const groups = { submit, topic: { ledPartitionOf: () => ({}) } }
   const parts = {
     groups,
     states: { initialize: async () => undefined },
@@ -41,7 +41,7 @@ test('retries completing an offset change after a coordinator error if the broke
 test('partitions newer than the group start at the log start offset, and older partitions use share.auto.offset.reset', async () => {
   const time = new FakeTime()
   const starts: [number, number][] = []
-  const groups = { ask: async () => null }
+  const groups = { submit: async () => null }
   const initialize = async ({ partition }: { partition: number }, { startOffset }: { startOffset: number }) =>
     void starts.push([partition, startOffset])
   const offsets = new ShareOffsets({ groups, states: { initialize }, timers: time } as unknown as ShareOffsetsOptions)
@@ -59,7 +59,7 @@ test('an offset change that is fenced after a coordinator reload does not block 
   const time = new FakeTime()
   const epochs: number[] = []
   const groups = {
-    ask: () => Promise.reject(new ProtocolError('FENCED_STATE_EPOCH')),
+    submit: () => Promise.reject(new ProtocolError('FENCED_STATE_EPOCH')),
     topic: { ledPartitionOf: () => ({}) },
   }
   const initialize = async (_: unknown, { stateEpoch }: { stateEpoch: number }) => void epochs.push(stateEpoch)

@@ -83,7 +83,7 @@ export class ShareOffsets implements Disposable {
   alter(groupId: string, offsets: ReadonlyMap<Uuid, ReadonlyMap<number, number>>): Promise<ShareOutcomes> {
     const partitions = new Map(Array.from(offsets, ([topicId, byIndex]) => [topicId, new Set(byIndex.keys())]))
     return this.#inOrder(groupId, async () => {
-      const started = await this.#options.groups.ask<Omit<Initialization, 'groupId'>>(groupId, (machine, ticket) =>
+      const started = await this.#options.groups.submit<Omit<Initialization, 'groupId'>>(groupId, (machine, ticket) =>
         machine.alterShares(groupId, partitions, ticket),
       )
       const startOf = (topicId: Uuid, index: number): number => offsets.get(topicId)!.get(index)!
@@ -108,7 +108,7 @@ export class ShareOffsets implements Disposable {
   async deleteGroup(groupId: string): Promise<DeletedGroup> {
     const { groups } = this.#options
     const isShareGroup = await groups.read(groupId, (machine) => machine.isShareGroup(groupId))
-    const remove = () => groups.ask<DeletedGroup>(groupId, (machine, ticket) => machine.delete(groupId, ticket))
+    const remove = () => groups.submit<DeletedGroup>(groupId, (machine, ticket) => machine.delete(groupId, ticket))
     if (!isShareGroup) return remove()
     return this.#inOrder(groupId, async () => {
       const failed = (await this.#delete(groupId, null)).values().find((error) => error !== 'NONE')
@@ -158,7 +158,7 @@ export class ShareOffsets implements Disposable {
   }
 
   async #delete(groupId: string, topicIds: ReadonlySet<Uuid> | null): Promise<ReadonlyMap<Uuid, ErrorName>> {
-    const { change, partitions } = await this.#options.groups.ask<StateDeletion>(groupId, (machine, ticket) =>
+    const { change, partitions } = await this.#options.groups.submit<StateDeletion>(groupId, (machine, ticket) =>
       machine.ofShareGroup(groupId, ticket, (group) => group.beginDeletion(topicIds, ticket)),
     )
     const outcomeOf = await this.#each(partitions, (topicId, partition) =>
@@ -205,7 +205,7 @@ export class ShareOffsets implements Disposable {
     const { signal } = this.#stopped
     while (!signal.aborted) {
       try {
-        await groups.ask<null>(groupId, operation)
+        await groups.submit<null>(groupId, operation)
         return null
       } catch (error) {
         if (!(error instanceof ProtocolError)) throw error

@@ -2,8 +2,8 @@
 import { freePorts } from '../../../../tests/support/apache-kafka.ts'
 import { CertificateAuthority } from '../../../../tests/support/certificates.ts'
 import type { RowRun } from '../row.ts'
-import type { LiveBroker } from './contestant.ts'
 import { type OttlaOptions, startOttla } from './ottla.ts'
+import type { LiveBroker } from './system-under-test.ts'
 
 export interface Tls {
   /** The PEM file with the brokers' key and certificate. */

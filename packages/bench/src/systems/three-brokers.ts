@@ -23,7 +23,7 @@ export async function startThreeBrokers(
   run: RowRun,
   { stack, tls }: { readonly stack: AsyncDisposableStack; readonly tls: Tls | null },
 ): Promise<ListeningBroker[]> {
-  const version = run.contestant.name
+  const version = run.system.name
   const places = { ...run.ports, version, watchesLoop: false, dataDirectory: `${run.directory}/${run.topic}` }
   const common = {
     'offsets.topic.replication.factor': `${BROKER_IDS.length}`,

@@ -6,7 +6,7 @@ import {
   SERVER_JVM,
 } from '../../../../tests/support/apache-kafka.ts'
 import { CommandError, runCommand } from '../child.ts'
-import type { Contestant, LiveBroker, StartOptions } from './contestant.ts'
+import type { LiveBroker, StartOptions, SystemUnderTest } from './system-under-test.ts'
 
 type KafkaOptions = Pick<ApacheKafkaOptions, 'settings' | 'moreListener'>
 
@@ -25,7 +25,7 @@ const SETTINGS = {
   'log.segment.delete.delay.ms': '100',
 }
 
-export const KAFKA: Contestant = {
+export const KAFKA: SystemUnderTest = {
   name: 'kafka',
   describe: async () => `Apache Kafka ${KAFKA_VERSION}, ${await javaVersion()}, ${SERVER_JVM.join(' ')}`,
   settings: ['one node, broker and controller', ...Object.entries(SETTINGS).map(([name, value]) => `${name}=${value}`)],

@@ -5,11 +5,11 @@ import { BrokerProcess } from '../../../../tests/support/broker-process.ts'
 import { OTTLA as COMMAND } from '../../../../tests/support/processes.ts'
 import { CommandError, runCommand } from '../child.ts'
 import { type LoopReading, parseLoopReading } from '../loop-delay.ts'
-import type { Contestant, ContestantName, LiveBroker, StartOptions } from './contestant.ts'
+import type { LiveBroker, StartOptions, SystemName, SystemUnderTest } from './system-under-test.ts'
 
 export interface OttlaOptions extends StartOptions {
   /** The version of Ottla to run. Defaults to `ottla`, the current version. */
-  readonly version?: ContestantName
+  readonly version?: SystemName
   /** The broker's settings. If they include `listeners`, the first listener must not use TLS. Default: one listener on a free port. */
   readonly settings?: Readonly<Record<string, string>>
   /** The number of brokers, each of which runs in a child process of the launched process. Default: a single broker. */
@@ -28,11 +28,11 @@ const STOP_MS_MAX = 120_000
 /** The number of broker log lines included in error messages. The log contains only warnings and errors. */
 const LOG_LINES_SHOWN = 40
 
-export const OTTLA = contestantOf('ottla')
+export const OTTLA = systemOf('ottla')
 /** The earlier Ottla version that serves as a baseline. The environment variable OTTLA_EARLIER specifies its command. */
-export const EARLIER = contestantOf('earlier')
+export const EARLIER = systemOf('earlier')
 
-function contestantOf(version: ContestantName): Contestant {
+function systemOf(version: SystemName): SystemUnderTest {
   return {
     name: version,
     describe: async () => {
@@ -47,7 +47,7 @@ function contestantOf(version: ContestantName): Contestant {
 }
 
 /** Returns the `ottla` command for the given version. Throws CommandError if OTTLA_EARLIER is needed but not set. */
-export function commandOf(version: ContestantName): string {
+export function commandOf(version: SystemName): string {
   const command = version === 'earlier' ? process.env['OTTLA_EARLIER'] : COMMAND
   if (command === undefined) throw new CommandError('Set OTTLA_EARLIER to the `ottla` command of the earlier version')
   return command

@@ -7,14 +7,14 @@
 import { openClient } from '@ottla/client'
 import { createTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
-import type { BenchPorts, Contestant, ContestantName, LiveBroker } from './contestant.ts'
+import type { BenchPorts, LiveBroker, SystemName, SystemUnderTest } from './system-under-test.ts'
 
-export interface ArenaOptions {
+export interface BrokerPoolOptions {
   readonly ports: BenchPorts
   /** The parent of the brokers' data directories. */
   readonly directory: string
   /** Runs the warm-up load on a new process. */
-  readonly warmUp: (contestant: Contestant, broker: LiveBroker) => Promise<void>
+  readonly warmUp: (system: SystemUnderTest, broker: LiveBroker) => Promise<void>
 }
 
 interface Place {
@@ -26,26 +26,26 @@ const ALIVE_TOPIC = 'bench-alive'
 /** The number of records produced to a resumed broker before it is measured, so that its overdue timers fire first. */
 const ALIVE_RECORDS = 100
 
-export class Arena implements AsyncDisposable {
-  readonly #options: ArenaOptions
-  readonly #places = new Map<ContestantName, Place>()
+export class BrokerPool implements AsyncDisposable {
+  readonly #options: BrokerPoolOptions
+  readonly #places = new Map<SystemName, Place>()
   #starts = 0
 
-  constructor(options: ArenaOptions) {
+  constructor(options: BrokerPoolOptions) {
     this.#options = options
   }
 
   /** Suspends all other brokers, and resolves when the given broker is running, warmed up and serving requests. */
-  async turnOf(contestant: Contestant): Promise<LiveBroker> {
-    this.stopAll(contestant.name)
-    const place = this.#places.get(contestant.name)
-    if (place === undefined) return await this.#enter(contestant)
+  async turnOf(system: SystemUnderTest): Promise<LiveBroker> {
+    this.stopAll(system.name)
+    const place = this.#places.get(system.name)
+    if (place === undefined) return await this.#enter(system)
     if (place.isStopped) await this.#wake(place)
     return place.broker
   }
 
   /** Suspends all brokers except the given one. */
-  stopAll(butNot?: ContestantName): void {
+  stopAll(butNot?: SystemName): void {
     for (const [name, place] of this.#places) {
       if (name === butNot || place.isStopped) continue
       place.broker.signal('SIGSTOP')
@@ -57,7 +57,7 @@ export class Arena implements AsyncDisposable {
    * Stops a broker process, whose state is unknown after a failed workload. If the process had already exited, returns a description of
    * its exit.
    */
-  async dismiss(name: ContestantName): Promise<string | null> {
+  async dismiss(name: SystemName): Promise<string | null> {
     const place = this.#places.get(name)
     const obituary = place?.broker.obituary ?? null
     this.#places.delete(name)
@@ -69,13 +69,13 @@ export class Arena implements AsyncDisposable {
     for (const name of [...this.#places.keys()]) await this.dismiss(name)
   }
 
-  async #enter(contestant: Contestant): Promise<LiveBroker> {
+  async #enter(system: SystemUnderTest): Promise<LiveBroker> {
     const { ports, directory, warmUp } = this.#options
-    const dataDirectory = `${directory}/${contestant.name}-${++this.#starts}`
-    const broker = await contestant.start({ ...ports, dataDirectory })
-    this.#places.set(contestant.name, { broker, isStopped: false })
+    const dataDirectory = `${directory}/${system.name}-${++this.#starts}`
+    const broker = await system.start({ ...ports, dataDirectory })
+    this.#places.set(system.name, { broker, isStopped: false })
     await makeAliveTopic(broker)
-    await warmUp(contestant, broker)
+    await warmUp(system, broker)
     return broker
   }
 

@@ -1,5 +1,5 @@
 /**
- * The types for benchmarked brokers. A contestant is a broker implementation as its users run it, with settings that give its topics equal
+ * The types for benchmarked brokers. A system under test is a broker implementation as its users run it, with settings that give its topics equal
  * durability. A live broker is one of its processes. Workloads use the Kafka protocol for all of them.
  */
 
@@ -8,7 +8,7 @@ import type { Clock, Timers } from '@ottla/base/time'
 import type { LoopReading } from '../loop-delay.ts'
 
 /** The names of the brokers under test. `earlier` is an earlier version of Ottla. */
-export type ContestantName = 'ottla' | 'earlier' | 'kafka'
+export type SystemName = 'ottla' | 'earlier' | 'kafka'
 
 export interface BenchPorts {
   readonly clock: Clock
@@ -22,8 +22,8 @@ export interface BenchPorts {
  */
 export type Durability = 'cached' | 'synced'
 
-export interface Contestant {
-  readonly name: ContestantName
+export interface SystemUnderTest {
+  readonly name: SystemName
   /** Returns the version and runtime, for the report. Rejects with CommandError if the broker cannot run on this machine. */
   describe(): Promise<string>
   /** Settings that differ from the defaults, for the report. */
