@@ -137,7 +137,6 @@ export class AssignedTasks {
   maintainCopies(): void {
     const { state, context } = this.host
     const { clock } = context.client.ports
-    for (const { stores } of this.running) for (const { copy } of stores.values()) copy.completeAtMs = clock.wallMs()
     const ids = [...this.#assignment.active, ...this.#assignment.standby]
     const used = new Set(ids.flatMap((id) => this.#copiesOf(this.#places.get(id)!)))
     for (const copy of state.copies) {

@@ -13,6 +13,8 @@ import type { LocalState, StoreCopy } from './state/local-state.ts'
 const PROGRESS_INTERVAL_MS = 1_000
 /** A replay yields to the event loop after this many records. */
 const TURN_RECORDS_MAX = 10_000
+/** A shorter pause of a replay is never an interruption, so that a replay can finish even if delete.retention.ms is very low. */
+const INTERRUPTION_MS_MIN = 60_000
 
 /** The resources that the tasks of an instance share. */
 export interface TaskHost {
@@ -56,7 +58,7 @@ export class ChangelogReplay {
   async restore(signal: AbortSignal): Promise<StoreCopy> {
     const copy = await this.#open(signal)
     if (copy.nextOffset < this.#endOffset) {
-      await this.#read(copy, { signal, step: () => this.#restoreStep(copy) })
+      if (!(await this.#read(copy, { signal, step: () => this.#restoreStep(copy) }))) return await this.restore(signal)
       this.#report('restored')
     }
     copy.completeAtMs = this.#nowMs
@@ -65,13 +67,15 @@ export class ChangelogReplay {
 
   /** Rejects when the signal aborts. */
   async follow(signal: AbortSignal): Promise<void> {
-    const copy = await this.#open(signal)
-    const step = (reader: PartitionReader): boolean => {
-      this.#endOffset = Math.max(this.#endOffset, reader.position.highWatermark)
-      if (reader.isCaughtUp) copy.completeAtMs = this.#nowMs
-      return true
+    for (;;) {
+      const copy = await this.#open(signal)
+      const step = (reader: PartitionReader): boolean => {
+        this.#endOffset = Math.max(this.#endOffset, reader.position.highWatermark)
+        if (reader.isCaughtUp) copy.completeAtMs = this.#nowMs
+        return true
+      }
+      await this.#read(copy, { signal, step })
     }
-    await this.#read(copy, { signal, step })
   }
 
   get #nowMs(): number {
@@ -109,11 +113,14 @@ export class ChangelogReplay {
     return isOutdated ? 'it is older than delete.retention.ms, and may have missed tombstones' : null
   }
 
-  /** Applies batches for as long as `step` returns true. */
+  /**
+   * Applies batches for as long as `step` returns true. Returns false if the replay was interrupted for so long that compaction may have
+   * removed tombstones. The copy must then be opened again.
+   */
   async #read(
     copy: StoreCopy,
     { signal, step }: { signal: AbortSignal; step: (reader: PartitionReader) => boolean },
-  ): Promise<void> {
+  ): Promise<boolean> {
     signal.throwIfAborted()
     const { changelogs, layout, state, context } = this.#host
     const topic = this.#store.changelogTopic
@@ -122,19 +129,23 @@ export class ChangelogReplay {
     // The reader is closed immediately, because the next task for this partition may open it before this function resumes.
     const close = (): void => reader.close()
     signal.addEventListener('abort', close)
+    const pauseMsMax = Math.max(layout.changelogs.get(this.#store.name)!.tombstoneRetentionMs, INTERRUPTION_MS_MIN)
+    let progressMs = this.#nowMs
     try {
-      for (;;) {
+      while (this.#nowMs - Math.max(progressMs, copy.completeAtMs) <= pauseMsMax) {
         let count = 0
         for (let batch = reader.next(); batch !== null; batch = count < TURN_RECORDS_MAX ? reader.next() : null) {
           count += applyBatch(copy, batch)
         }
+        if (reader.nextOffset > copy.nextOffset) progressMs = this.#nowMs
         copy.nextOffset = reader.nextOffset
         context.counters.restoredRecords += count
         if (count > 0) state.saveIfFull()
-        if (!step(reader)) return
+        if (!step(reader)) return true
         await (reader.held === null ? changelogs.changes.wait({ signal }) : nextTurn(context.client.ports.timers))
         signal.throwIfAborted()
       }
+      return false
     } finally {
       signal.removeEventListener('abort', close)
       close()

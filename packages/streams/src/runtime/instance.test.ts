@@ -309,3 +309,40 @@ test('an instance that has lost its tasks rejoins even if the new owner has purg
     await Promise.race([running.closed, fixture.untilOutput(4)])
     assert.deepEqual(await fixture.output(), ['a=1', 'a=2', 'a=3', 'a=4'])
   }))
+
+for (const role of ['an active task', 'a standby', 'a restarted instance']) {
+  test(`${role} does not keep a row whose tombstone was compacted while the instance was cut off`, () =>
+    RuntimeFixture.run(async (fixture) => {
+      const { network, time } = fixture.broker
+      const app = new StreamsApp({ id: 'app' })
+      const rows = app.table('rows', WORDS)
+      const topicConfigs = { 'delete.retention.ms': '10000', 'segment.ms': '1000', 'min.cleanable.dirty.ratio': '0' }
+      const settings = { sessionTimeoutMs: 6_000, standbys: 1, topicConfigs }
+      const startOther = () => app.start({ ...fixture.options('second'), ...settings })
+      await using producer = new Producer(fixture.client)
+      await using client = await openClientOn(fixture.broker, 'instance')
+      const options = { ...fixture.options(), ...settings, kafka: { client: async () => client } }
+      let other = role === 'a standby' ? await startOther() : null
+      let running = await app.start(options)
+      await fixture.send(KEYS)
+      await time.sleep(2_000)
+      network.cut('instance')
+      other ??= await startOther()
+      await producer.sendBatch(
+        WORDS.name,
+        KEYS.map((key) => ({ key, value: null })),
+      )
+      const laterKeys = KEYS.map((key) => `later ${key}`)
+      for (let round = 0; round < 8; round++) {
+        await time.sleep(10_000)
+        await fixture.send(laterKeys)
+      }
+      await other.close()
+      if (role === 'a restarted instance') await running.close()
+      network.heal('instance')
+      if (role === 'a restarted instance') running = await app.start(options)
+      const keys = await Array.fromAsync(running.query(rows).entries(), ([key]) => key)
+      await running.close()
+      assert.deepEqual(keys.sort(), laterKeys)
+    }))
+}

@@ -174,6 +174,7 @@ export class ProcessingLoop {
     const commits = running.flatMap((task) => task.takeCommit() ?? [])
     if (commits.length === 0) return false
     boundedRun?.committing(commits)
+    const startedMs = this.#context.client.ports.clock.wallMs()
     const finished = deferred<void>()
     this.commitInFlight = finished.promise
     try {
@@ -187,6 +188,8 @@ export class ProcessingLoop {
       this.commitInFlight = null
       finished.resolve()
     }
+    // Only a commit proves that no other instance has taken over these tasks and written to their changelogs.
+    for (const { stores } of running) for (const { copy } of stores.values()) copy.completeAtMs = startedMs
     this.#context.counters.commits++
     this.#pendingBytesMax = Math.min(PENDING_BYTES_MAX, this.#pendingBytesMax * PENDING_GROWTH)
     this.#host.onCommitted(commits)

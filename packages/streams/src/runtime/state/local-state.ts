@@ -142,7 +142,7 @@ export class StoreCopy {
   readonly name: CopyName
   /** The offset at which to continue reading the changelog. */
   nextOffset: number
-  /** The last time at which the store contained all committed records, or its creation time, in ms since the Unix epoch. */
+  /** The last time at which the store was known to contain all committed records, or its creation time, in ms since the Unix epoch. */
   completeAtMs: number
   unsavedBytes = 0
   readonly #file: StateFile
