@@ -114,7 +114,7 @@ test('a query finds keys of any type, applies the filters and maps of a table, a
   assert.deepEqual(await Array.fromAsync(driver.query(frequent).entries()), [[{ n: 0, name: 'ü' }, -2]])
 })
 
-test('state descriptors contain the kind, window and format, and are independent of operator position', () => {
+test('state descriptors contain the kind, window, format and partitioning, and are independent of operator position', () => {
   const app = new StreamsApp({ id: 'shop' })
   const windows = app
     .stream(LEFT)
@@ -129,7 +129,14 @@ test('state descriptors contain the kind, window and format, and are independent
   const topology = app.compile()
   assert.deepEqual(
     topology.stores.map(({ descriptor }) => descriptor),
-    [{ kind: 'windowed aggregation', window: 'hopping 60000 ms every 10000 ms', format: '{ n: count, total: sum }' }],
+    [
+      {
+        kind: 'windowed aggregation',
+        window: 'hopping 60000 ms every 10000 ms',
+        format: '{ n: count, total: sum }',
+        partitioning: 'a repartition, with the default key format',
+      },
+    ],
   )
   assert.deepEqual([topology.sourceTopics, topology.sinkTopics], [['l'], ['out']])
   const counts = (...existing: [string, number][]) => Object.fromEntries(topology.partitionCounts(new Map(existing)))

@@ -56,6 +56,8 @@ export interface StateDescriptor {
   /** Empty if the state has no window. */
   readonly window: string
   readonly format: string
+  /** How keys are mapped to partitions. Absent if the store has only watermarks. A change of this field can be confirmed. */
+  readonly partitioning?: string
 }
 
 /** Encodes the values of a store for the disk and the changelog. A string stands for its UTF-8 bytes. */

@@ -21,6 +21,7 @@ import {
   hasPassedRepartition,
   type Partitioned,
   partitionedLike,
+  placed,
   rekeyed,
   repartitioned,
 } from './plan-streams.ts'
@@ -75,7 +76,7 @@ export function joinStreams(left: Flow, right: Flow, plan: JoinPlan): Flow {
     label: `${kind} join ${name}`,
     outputs: ['', 'late'],
     parents: [first.port, second.port],
-    store,
+    store: placed(store, first, second),
     usesTime: true,
     create(scope, [next, late]) {
       const join = new StreamJoin(scope, { name, kind, combine, ...window, next: next!, late: late! })
@@ -89,8 +90,11 @@ export function joinTables(left: TableFlow, right: TableFlow, plan: JoinPlan): T
   const { name, kind, options } = plan
   const combine = combineOf(plan, kind === 'outer' ? ['combine'] : ['on', 'combine'])
   if (options.on !== undefined) return joinByForeignKey(left, right, { ...plan, combine })
-  const store = left.graph.store(name, { kind: `${kind} table-table join` }, serveRows)
-  const other = alignedTable(right, `${name}-right`, left)
+  const isAligned = partitionedLike(right, left) !== null
+  // A copy that is added later lacks the existing rows, and one that is removed may have unprocessed changes.
+  const description = `${kind} table-table join${isAligned ? '' : ' with a copy of the right table'}`
+  const store = left.graph.store(name, { kind: description }, serveRows)
+  const other = isAligned ? right : alignedCopy(right, `${name}-right`, left)
   const port = left.graph.add({
     label: `${kind} join ${name}`,
     parents: [left.port, other.port],
@@ -115,7 +119,7 @@ function joinByForeignKey(left: TableFlow, right: TableFlow, plan: JoinPlan & Pi
   const responder = graph.add({
     label: `respond ${name}`,
     parents: [subscriptions.port, right.port],
-    store: subscribers,
+    store: placed(subscribers, right),
     create: (scope, [next]) =>
       responding(scope.store(subscribers.name), { scope, right: new TableLookup(scope, right), next: next! }),
   })
@@ -154,11 +158,10 @@ function alignedWith(flow: Flow, { target, ...names }: { name: string; store: st
   return partitionedLike(flow, target) ?? repartitioned(flow, { ...names, keyFormat })
 }
 
-/** Returns the table, or a copy that is co-partitioned with `target`. */
-function alignedTable(table: TableFlow, name: string, target: TableFlow): TableFlow {
-  if (partitionedLike(table, target) !== null) return table
+/** Returns a copy of the table that is co-partitioned with `target`. */
+function alignedCopy(table: TableFlow, name: string, target: TableFlow): TableFlow {
   const { keyFormat } = target.partitioning
-  const store = table.graph.store(name, { kind: 'table' })
+  const store = table.graph.store(name, { kind: `copy of the table ${table.store}` })
   return materialized(repartitioned(table, { name, keyFormat }), store)
 }
 

@@ -7,9 +7,10 @@ import { changed, type Item, mergeInputs, type Receiver, relay, type Scope } fro
 import { decodeState, Process, type ProcessOptions } from '../operators/process.ts'
 import { type AnyTopic, branching, calling, type Handler, idOfKey, sink, synchronous } from '../operators/stateless.ts'
 import type { InputOptions } from '../task/input.ts'
-import type { KeyFormat } from '../task/key-formats.ts'
+import { isSameKeyFormat, type KeyFormat } from '../task/key-formats.ts'
 import { RepartitionInput, repartitionWriter } from '../task/repartition.ts'
 import { SourceInput, type SourceOptions } from '../task/source-input.ts'
+import type { StoreDefinition } from '../topology.ts'
 import type { Flow, Graph, GraphAnalysis, Node, OperatorNode, Partitioning } from './graph.ts'
 import { checkedConcurrency, checkedFunction, checkOptions } from './options.ts'
 import { type QueriedState, serveRows } from './queries.ts'
@@ -155,7 +156,7 @@ export function merged(flows: readonly [Flow, ...Flow[]]): Flow {
 }
 
 function hasKeyFormat({ partitioning }: Flow, keyFormat: KeyFormat): boolean {
-  return partitioning !== null && partitioning.keyFormat?.format === keyFormat?.format
+  return partitioning !== null && isSameKeyFormat(partitioning.keyFormat, keyFormat)
 }
 
 /**
@@ -226,8 +227,16 @@ export function repartitioned(
 export function byKey(flow: Flow, name: string): Partitioned {
   if (flow.partitioning === null) return repartitioned(flow, { name, keyFormat: null })
   const { sources } = flow.partitioning
-  if (sources.length > 1) for (const topic of sources) flow.graph.joinedTopics.add(topic)
+  const hasSeveralWriters = sources.length > 1 || hasPassedRepartition(flow)
+  if (hasSeveralWriters) for (const topic of sources) flow.graph.joinedTopics.add(topic)
   return assumingKeyFormat(flow, flow.partitioning.keyFormat)
+}
+
+/** Adds to the descriptor of a store how its inputs are partitioned, so that a later version cannot move keys away from their state. */
+export function placed(store: StoreDefinition, ...inputs: [Flow, ...Flow[]]): StoreDefinition {
+  const writer = inputs.some(hasPassedRepartition) ? 'a repartition' : 'the producers of its input'
+  const format = inputs[0].partitioning!.keyFormat === null ? 'the default key format' : 'the key format of a topic'
+  return { ...store, descriptor: { ...store.descriptor, partitioning: `${writer}, with ${format}` } }
 }
 
 export function explicitlyRepartitioned(flow: Flow, name: string): Flow {
@@ -249,9 +258,10 @@ export function processed(
     decode: (bytes) => decodeValue(bytes.toString()),
   }
   const concurrency = checkedConcurrency(handlers.concurrency)
-  const result = append(byKey(flow, name), {
+  const keyed = byKey(flow, name)
+  const result = append(keyed, {
     label: `process ${name}`,
-    store,
+    store: placed(store, keyed),
     usesTime: true,
     needsSingleEvents: true,
     create: (scope, next) => new Process(scope, { name, handlers, format, concurrency, next }),

@@ -11,7 +11,7 @@ import type { StoreDefinition } from '../topology.ts'
 import { foldOf } from './aggregators.ts'
 import type { Flow } from './graph.ts'
 import { checkedFunction, checkOptions } from './options.ts'
-import { append, byKey, output, type Partitioned, repartitioned } from './plan-streams.ts'
+import { append, byKey, output, type Partitioned, placed, repartitioned } from './plan-streams.ts'
 import { type QueriedState, serveRows, serveWindows } from './queries.ts'
 import { describeWindows } from './windows.ts'
 
@@ -30,10 +30,11 @@ export interface WindowFlows {
 
 export function tabled(flow: Flow, name: string, historyMs: number | null): TableFlow {
   const store = flow.graph.store(name, { kind: historyMs === null ? 'table' : 'versioned table' }, serveRows)
-  if (historyMs === null) return materialized(byKey(flow, name), store)
-  const changes = append(byKey(flow, name), {
+  const keyed = byKey(flow, name)
+  if (historyMs === null) return materialized(keyed, store)
+  const changes = append(keyed, {
     label: `versioned table ${name}`,
-    store,
+    store: placed(store, keyed),
     isTable: true,
     usesTime: true,
     create: (scope, next) => new VersionedTable(scope, { name, historyMs, next }),
@@ -45,7 +46,7 @@ export function materialized(flow: Partitioned, store: StoreDefinition): TableFl
   const { name } = store
   const changes = append(flow, {
     label: `table ${name}`,
-    store,
+    store: placed(store, flow),
     isTable: true,
     create: (scope, next) => materializing(scope, { name, next }),
   })
@@ -80,9 +81,10 @@ export function aggregated(
     { kind: isOfTable ? 'table aggregation' : 'stream aggregation', format },
     serveRows,
   )
-  const changes = append(isOfTable ? groupChanges(flow, name, groupOf) : byKey(flow, name), {
+  const keyed = isOfTable ? groupChanges(flow, name, groupOf) : byKey(flow, name)
+  const changes = append(keyed, {
     label: `aggregate ${name}`,
-    store,
+    store: placed(store, keyed),
     isTable: true,
     create: (scope, next) => aggregating(scope, { name, fold, isOfTable, next }),
   })
@@ -98,7 +100,7 @@ function groupChanges(table: Flow, name: string, groupOf: View): Partitioned {
   const store = table.graph.store(`${name}-rows`, { kind: 'grouped table' })
   const changes = append(table, {
     label: `groupBy ${name}`,
-    store,
+    store: placed(store, table),
     create: (scope, next) => regrouping(scope.store(store.name), { groupOf, next }),
   })
   return repartitioned(changes, { name, keyFormat: null })
@@ -115,12 +117,13 @@ export function windowed(
   const Operator = { tumbling: FixedWindows, hopping: FixedWindows, sliding: SlidingWindows, session: SessionWindows }[
     shape.kind
   ]
-  const { graph, port: parent, partitioning } = byKey(flow, name)
+  const keyed = byKey(flow, name)
+  const { graph, port: parent, partitioning } = keyed
   const port = graph.add({
     label: `aggregate ${name}, ${window}`,
     outputs: ['updates', 'final', 'late'],
     parents: [parent],
-    store,
+    store: placed(store, keyed),
     usesTime: true,
     create: (scope, [updates, final, late]) => [
       new Operator(scope, { name, shape, fold, updates: updates!, final: final!, late: late! }),

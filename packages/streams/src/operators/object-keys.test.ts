@@ -173,3 +173,37 @@ test('stateless operators accept any key, and keep the order of its properties',
   await driver.send(JSON_LINES, ROWS[0]!)
   assert.equal(JSON.stringify((await driver.read(JSON_OUTPUT))[0]!.key), '{"order":0,"line":1}')
 })
+
+test('topics that share a format whose bytes depend on the topic are not assumed to be co-partitioned', async () => {
+  // A registry format behaves like this if the latest schemas of the two subjects have different ids.
+  const prefixed = {
+    isAsync: true as const,
+    encode: (line: Key, { topic }: { topic: string }) => `${topic[0]}${key.encode(line)}`,
+    decode: async (bytes: Buffer) => key.decode(bytes.subarray(1)),
+  }
+  const lines = new TypedTopic('lines', { key: prefixed, value: formats.text })
+  const others = new TypedTopic('others', { key: prefixed, value: formats.text })
+  const app = new StreamsApp({ id: 'app' })
+  const [first, second] = [app.stream(lines), app.stream(others).repartition('second')]
+  second.join('join', first.toTable('rows'), { combine: pair }).to(OUTPUT)
+  const counts = first.repartition('first').merge(second).groupByKey().count('counts')
+  const driver = app.test({ partitions: 5 })
+  for (const topic of [lines, others]) await driver.send(topic, ROWS)
+  assert.equal((await driver.read(OUTPUT)).length, ROWS.length)
+  for (const { key } of ROWS) assert.equal(await driver.query(counts).get(key), 2)
+})
+
+test('a topic that is merged with a repartitioned stream reports keys in the wrong partition', async () => {
+  const app = new StreamsApp({ id: 'app' })
+  const others = app.stream(topicOf('others', key)).repartition('moved')
+  app.stream(LINES).merge(others).groupByKey().count('counts')
+  const driver = app.test({ partitions: 5 })
+  await driver.send(
+    LINES,
+    ROWS.map((row) => ({ ...row, partition: 0 })),
+  )
+  assert.deepEqual(
+    driver.events.map(({ type }) => type),
+    ['mispartitioned'],
+  )
+})

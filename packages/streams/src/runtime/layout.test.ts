@@ -10,7 +10,7 @@ import {
   listTopics,
 } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
-import { StreamsApp, tumbling } from '../index.ts'
+import { type Stream, StreamsApp, tumbling } from '../index.ts'
 import { COUNTS, counting, RuntimeFixture, WORDS } from '../testing/runtime-fixture.ts'
 import { planReset } from './reset.ts'
 
@@ -221,4 +221,68 @@ test('a version that was never assigned tasks makes neither its own state nor ot
     await fixture.send(['a'])
     await run(fixture, counting('sums').app, options)
     assert.deepEqual(await fixture.output(), ['a=1'])
+  }))
+
+test('a new repartition in front of existing state is rejected until it is confirmed once', () =>
+  afterFirstRun(async (fixture) => {
+    const app = new StreamsApp({ id: 'app' })
+    app.stream(WORDS).repartition('moved').groupByKey().count('totals').updates().map(String).to(COUNTS)
+    await assert.rejects(run(fixture, app), { code: 'incompatible-state', message: /"totals" was partitioned by/ })
+    await run(fixture, app, { retiredState: ['totals'] })
+    await fixture.send(['a'])
+    await run(fixture, app)
+    assert.deepEqual(await fixture.output(), ['a=1', 'a=2'])
+  }))
+
+function jsonTopic(name: string): TypedTopic<string, string, string> {
+  return new TypedTopic(name, { key: formats.json<string>(), value: formats.text })
+}
+
+const KEYED_STATES: Record<string, (rows: Stream<string | null, string>) => unknown> = {
+  'an aggregation': (rows) => rows.groupByKey().count('state'),
+  'a window': (rows) =>
+    rows
+      .groupByKey()
+      .window(tumbling('1m', { grace: 0 }))
+      .count('state'),
+  'a table': (rows) => rows.toTable('state'),
+  'a versioned table': (rows) => rows.toTable('state', { history: '1h' }),
+  'a stream-stream join': (rows) => rows.join('state', rows, { within: 1, grace: 0, combine: String }),
+  process: (rows) => rows.process('state', { onRecord() {} }),
+}
+
+for (const [name, addState] of Object.entries(KEYED_STATES)) {
+  test(`a merge that changes the key format of ${name} is rejected`, () =>
+    RuntimeFixture.run(async (fixture) => {
+      await createTopics(fixture.client, [{ name: 'rows', partitions: 2 }])
+      const [before, after] = [new StreamsApp({ id: 'app' }), new StreamsApp({ id: 'app' })]
+      addState(before.stream(jsonTopic('rows')).repartition('moved'))
+      addState(after.stream(jsonTopic('rows')).repartition('moved').merge(after.stream(WORDS)))
+      await run(fixture, before)
+      await assert.rejects(run(fixture, after), { code: 'incompatible-state', message: /default key format/ })
+    }))
+}
+
+test('a table-table join cannot gain or lose the copy of its right table, or copy another table', () =>
+  RuntimeFixture.run(async (fixture) => {
+    await createTopics(
+      fixture.client,
+      ['same', 'json', 'other'].map((name) => ({ name, partitions: 2 })),
+    )
+    const joining = (id: string, right: 'same' | 'json' | 'other'): StreamsApp => {
+      const app = new StreamsApp({ id })
+      const tables = {
+        same: app.table('same', new TypedTopic('same', { value: formats.text })),
+        json: app.table('json', jsonTopic('json')),
+        other: app.table('other', jsonTopic('other')),
+      }
+      app.table('left', WORDS).join('join', tables[right], { combine: String })
+      return app
+    }
+    const rejection = { code: 'incompatible-state', message: /copy of the/ }
+    await run(fixture, joining('direct', 'same'))
+    await assert.rejects(run(fixture, joining('direct', 'json')), rejection)
+    await run(fixture, joining('copied', 'json'))
+    await assert.rejects(run(fixture, joining('copied', 'same')), rejection)
+    await assert.rejects(run(fixture, joining('copied', 'other')), rejection)
   }))

@@ -21,6 +21,7 @@ import type { InstanceContext } from './context.ts'
 import { StreamsError } from './errors.ts'
 import {
   checkPartitionCounts,
+  checkPartitioning,
   checkRepartitions,
   checkStaleStates,
   checkStates,
@@ -126,6 +127,7 @@ class Preparation {
     const stored = { catalog, topics: this.#topics, clusterId: client.metadata.clusterId, retiredState }
     checkStates(topology, stored)
     checkRepartitions(topology, stored)
+    checkPartitioning(topology, stored)
     checkStaleStates(topology, { catalog, acceptStaleState: settings.acceptStaleState })
     const partitionCounts = topology.partitionCounts(this.#counts)
     checkPartitionCounts(topology, { needed: partitionCounts, existing: this.#counts })

@@ -31,7 +31,8 @@ export interface StreamsStartOptions {
   readonly onOutOfRange?: 'error' | 'beginning'
   /**
    * The names of operators whose state or repartition topic the topology no longer uses. The instance fails to start if it might lose the
-   * data of an operator that is not listed here.
+   * data of an operator that is not listed here. Listing an operator that is still in use keeps its state, and confirms that its keys stay
+   * in their partitions.
    */
   readonly retiredState?: readonly string[]
   /**

@@ -55,9 +55,24 @@ export function checkRepartitions({ applicationId, operatorNames, repartitionTop
       if (!topics.has(topic) || repartitionTopics.includes(topic)) continue
       const text =
         `The topology no longer reads the topic "${topic}", which may have unprocessed records for "${name}". Undo the change, ` +
-        `or pause the producers until the old version has processed all records, and start with retiredState: ['${name}']`
+        `or pause the producers until the old version has processed all records, and start with retiredState: ['${name}']. ` +
+        'The stored state remains valid only if every key stays in its partition'
       throw new StreamsError('incompatible-state', text)
     }
+  }
+}
+
+/** Throws if keys may now reach tasks that do not have their state. Only the user knows whether the keys keep their partitions. */
+export function checkPartitioning({ applicationId, stores }: Topology, { catalog, retiredState = [] }: Stored): void {
+  for (const { name, changelogTopic, descriptor } of stores) {
+    const entry = catalog.get(changelogTopic)
+    const stored = entry?.type === 'state' ? entry.descriptor.partitioning : undefined
+    if (stored === undefined || stored === descriptor.partitioning || retiredState.includes(name)) continue
+    const text =
+      `The state "${name}" was partitioned by ${stored}, but is now partitioned by ${descriptor.partitioning}, so a key could reach a ` +
+      `task that does not have its state. Undo the change, or ${resetAdvice(applicationId)}. If every key keeps its bytes, and the ` +
+      `producers use the murmur2 partitioner, start once with retiredState: ['${name}'] to keep the state`
+    throw new StreamsError('incompatible-state', text)
   }
 }
 
@@ -80,13 +95,17 @@ export function checkStaleStates(
   throw new StreamsError('stale-state', text)
 }
 
-/** Returns the catalog entries whose status changes when this topology begins to process records. */
+/** Returns the catalog entries whose status or partitioning changes when this topology begins to process records. */
 export function statusChanges({ stores }: Topology, catalog: Catalog): Map<string, StateEntry> {
   const changes = new Map<string, StateEntry>()
   for (const [topic, entry] of catalog) {
     if (entry.type !== 'state' || WATERMARK_KINDS.includes(entry.descriptor.kind)) continue
-    const isUsed = stores.some(({ changelogTopic }) => changelogTopic === topic)
-    if (isUsed !== (entry.status === 'active')) changes.set(topic, { ...entry, status: isUsed ? 'active' : 'stale' })
+    const descriptor = stores.find(({ changelogTopic }) => changelogTopic === topic)?.descriptor
+    if (descriptor === undefined) {
+      if (entry.status === 'active') changes.set(topic, { ...entry, status: 'stale' })
+    } else if (entry.status !== 'active' || entry.descriptor.partitioning !== descriptor.partitioning) {
+      changes.set(topic, { ...entry, descriptor, status: 'active' })
+    }
   }
   return changes
 }

@@ -23,6 +23,19 @@ export interface TopicKeyFormat {
 /** The format that serializes a key for partitioning. Null selects the default: a string as UTF-8, and other keys as JSON. */
 export type KeyFormat = TopicKeyFormat | null
 
+/**
+ * Whether equal keys are known to get the same bytes. An asynchronous format also receives the topic, and a registry format may choose a
+ * different schema id for each topic.
+ */
+export function isSameKeyFormat(first: KeyFormat, second: KeyFormat): boolean {
+  if (first === null || second === null) return first === second
+  return first.format === second.format && (first.topic === second.topic || !isAsyncKeyFormat(first))
+}
+
+export function isAsyncKeyFormat({ format }: TopicKeyFormat): boolean {
+  return (format.isAsync ?? format.isLate) === true
+}
+
 export function partitionOfKey(
   key: unknown,
   { keyFormat, count }: { keyFormat: KeyFormat; count: number },

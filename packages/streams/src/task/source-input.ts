@@ -11,7 +11,7 @@ import { TIME_MS_MAX } from '../encoding/keys.ts'
 import { NOWHERE, type Receiver, type Scope } from '../operators/operator.ts'
 import type { AnyTopic } from '../operators/stateless.ts'
 import { Input, type InputOptions } from './input.ts'
-import { checkKeyBytes, type TopicKeyFormat } from './key-formats.ts'
+import { checkKeyBytes, isAsyncKeyFormat, type TopicKeyFormat } from './key-formats.ts'
 
 const METADATA = /^ottla-time:(\d+)$/
 /** The step by which an idle input's event time advances, unless `idleMs` is smaller, because each step must be committed. */
@@ -66,7 +66,7 @@ export class SourceInput extends Input {
     super(scope, options)
     this.#options = options
     this.#formats = options.typed.formats
-    this.#isAsync = this.#formats.isAsync || options.keyFormats.some(({ format }) => format.isAsync ?? format.isLate)
+    this.#isAsync = this.#formats.isAsync || options.keyFormats.some(isAsyncKeyFormat)
     this.#checksPartition = options.isJoined
     const [, timeMs] = METADATA.exec(scope.context.positions.get(this.topic)?.metadata ?? '') ?? []
     if (timeMs !== undefined) this.watermarkMs = Number(timeMs)
