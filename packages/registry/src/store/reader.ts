@@ -158,9 +158,10 @@ class Follower implements Replica, AsyncDisposable {
     const follower = new Follower(options, topic.topicId)
     const partition = { topic: SCHEMAS_TOPIC, partition: 0 }
     await follower.#replay({ ...partition, from: 'beginning', until: topic.endOffset })
+    // The consumer fetches the last record again to learn its leader epoch, without which it could not detect a truncation (KIP-320).
+    const assignments = [{ ...partition, from: follower.position > 0 ? follower.position - 1 : topic.endOffset }]
     // Compaction may have removed the last records.
     follower.position = topic.endOffset
-    const assignments = [{ ...partition, from: topic.endOffset }]
     follower.#consumer = await AssignedConsumer.open(options.client, { ...FETCHING, assignments })
     follower.#consumer.forEachBatch((batch) => follower.#apply(batch)).catch((error) => follower.#fail(error))
     return follower
@@ -202,6 +203,7 @@ class Follower implements Replica, AsyncDisposable {
     const skipped: { offset: number; reason: string }[] = []
     const writerBefore = this.state.lastWriter
     for (const { offset, key, value, headers } of isControl(batch.header.attributes) ? [] : batch.records()) {
+      if (offset < this.position) continue
       const changeId = headers.find((header) => header.key === CHANGE_HEADER)?.value ?? null
       const record = { offset, key: key?.toString() ?? '', value: value?.toString() ?? null, isOwn: changeId !== null }
       if (batch.isAborted) {
@@ -220,7 +222,7 @@ class Follower implements Replica, AsyncDisposable {
       const message = `Another writer has appended to ${SCHEMAS_TOPIC}, so the registry is read-only. Stop that writer, then POST /takeover`
       logger.warn(message, { event: 'registry.other-writer', offset: batch.nextOffset - 1 })
     }
-    this.position = batch.nextOffset
+    this.position = Math.max(this.position, batch.nextOffset)
     this.#progress.notifyAll()
   }
 

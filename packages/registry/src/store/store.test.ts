@@ -3,8 +3,10 @@
  * broker.
  */
 import assert from 'node:assert/strict'
+import { posix } from 'node:path'
 import { test } from 'node:test'
 import { deferred, seededRandom } from '@ottla/base'
+import { MemoryDisk } from '@ottla/base/disk'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { BrokerFixture } from '@ottla/broker/testing/broker-fixture.ts'
 import { openClient } from '@ottla/client'
@@ -21,12 +23,10 @@ import { type Decision, RegistryStore, TRANSACTIONAL_ID } from './store.ts'
 const { signal } = new AbortController()
 const WITHIN = { withinMs: 600_000 }
 const BROKER = 'broker'
+const SETTINGS = { listeners: `PLAINTEXT://${BROKER}:9092`, 'transaction.state.log.num.partitions': '1' }
 
 async function open(seed = 'store', settings: Record<string, string> = {}) {
-  const fixture = await BrokerFixture.start({
-    host: BROKER,
-    settings: { listeners: `PLAINTEXT://${BROKER}:9092`, 'transaction.state.log.num.partitions': '1', ...settings },
-  })
+  const fixture = await BrokerFixture.start({ host: BROKER, settings: { ...SETTINGS, ...settings } })
   const { time, network } = fixture
   const hosts = await Array.fromAsync(['a', 'b', 'c'], async (name) => {
     const ports = { network: network.join(name), clock: time, timers: time, random: seededRandom(seed + name) }
@@ -50,7 +50,7 @@ async function open(seed = 'store', settings: Record<string, string> = {}) {
     await fixture[Symbol.asyncDispose]()
   }
   const [a, b, c] = hosts
-  return { time, network, hosts, a: a!, b: b!, c: c!, [Symbol.asyncDispose]: dispose }
+  return { fixture, time, network, hosts, a: a!, b: b!, c: c!, [Symbol.asyncDispose]: dispose }
 }
 
 /** Unlike a real registration, this change is not idempotent, so storing it twice creates a second version. */
@@ -63,6 +63,17 @@ function nextVersion(state: RegistryState, subject: string): Decision<number> {
 
 function idsOf(state: RegistryState): Record<string, number[]> {
   return Object.fromEntries(state.subjects().map((one) => [one, state.versionsOf(one).map(({ schema }) => schema.id)]))
+}
+
+function copyOf(source: MemoryDisk, path = '/', copy = new MemoryDisk()): MemoryDisk {
+  for (const { name, isDirectory } of source.list(path)) {
+    const child = posix.join(path, name)
+    if (isDirectory) {
+      copy.makeDirectory(child)
+      copyOf(source, child, copy)
+    } else copy.replaceFile(child, source.readFile(child))
+  }
+  return copy
 }
 
 /** Pauses a change after its second evaluation, which is the first evaluation inside the writer's transaction. */
@@ -155,6 +166,25 @@ test('a recreated topic is checked and protected again, and the ids of the old t
   assert.notEqual(id, 1)
   assert.deepEqual(idsOf(await time.until(a.store.read())), { new: [id] })
   assert.equal((await time.until(deleteTopics(b.client, [SCHEMAS_TOPIC])))[0]!.error?.error, 'POLICY_VIOLATION')
+})
+
+test('an idle registry detects that the log was truncated and rewritten while it was disconnected', async () => {
+  await using cluster = await open()
+  const { fixture, time, network, a, b, c } = cluster
+  await time.until(a.register('kept'))
+  const snapshot = { disk: copyOf(fixture.disk), content: structuredClone(fixture.content) }
+  await time.until(a.register('lost'))
+  await time.until(b.store.read())
+  await time.run(1_000)
+  network.reset('b', BROKER)
+  network.cut('b', BROKER)
+  await fixture[Symbol.asyncDispose]()
+  await using _restored = await BrokerFixture.start({ ...snapshot, time, network, host: BROKER, settings: SETTINGS })
+  for (const subject of ['new', 'newer']) await time.until(c.register(subject), WITHIN)
+  network.heal('b', BROKER)
+  await time.run(60_000)
+  await time.until(b.register('new'), WITHIN)
+  assert.deepEqual(idsOf(await time.until(c.store.read())), { kept: [1], new: [2, 4], newer: [3] })
 })
 
 test('under network faults, an acknowledged change is stored once and is visible on all registries', async () => {
