@@ -40,5 +40,5 @@ test('one consumer reads orders written with two different schemas, and skips an
     { book: 'Emma', count: 2, gift: false },
     { book: 'Persuasion', count: 1, gift: true },
   ])
-  assert.match(lines[1]!, /Cannot decode the value .* does not begin with the id of a schema/)
+  assert.match(lines[1]!, /Cannot decode the value .* does not begin with the magic byte/)
 })

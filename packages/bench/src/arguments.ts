@@ -133,12 +133,12 @@ function parseRegExp(text: string): RegExp {
 function parseHistory(text: string): number {
   const gigabytes = Number(text)
   if (gigabytes > 0 && gigabytes <= HISTORY_GIGABYTES_MAX) return gigabytes
-  throw new UsageError(`--history-gb "${text}" is not a number above 0 and up to ${HISTORY_GIGABYTES_MAX}`)
+  throw new UsageError(`--history-gb "${text}" is not a positive number and up to ${HISTORY_GIGABYTES_MAX}`)
 }
 
 function parseMinutes(text: string): number {
   if (Number(text) > 0) return Number(text)
-  throw new UsageError(`--minutes "${text}" is not a number above 0`)
+  throw new UsageError(`--minutes "${text}" is not a positive number`)
 }
 
 function parseRepeat(text: string): number {

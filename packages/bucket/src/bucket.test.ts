@@ -239,7 +239,7 @@ test('the leader reports the offsets of a lost object, and consumers skip them a
   const described = async () => (await client.request(DescribeRemoteLogs, 0, { topic: 't' })).partitions[0]!.error
   await store.delete([bucket.keyOf(2)])
   await fixture.time.until(fetchOne(await fixture.connect({ allowsDelay: true }), { offset: 2 }))
-  assert.match((await described())!, /offsets from 2 to 2 of "t-0" does not exist.* below 3$/)
+  assert.match((await described())!, /offsets 2 to 2 of "t-0" is missing.* below 3$/)
   const recovered = await bucket.recover()
   assert.deepEqual(recovered.lost, [{ startOffset: 2, endOffset: 3 }])
   await rebuildManifest(bucket.access, recovered)
@@ -311,7 +311,7 @@ test('a topic id can be claimed only once, and not after the unknown-topic sweep
   const topic = await stageTopic(access, { clusterId, origin: 'test' })
   await stagePartition(access, { source: access, recovered: await bucket.recover(), topic, partition: 0 })
   await claimTopic(access, topic)
-  await assert.rejects(claimTopic(access, topic), /another attach/)
+  await assert.rejects(claimTopic(access, topic), /another "ottla bucket attach"/)
   let nowMs = 0
   const interrupted: ObjectStore['delete'] = async (keys) => {
     await store.delete(keys.slice(0, 1))

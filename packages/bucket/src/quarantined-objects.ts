@@ -79,7 +79,7 @@ export async function quarantinedRecords(
     candidates.push(...found)
   }
   const chain = chainOf(candidates.filter((one) => isPresent(folder, one)))
-  if (chain.length === 0) throw new BucketError('The segments of this quarantine have been deleted')
+  if (chain.length === 0) throw new BucketError('The quarantined segments have been deleted')
   const known = [...conflicts.values()].flat()
   const segments = await withEpochs(access, { folder, segments: chain, known })
   const range = { startOffset: chain[0]!.startOffset, endOffset: chain.at(-1)!.endOffset }

@@ -79,7 +79,7 @@ export async function stageTopic(
 export async function claimTopic(target: BucketAccess, topic: StagedTopic): Promise<void> {
   const found = await readOrigin(target, topic)
   if (found === null) throw new BucketError('the controller has deleted the copy, which was three days old. Retry')
-  if (found.isClaimed) throw new BucketError('another attach is creating it')
+  if (found.isClaimed) throw new BucketError('another "ottla bucket attach" is creating it')
   await target.store.put(originKey(topic), bytesSource(Buffer.from(found.origin + CLAIM)), { ifMatch: found.version })
 }
 
@@ -112,7 +112,9 @@ export async function stagePartition(target: BucketAccess, options: StageOptions
   const folder = await readPartition(target, { ...topic, partition })
   const { prefix, version } = folder
   if (folder.manifest?.write.startsWith(WRITER) === false) {
-    throw new BucketError(`Cannot copy to "${prefix}": a broker already uses it. Is another attach running?`)
+    throw new BucketError(
+      `Cannot copy to "${prefix}": a broker already uses it. Check whether another "ottla bucket attach" is running`,
+    )
   }
   const others = await copySegments(target, { ...options, folder })
   // A leader continues after the last segment, so a partition whose records have all expired needs a placeholder segment.

@@ -47,7 +47,8 @@ export function parsePartitions(text: string): number[] {
   const partitions = new Set<number>()
   for (const part of text.split(',')) {
     const match = /^(\d+)(?:-(\d+))?$/.exec(part.trim())
-    if (match === null) throw new UsageError(`"${text}" is not a list of partitions: expected for example 0,2-4`)
+    if (match === null)
+      throw new UsageError(`"${text}" is not a partition list: expected numbers or ranges, for example 0,2-4`)
     const first = safeInteger(match[1]!)
     const last = match[2] === undefined ? first : safeInteger(match[2])
     if (last < first) throw new UsageError(`"${part}" is not a range: the lower partition must come first`)
@@ -76,7 +77,7 @@ export function parseDuration(text: string): number {
   const match = /^P(?:(\d+)W)?(?:(\d+)D)?(?:T(?:(\d+)H)?(?:(\d+)M)?(?:(\d+(?:\.\d{1,3})?)S)?)?$/.exec(text)
   const parts = match?.slice(1).filter((part) => part !== undefined) ?? []
   if (match === null || parts.length === 0)
-    throw new UsageError(`"${text}" is not a duration: expected for example PT1H30M or P2D`)
+    throw new UsageError(`"${text}" is not a duration: expected ISO 8601, for example PT1H30M or P2D`)
   const [weeks = 0, days = 0, hours = 0, minutes = 0, seconds = 0] = match.slice(1).map((part) => Number(part ?? 0))
   return ((((weeks * 7 + days) * 24 + hours) * 60 + minutes) * 60 + seconds) * 1000
 }

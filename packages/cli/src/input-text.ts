@@ -33,7 +33,7 @@ function decoderOf(encoding: string): TextDecoder {
     return new TextDecoder(encoding, { fatal: true })
   } catch {
     throw new UsageError(
-      `"${encoding}" is not a known encoding: expected for example windows-1252, utf-16le, shift_jis, or ${RAW}`,
+      `"${encoding}" is not a known encoding: use a name such as windows-1252, utf-16le, shift_jis, or ${RAW}`,
     )
   }
 }

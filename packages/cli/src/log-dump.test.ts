@@ -53,7 +53,7 @@ test('reports the position of corrupt data, prints the remaining batches, and ex
   assert.equal(code, 1)
   assert.match(out, /crc: \d+ isvalid: false\nDAMAGED at 0: the checksum of the batch is wrong\nbaseOffset: 0 .*true\n/)
   assert.match(out, new RegExp(`DAMAGED at ${2 * BATCH_BYTES}: 100 bytes are not a valid batch\\n$`))
-  assert.match(err, /2 places are damaged/)
+  assert.match(err, /2 corrupt regions were found/)
 })
 
 test('dumps all supported files of a directory', async () => {

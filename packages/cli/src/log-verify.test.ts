@@ -61,7 +61,7 @@ test('reports corruption with its file and position, and exits with code 1', asy
       out,
       new RegExp(`^damage ${SEGMENT} at ${BATCH_BYTES}: the checksum of the batch of offset 3 is wrong`),
     )
-    assert.match(err, /1 place is damaged/)
+    assert.match(err, /1 corrupt region was found/)
   }
 })
 

@@ -31,7 +31,7 @@ export function tlsOf(ssl: true | SslOptions): ClientTls {
     'ssl.endpoint.identification.algorithm': checkHostName ? 'https' : '',
   }
   const readFile = (path: string): never => {
-    throw new Error(`Cannot read ${path}: the options take PEM data, not paths`)
+    throw new Error(`Cannot read ${path}: the TLS options expect PEM data, not file paths`)
   }
   return clientTls({ setting: (name) => settings[name] ?? null, readFile })
 }

@@ -36,7 +36,7 @@ export class WorkBudget {
   nested<Result>(run: () => Result): Result {
     this.spend()
     if (++this.#depth > DEPTH_MAX)
-      throw new TooComplexError(`${this.#task} descends more than ${DEPTH_MAX} levels. Nest fewer types in each other`)
+      throw new TooComplexError(`${this.#task} descends more than ${DEPTH_MAX} levels. Reduce the nesting of types`)
     const result = run()
     this.#depth--
     return result

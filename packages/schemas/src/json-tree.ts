@@ -74,9 +74,7 @@ function printString(text: string): string {
 }
 
 function tooDeep(): TooComplexError {
-  return new TooComplexError(
-    `The schema is nested more than ${NESTING_MAX} levels deep. Nest fewer types in each other`,
-  )
+  return new TooComplexError(`The schema is nested more than ${NESTING_MAX} levels deep. Reduce the nesting of types`)
 }
 
 class JsonReader {

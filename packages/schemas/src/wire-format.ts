@@ -49,7 +49,7 @@ export function readSchema(head: ByteReader): string {
   const id = kind === ID && head.left >= PREFIX_BYTES - 1 ? head.take(PREFIX_BYTES - 1).readInt32BE() : 0
   if (id > 0) return `ids/${id}`
   if (kind === GUID && head.left >= GUID_BYTES) return `guids/${uuidText(head.take(GUID_BYTES))}`
-  throw new FormatError('it does not begin with the id of a schema, as records with a schema registry do')
+  throw new FormatError('it does not begin with the magic byte and schema id of the schema registry wire format')
 }
 
 /** `place` holds the Protobuf message indexes, and is empty for other schema types. */

@@ -42,7 +42,7 @@ for (const [remedy, kept] of [
     await cluster.startBroker(2)
     await cluster.time.run(20_000)
     assert.equal(loggedKey(w, 2, 'tiering.log-restart-blocked'), lost.key)
-    assert.match(String(w.held(2).remote!.lastError), /"t-0" is unavailable .* from 4 to 4 .* --skip-lost/)
+    assert.match(String(w.held(2).remote!.lastError), /"t-0" is unavailable .* offsets 4 to 4 .* --skip-lost/)
     assert.equal(w.held(2).remote!.stats.missingOffsets, 1)
     await lost[remedy]()
     await cluster.time.run(10_000)

@@ -224,5 +224,7 @@ function explained(error: Error, { sql, topics }: { sql: string; topics: readonl
   if (missing === undefined) return error
   const meant = nearest(missing, topics)
   const advice = meant === null ? '"show tables" lists the topics' : `did you mean "${meant}"?`
-  return new NotFoundError(`The topic or table "${missing}" does not exist, or you may not describe it: ${advice}`)
+  return new NotFoundError(
+    `The topic or table "${missing}" does not exist, or you are not authorized to describe it: ${advice}`,
+  )
 }

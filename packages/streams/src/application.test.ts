@@ -183,7 +183,7 @@ test('rejects an invalid application definition with an error that explains the 
 test('values that would corrupt state fail the task', async () => {
   const summing = () => new AppFixture((app) => app.stream(LEFT).groupByKey().aggregate('sum', sum(Number)).updates())
   await assert.rejects(summing().send('l:a:x:1'), /must return a finite number/)
-  await assert.rejects(summing().send('l:a:9007199254740991:1 l:a:2:1'), /would lose digits/)
+  await assert.rejects(summing().send('l:a:9007199254740991:1 l:a:2:1'), /would lose precision/)
   const urls = new AppFixture((app) =>
     app
       .stream(LEFT)
@@ -191,7 +191,7 @@ test('values that would corrupt state fail the task', async () => {
       .toTable('urls')
       .updates(),
   )
-  await assert.rejects(urls.send('l:a:x:1'), /state "urls": An instance of URL cannot be stored/)
+  await assert.rejects(urls.send('l:a:x:1'), /state store "urls": An instance of URL cannot be stored/)
   const keys = new AppFixture((app) => app.stream(LEFT).keyBy(async (value) => value))
   await assert.rejects(keys.send('l:a:x:1'), /keyBy\(\) returned a promise/)
 })

@@ -1,4 +1,4 @@
-/** Requests of the instances of a Kafka Streams application: group `@g`, member `member`, and a topology that reads `@a`. */
+/** Requests sent by Kafka Streams instances: group `@g`, member `member`, and a topology that reads `@a`. */
 
 import type { RequestInputOf } from '@ottla/protocol'
 import type { StreamsGroupHeartbeat } from '@ottla/protocol/apis/88-streams-group-heartbeat.ts'

@@ -57,7 +57,8 @@ export const httpRequest: HttpClient = async (request) => {
   } catch (error) {
     const what = `Cannot fetch ${url.origin}${url.pathname}`
     const { name, message } = error as Error
-    if (name === 'AbortError') throw new NetworkError(`${what}: ${TIMEOUT_MS} ms passed`, 'ETIMEDOUT', { cause: error })
+    if (name === 'AbortError')
+      throw new NetworkError(`${what}: timed out after ${TIMEOUT_MS} ms`, 'ETIMEDOUT', { cause: error })
     throw error instanceof NetworkError
       ? new NetworkError(`${what}: ${message}`, error.code)
       : networkError(what, error as Error)

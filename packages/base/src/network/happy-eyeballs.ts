@@ -24,7 +24,7 @@ export async function firstToConnect(
   const race = new AddressRace(dial, { connected: resolve, failed })
   const abort = (): void => reject(signal?.reason)
   const timer = realTime.setTimeout(
-    () => reject(new NetworkError(`${what}: ${Math.round(timeoutMs)} ms passed`, 'ETIMEDOUT')),
+    () => reject(new NetworkError(`${what}: timed out after ${Math.round(timeoutMs)} ms`, 'ETIMEDOUT')),
     timeoutMs,
   )
   signal?.addEventListener('abort', abort, { once: true })

@@ -31,7 +31,7 @@ export class BrokerLinks implements AsyncDisposable {
   async verify(request: VerifyRequest): Promise<Verification> {
     await this.#loading
     if (this.#links === null || this.#isOver || !configuredNames(this.#image!, 'link').includes(request.link)) {
-      throw new ProtocolError('RESOURCE_NOT_FOUND', 'this broker has no such link')
+      throw new ProtocolError('RESOURCE_NOT_FOUND', 'the cluster link is unknown to this broker')
     }
     return await this.#links.verify(request)
   }

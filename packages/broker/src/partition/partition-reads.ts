@@ -80,7 +80,7 @@ export class PartitionReads {
     if (this.#failureLoggedMs !== null && nowMs - this.#failureLoggedMs < FAILURE_INTERVAL_MS) return
     this.#failureLoggedMs = nowMs
     const { topicName: topic, index: partition } = this.#partition
-    this.#logger.error('Cannot read records of a partition, so its consumers are blocked. Check the disk', {
+    this.#logger.error('Cannot read records from a partition, so its consumers are blocked. Check the disk', {
       event: 'partition.read-failed',
       topic,
       partition,

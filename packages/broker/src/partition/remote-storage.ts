@@ -341,7 +341,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
       this.#sweptMs = clock.monotonicMs()
     } catch (error) {
       if (!this.#isOver)
-        logger.warn('Cannot scan for objects of deleted topics; retrying', {
+        logger.warn('Cannot scan the object store for deleted topics; retrying', {
           event: 'tiering.topic-sweep-failed',
           ...taskFields('object-deletion'),
           error,

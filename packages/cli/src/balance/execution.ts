@@ -248,7 +248,7 @@ export class Execution {
     const gone = [...new Set(missing.flat())].sort((a, b) => a - b)
     if (gone.length === 0) {
       return new CommandError(
-        `The remaining partitions have no leader to copy from: ${[...leaderless].join(', ')}\n` +
+        `The remaining partitions have no leader to replicate from: ${[...leaderless].join(', ')}\n` +
           'Start a broker that hosts one of their replicas',
       )
     }

@@ -47,7 +47,7 @@ export interface BalancePlan {
   readonly after: readonly BrokerLoad[]
   /** The number of internal topic replicas that stay on the drained broker. Their records are fully replicated on other brokers. */
   readonly kept: number
-  /** Partitions that stay on the drained broker because they have no leader to copy from. */
+  /** Partitions that stay on the drained broker because they have no leader to replicate from. */
   readonly leaderless: readonly BalancedPartition[]
 }
 

@@ -186,7 +186,7 @@ function noteOfStar(principal: string): string | null {
 function checkPrincipal(principal: string): void {
   const name = principal.slice(principal.indexOf(':') + 1)
   if (!principal.startsWith('User:')) throw new UsageError(`"${principal}" matches no client: use User:${name}`)
-  if (name === '') throw new UsageError(`"${principal}" has no name: expected for example User:alice`)
+  if (name === '') throw new UsageError(`"${principal}" has no name: expected User:NAME, for example User:alice`)
   if (/,\s*User:/i.test(name))
     throw new UsageError(`"${principal}" contains several principals: specify one per command`)
 }

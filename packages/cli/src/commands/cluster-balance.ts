@@ -67,7 +67,7 @@ function checkEmpty({ snapshot: { state, running }, plan: { kept, leaderless } }
   if (count === 0) return
   if (count === leaderless.length) {
     throw new CommandError(
-      `Broker ${drained} still has replicas of ${count} partitions that have no leader to copy from: ` +
+      `Broker ${drained} still has replicas of ${count} partitions that have no leader to replicate from: ` +
         `${leaderless.map(keyOf).join(', ')}\nStart a broker that hosts one of their replicas, or delete their topics`,
     )
   }

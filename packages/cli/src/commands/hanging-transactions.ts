@@ -71,7 +71,7 @@ export async function abort(
 ): Promise<void> {
   const { topic, partitions } = parseTopicPartitions(place)
   if (partitions?.length !== 1)
-    throw new UsageError(`"${place}" is not a single partition: expected for example orders:0`)
+    throw new UsageError(`"${place}" is not a single partition: expected TOPIC:PARTITION, for example orders:0`)
   const { startOffset, execute: isExecuted = false, json: isJson = false } = options
   await using client = await context.openClient(options.bootstrap)
   const { signal } = context

@@ -53,7 +53,7 @@ export async function promote(context: CommandContext, link: string, options: Pr
   const remaining = unaccepted(differences, options)
   if (remaining.length === 0) return
   throw new CommandError(
-    `The topics are promoted, but differ from the source now:\n${differencesText(remaining).trimEnd()}`,
+    `The topics were promoted, but now differ from the source:\n${differencesText(remaining).trimEnd()}`,
   )
 }
 

@@ -36,7 +36,8 @@ export async function dump(
     }
   }
   await print(context, sink.take())
-  if (problems > 0) throw new CommandError(`${problems} ${problems === 1 ? 'place is' : 'places are'} damaged`)
+  if (problems > 0)
+    throw new CommandError(`${problems} ${problems === 1 ? 'corrupt region was' : 'corrupt regions were'} found`)
 }
 
 function filesOf({ disk }: CommandContext, path: string): string[] {

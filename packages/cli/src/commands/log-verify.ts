@@ -41,7 +41,9 @@ export async function verify(
   }
   await print(context, options.json ? `${JSON.stringify({ summary: totals })}\n` : summary(totals))
   if (totals.damages > 0)
-    throw new CommandError(`${totals.damages} ${totals.damages === 1 ? 'place is' : 'places are'} damaged`)
+    throw new CommandError(
+      `${totals.damages} ${totals.damages === 1 ? 'corrupt region was' : 'corrupt regions were'} found`,
+    )
 }
 
 function text({ severity, file, position, problem, meaning }: Finding): string {

@@ -127,13 +127,13 @@ function limit(name: string, text: string | undefined, parse: (text: string) => 
 
 function parseCount(text: string): number {
   const count = Number(text)
-  if (text.trim() === '' || !(count > 0)) throw new UsageError(`"${text}" is not a number above 0`)
+  if (text.trim() === '' || !(count > 0)) throw new UsageError(`"${text}" is not a positive number`)
   return count
 }
 
 function parsePercent(text: string): number {
   const percent = Number(text.replace(/%$/, ''))
-  if (text.trim() === '' || !(percent > 0)) throw new UsageError(`"${text}" is not a percentage above 0`)
+  if (text.trim() === '' || !(percent > 0)) throw new UsageError(`"${text}" is not a positive percentage`)
   return percent
 }
 

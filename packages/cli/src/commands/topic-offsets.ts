@@ -46,6 +46,6 @@ function specOf(text: string): OffsetSpec {
   if (position.kind === 'time') return { timestampMs: position.timeMs }
   if (position.kind === 'beginning' || position.kind === 'end') return position.kind
   throw new UsageError(
-    `"${text}" is not a position to look up: expected beginning, end, newest, an ISO time or @milliseconds`,
+    `"${text}" is not a valid offset specification: expected beginning, end, newest, an ISO time or @milliseconds`,
   )
 }

@@ -154,7 +154,7 @@ export class GroupConsumer {
     options: ForEachOptions = {},
   ): Promise<void> {
     if (keysOf(options) !== null)
-      throw new RangeError('Cannot handle batches by key: use forEach for concurrency { keys }')
+      throw new RangeError('Per-key concurrency is not supported for batches: use forEach with concurrency { keys }')
     await this.#process(options, {
       recordsMax: () => this.#batchSize.recordsMax,
       process: async (delivery, handlers) => {

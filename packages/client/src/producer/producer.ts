@@ -151,7 +151,7 @@ export class Producer {
   async transaction<T>(act: (transaction: Transaction) => T | Promise<T>): Promise<T> {
     this.#closing.signal.throwIfAborted()
     if (this.#transactions !== null) return await this.#transactions.run(act)
-    throw new UsageError('Cannot begin a transaction: give the producer a transactionalId')
+    throw new UsageError('Cannot begin a transaction: the producer has no transactionalId')
   }
 
   /** Resolves when the buffer has capacity for more records. Calls that wait for their topic's metadata also use capacity. */

@@ -297,7 +297,7 @@ test('misuse of the transaction API is rejected with an actionable message', asy
   const { time, producer, client } = await transactionFixture(2)
   await assert.rejects(producer.send('t', { value: 'x' }), /outside of a transaction/)
   await assert.rejects(producer.sendBatch('t', [{ value: 'x' }]), RangeError)
-  await assert.rejects(new Producer(client).transaction(sendThree), /give the producer a transactionalId/)
+  await assert.rejects(new Producer(client).transaction(sendThree), /the producer has no transactionalId/)
   assert.throws(() => new Producer(client, { transactionalId: 'x', acks: 1 }), /acks/)
   assert.throws(() => new Producer(client, { transactionalId: '' }), RangeError)
   const negative = { group: 'g', offsets: [{ topic: 't', partition: 0, offset: -1 }] }

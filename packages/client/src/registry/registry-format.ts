@@ -260,7 +260,7 @@ export class RegistryFormat implements AsyncFormat<unknown> {
   async #schemaOf(response: Readonly<Record<string, unknown>>): ReturnType<typeof schemaOf> {
     const { registry, type } = this.#parts
     const schema = await schemaOf(registry, response)
-    if (schema.type !== type) throw new FormatError(`the schema is of the type ${schema.type}, not ${type}`)
+    if (schema.type !== type) throw new FormatError(`the schema type is ${schema.type}, not ${type}`)
     return schema
   }
 

@@ -276,12 +276,12 @@ test('a decoding failure is returned as a value, and does not cause repeated reg
   fake.register('x', { schemaType: 'JSON', schema: '{}' })
   fake.register('x', { schema: '"string"' })
   for (const [hex, reason] of [
-    ['', /does not begin with the id/],
-    ['7b7d', /does not begin with the id/],
-    ['00000000', /does not begin with the id/],
-    ['00ffffffff00', /does not begin with the id/],
-    ['000000000000', /does not begin with the id/],
-    ['00000000027b7d', /the type JSON, not AVRO/],
+    ['', /does not begin with the magic byte/],
+    ['7b7d', /does not begin with the magic byte/],
+    ['00000000', /does not begin with the magic byte/],
+    ['00ffffffff00', /does not begin with the magic byte/],
+    ['000000000000', /does not begin with the magic byte/],
+    ['00000000027b7d', /type is JSON, not AVRO/],
     ['000000000304', /unexpected end of data/],
     ['00000000630102', /the registry has no schema 99/],
     ['00000000630102', /the registry has no schema 99/],
@@ -525,7 +525,7 @@ test('uses the cached latest schema if a refresh fails, unless the subject was d
     [{ status: 401, body: {} }, null],
     [{ status: 404, body: {} }, null],
     [{ status: 404, body: { error_code: 40401 } }, /Not found in the registry/],
-    [{ status: 200, body: { id: 2, schemaType: 'JSON', schema: '{}' } }, /the type JSON, not AVRO/],
+    [{ status: 200, body: { id: 2, schemaType: 'JSON', schema: '{}' } }, /type is JSON, not AVRO/],
   ] as const) {
     const { registry, fake, time } = open({ timeoutMs: 0 })
     fake.register('orders-value', { schema: '"int"' })

@@ -221,7 +221,7 @@ class Compiler<T> {
       const integer = from.zigzag()
       const number = wanted === 'float' ? Math.fround(Number(integer)) : Number(integer)
       if (BigInt(number) !== BigInt(integer))
-        throw new FormatError(`${integer} was written, which a ${wanted} cannot hold`)
+        throw new FormatError(`the written value ${integer} is out of range for ${wanted}`)
       return make[wanted](number)
     }
   }

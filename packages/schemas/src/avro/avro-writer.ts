@@ -271,7 +271,7 @@ function symbolWriter({ name, symbols }: EnumType): Write {
 function fixedWriter({ name, size, logical }: FixedType): Write {
   return (to, value) => {
     const bytes = logical === null ? bytesFrom(value) : fixedBytes(logical, size, value)
-    if (bytes.length !== size) throw new ValueError(`${size} bytes are needed (${name}), not ${bytes.length}`)
+    if (bytes.length !== size) throw new ValueError(`expected ${size} bytes for ${name}, got ${bytes.length}`)
     to.bytes(bytes)
   }
 }

@@ -28,7 +28,7 @@ function message(type: protobuf.Type, value: unknown, depth: number): Properties
     if (part === undefined || part === null) continue
     const field = fieldOf(type, name)
     if (Object.hasOwn(stored, field.name))
-      throw new ValueError('the field is given twice, under both of its names', [name])
+      throw new ValueError('the field is set twice, by its Protobuf name and its JSON name', [name])
     try {
       stored[field.name] = fieldValue(field, part, depth + 1)
     } catch (error) {
@@ -111,7 +111,7 @@ function checkedKey(keyType: string, name: string): string {
   if (keyType === 'string') return part(name, () => utf8Text(name))
   // `007` would be read as `7`, and might replace that entry.
   const form = keyType === 'bool' ? /^(true|false)$/ : /^(0|-?[1-9]\d{0,19})$/
-  if (!form.test(name)) throw new ValueError(`a key of the type ${keyType} is needed`, [name])
+  if (!form.test(name)) throw new ValueError(`expected a key of type ${keyType}`, [name])
   if (keyType !== 'bool') integer(keyType, BigInt(name))
   return name
 }

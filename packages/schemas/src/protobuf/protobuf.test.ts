@@ -63,7 +63,7 @@ test('rejects a mismatched value with an error that names the field and the expe
     [{ bigNumber: -1 }, 'bigNumber: an unsigned 64-bit integer is needed, not -1'],
     [{ more: [{}, { count: 1.5 }] }, 'more.1.count: a 32-bit integer is needed, not 1.5'],
     [{ lines: { a: 5 } }, 'lines.a: an object (Line) is needed, not 5'],
-    [{ names: { x: 'y' } }, 'names.x: a key of the type int64 is needed'],
+    [{ names: { x: 'y' } }, 'names.x: expected a key of type int64'],
     [{ state: 'LOST' }, 'state: one of OPEN, PAID (State) is needed, not "LOST"'],
     [{ card: 'a', cash: 'b' }, 'only one of card and cash may be set (oneof how)'],
     [{ bigNumbers: 5 }, 'bigNumbers: Order has no such field: did you mean "bigNumber"?'],
@@ -108,12 +108,12 @@ test('rejects a value that would not round-trip', () => {
     [{ lines: new Map([['a', {}]]) }, /type Map/],
     [{ more: [Promise.resolve({ count: 1 })] }, /type Promise/],
     [{ note: '😀'.slice(1) }, /lone surrogate/],
-    [{ names: { '007': 'x' } }, /a key of the type int64/],
-    [{ flags: { 1: 1 } }, /a key of the type bool/],
+    [{ names: { '007': 'x' } }, /a key of type int64/],
+    [{ flags: { 1: 1 } }, /a key of type bool/],
     [{ state: 2 ** 32 }, /one of OPEN, PAID/],
     [{ ratio: 1e-50 }, /32-bit/],
     [{ at: '1777636800123' }, /not a time like/],
-    [{ big_number: 1, bigNumber: 2 }, /given twice/],
+    [{ big_number: 1, bigNumber: 2 }, /set twice/],
   ] as const) {
     assert.throws(() => moved(value), reason)
   }

@@ -1,6 +1,6 @@
 /**
  * Decides which faults a run injects, and when and where. A run uses a few kinds of faults. Some start at random times; the others start
- * within milliseconds after a broker reaches a probed state, usually on that broker. `heal` ends all remaining faults.
+ * within milliseconds of a broker reaching a probe point, usually on that broker. `heal` ends all remaining faults.
  */
 import type { Random } from '@ottla/base'
 import type { StateName } from '@ottla/base/probes'

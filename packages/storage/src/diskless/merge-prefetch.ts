@@ -57,7 +57,7 @@ export async function prefetch(batches: readonly Buffer[], options: PrefetchOpti
   const readable = failure === null ? count : small[failure.succeeded]!.from
   if (failure !== null && readable === 0) {
     const cause = failure.error as Error
-    throw new ObjectSourceError(`Cannot read the records that are to be merged: ${cause.message}`, { cause })
+    throw new ObjectSourceError(`Cannot read the records to merge: ${cause.message}`, { cause })
   }
   return { batches: batches.slice(0, readable), loaded }
 }

@@ -59,7 +59,7 @@ export class MemoryCluster implements StateAccess {
       record.partition ?? (key === null ? all.length % partitions.length : partitionOfBytes(key, partitions.length))
     const log = partitions[partition]
     if (log === undefined)
-      throw new RangeError(`The topic "${topic}" has no partition ${partition}: set "partitions" of test()`)
+      throw new RangeError(`The topic "${topic}" has no partition ${partition}: set the "partitions" option of test()`)
     const headers = (record.headers ?? []).map((header) => ({ key: header.key, value: bytesOf(header.value) }))
     const appended = {
       topic,
@@ -127,7 +127,7 @@ export class MemoryCluster implements StateAccess {
 
   async read(store: string, { partition, request }: { partition: number; request: string }): Promise<string> {
     const owner = this.tasks.find((one) => one.partition === partition && one.stores.has(store))
-    if (owner === undefined) throw new Error(`The application has no state "${store}"`)
+    if (owner === undefined) throw new Error(`The application has no state store "${store}"`)
     return this.#topology.stores.find(({ name }) => name === store)!.serve(owner.stores.get(store)!, request)
   }
 

@@ -46,11 +46,11 @@ export class TestDriver {
         (count) => Number.isInteger(count) && count >= 1 && count <= PARTITIONS_MAX,
       )
     ) {
-      throw new RangeError(`"partitions" of test() must be whole numbers from 1 to ${PARTITIONS_MAX}`)
+      throw new RangeError(`The "partitions" option of test() must contain integers from 1 to ${PARTITIONS_MAX}`)
     }
     this.#topology = topology
     this.#cluster = new MemoryCluster(topology, (topic) => counts.get(topic) ?? otherCount)
-    this.#cluster.nowMs = durationMs(nowMs, '"nowMs" of test()')
+    this.#cluster.nowMs = durationMs(nowMs, 'The "nowMs" option of test()')
   }
 
   /** The records that were late, undecodable or skipped so far, and inputs that are partitioned incorrectly. */
@@ -65,7 +65,7 @@ export class TestDriver {
   ): Promise<void> {
     const typed = checkedTopic(topic, 'send()')
     if (!this.#topology.sourceTopics.includes(typed.name))
-      throw new Error(`The application does not read "${typed.name}"`)
+      throw new Error(`The application does not read from topic "${typed.name}"`)
     await this.#run(async () => {
       for (const record of [records].flat())
         this.#cluster.append(typed.name, await typed.encode(record as TypedRecord<unknown, unknown>))
@@ -78,7 +78,7 @@ export class TestDriver {
   ): Promise<OutputRecord<Awaited<KOut>, Awaited<VOut>>[]> {
     const typed = checkedTopic(topic, 'read()')
     if (!this.#topology.sinkTopics.includes(typed.name))
-      throw new Error(`The application does not write "${typed.name}"`)
+      throw new Error(`The application does not write to topic "${typed.name}"`)
     await this.#last
     const all = this.#cluster.records(typed.name)
     const unread = all.slice(this.#readCounts.get(typed.name) ?? 0)

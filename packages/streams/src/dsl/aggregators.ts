@@ -156,7 +156,7 @@ function plus<N extends number | bigint>(left: N, right: N): N {
   if (typeof left === 'bigint' || typeof right === 'bigint') return (BigInt(left) + BigInt(right)) as N
   const total = (left as number) + (right as number)
   if (Math.abs(total) > Number.MAX_SAFE_INTEGER && Number.isSafeInteger(left) && Number.isSafeInteger(right)) {
-    throw new RangeError(`The sum of ${left} and ${right} would lose digits: sum bigints instead`)
+    throw new RangeError(`The sum of ${left} and ${right} would lose precision: use bigint values instead`)
   }
   return total as N
 }
@@ -168,7 +168,7 @@ function numeric<V>(of: (value: V) => number | bigint, what: string): (value: V)
     const number = of(value)
     if (Number.isFinite(number) || typeof number === 'bigint') return number
     throw new TypeError(
-      `The function of ${what} must return a finite number or a bigint, not the ${typeof number} ${String(number)}`,
+      `The callback of ${what} must return a finite number or a bigint, not the ${typeof number} ${String(number)}`,
     )
   }
 }
@@ -184,7 +184,7 @@ function extreme<V, N extends number | bigint | string>(
     const other = of(value)
     if (typeof other === 'string' || typeof other === 'bigint' || Number.isFinite(other)) return merge(best, other)
     throw new TypeError(
-      `The function of ${version}() must return a finite number, a bigint or a string, not ${String(other)}`,
+      `The callback of ${version}() must return a finite number, a bigint or a string, not ${String(other)}`,
     )
   }
   return { version, start: () => null, add, merge }

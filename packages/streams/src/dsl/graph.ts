@@ -124,7 +124,7 @@ export class Graph {
       serve:
         serve ??
         (() => {
-          throw new Error(`The state "${name}" cannot be queried`)
+          throw new Error(`The state store "${name}" cannot be queried`)
         }),
     }
   }
@@ -146,6 +146,6 @@ function encodeStored(name: string, value: unknown): string {
   try {
     return encodeValue(value)
   } catch (cause) {
-    throw new TypeError(`Cannot write the state "${name}": ${(cause as Error).message}`, { cause })
+    throw new TypeError(`Cannot write to the state store "${name}": ${(cause as Error).message}`, { cause })
   }
 }

@@ -77,7 +77,7 @@ const DELIVERIES = {
     // A string is iterable, but emitting its characters is never intended.
     if (typeof result !== 'object' || result === null || !(Symbol.iterator in result)) {
       throw new TypeError(
-        `The function of flatMap() must return an array or another iterable, not a value of type ${typeof result}`,
+        `The callback of flatMap() must return an array or another iterable, not a value of type ${typeof result}`,
       )
     }
     for (const value of result as Iterable<unknown>) next.push(changed(item, item.key, value ?? null))
@@ -123,8 +123,7 @@ export function rekeyed(flow: Flow, keyOf: unknown, of: string): Flow {
 
 /** Returns a flow for each predicate, and a last flow for the records that match no predicate. */
 export function branched(flow: Flow, predicates: Readonly<Record<string, unknown>>): [string, Flow][] {
-  if (Object.hasOwn(predicates, 'rest'))
-    throw new TypeError('branch() adds "rest" itself: give that branch another name')
+  if (Object.hasOwn(predicates, 'rest')) throw new TypeError('The branch name "rest" is reserved: choose another name')
   const tests = Object.entries(predicates).map(
     ([name, test]) => checkedFunction(test, `The branch "${name}"`) as Handler,
   )

@@ -535,5 +535,5 @@ function undecodableOf(source: Flow): Flow {
 }
 
 function reducerOf<V>(name: string, reduce: (earlier: V, later: V) => V): Aggregator<V, unknown[], V> {
-  return reducer(checkedFunction(reduce, `The function of "${name}"`)) as Aggregator<V, unknown[], V>
+  return reducer(checkedFunction(reduce, `The callback of "${name}"`)) as Aggregator<V, unknown[], V>
 }

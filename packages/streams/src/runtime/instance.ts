@@ -124,7 +124,7 @@ export class Instance implements RunningStreams {
     const changelogOf = (name: string): string => {
       const store = this.#context.topology.stores.find((one) => one.name === name)
       if (store !== undefined) return store.changelogTopic
-      throw new RangeError(`Cannot query the state "${name}": it is not part of this application`)
+      throw new RangeError(`Cannot query the state store "${name}": it is not part of this application`)
     }
     return state.readerOn({
       partitionCount: (store) => this.#tasks.host.layout.partitionCounts.get(changelogOf(store))!,

@@ -1,4 +1,4 @@
-/** Resets an application, or one of its states. It deletes only topics that the application's catalog lists. */
+/** Resets an application, or one of its state stores. It deletes only topics that the application's catalog lists. */
 import type { Client } from '@ottla/client'
 import { deleteGroups, deleteTopics, describeGroups, describeTopics, type Outcome } from '@ottla/client/admin'
 import type { ErrorName } from '@ottla/protocol'
@@ -53,7 +53,7 @@ export async function planReset(client: Client, options: ResetOptions): Promise<
     return { topics, group: null, execute: () => resetState(client, topics, options) }
   }
   const names = states.size === 0 ? 'It has none' : `It has: ${[...states.keys()].join(', ')}`
-  throw new StreamsError('missing-topic', `The application "${applicationId}" has no state "${state}". ${names}`)
+  throw new StreamsError('missing-topic', `The application "${applicationId}" has no state store "${state}". ${names}`)
 }
 
 /**

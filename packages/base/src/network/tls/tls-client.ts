@@ -27,7 +27,7 @@ export async function securedSocket(socket: Socket, handshake: Handshake): Promi
   const closed = (): void => failed(Object.assign(new Error('closed'), { code: 'ECONNRESET' }))
   const abort = (): void => reject(signal?.reason)
   const timer = realTime.setTimeout(
-    () => reject(new NetworkError(`${what}: ${Math.round(timeoutMs)} ms passed`, 'ETIMEDOUT')),
+    () => reject(new NetworkError(`${what}: timed out after ${Math.round(timeoutMs)} ms`, 'ETIMEDOUT')),
     timeoutMs,
   )
   secured.once('secureConnect', resolve)

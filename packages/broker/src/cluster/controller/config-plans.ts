@@ -148,7 +148,10 @@ function checkLevel({ features }: MetadataImage): void {
   const level = levelForLinks(features)
   if (level === null) return
   const advice = `Upgrade all brokers, then run: ottla cluster features --set ${level}`
-  throw new ProtocolError('UNSUPPORTED_VERSION', `Links require a higher feature level in this cluster. ${advice}`)
+  throw new ProtocolError(
+    'UNSUPPORTED_VERSION',
+    `Cluster links require a higher feature level in this cluster. ${advice}`,
+  )
 }
 
 /** A topic can become a mirror only at its creation, and keeps its source until it is promoted. */

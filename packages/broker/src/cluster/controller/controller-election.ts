@@ -53,7 +53,7 @@ export class ControllerElection {
     const { stopping, logger, timers } = this.#options
     const canRetry = (error: unknown): boolean => {
       if (!(error instanceof StoreUnavailable)) return false
-      logger.warn('Cannot take part in the controller election because the metadata store is unavailable; retrying', {
+      logger.warn('Cannot participate in the controller election because the metadata store is unavailable; retrying', {
         event: 'controller.candidacy-failed',
         reason: error.message,
       })

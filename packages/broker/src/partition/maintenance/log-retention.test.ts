@@ -307,7 +307,10 @@ test('a retention check examines only a few logs per event loop iteration, and l
   assert.ok(removedInTurnMost <= 8, `${removedInTurnMost} in one turn`)
   const lines = deletionLines(one)
   assert.equal(lines.length, 101)
-  assert.deepEqual(lines.at(-1)![0 as never], 'Deleted segments of additional logs, which are not logged individually')
+  assert.deepEqual(
+    lines.at(-1)![0 as never],
+    'Deleted segments from more partitions; the individual messages were suppressed',
+  )
   await one.stop()
 })
 

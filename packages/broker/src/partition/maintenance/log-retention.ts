@@ -513,7 +513,7 @@ class BoundedLines {
   end(): void {
     const untold = this.#count - LINES_PER_CHECK_MAX
     if (untold > 0)
-      this.#logger.info('Deleted segments of additional logs, which are not logged individually', {
+      this.#logger.info('Deleted segments from more partitions; the individual messages were suppressed', {
         event: 'retention.lines-suppressed',
         lines: untold,
       })

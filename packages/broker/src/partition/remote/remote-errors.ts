@@ -20,10 +20,10 @@ const GAP =
   'Records of a partition are missing from both the local log and the object store: consumers are blocked at the gap, and uploads have stopped. Check "object.store", and restore the objects or the manifest. If the records are lost, delete the records below endOffset'
 
 const MISSING =
-  'The object of a segment does not exist: consumers stop at firstOffset, and no replica can start at endOffset. Restore the object. If it is lost, run "ottla bucket rebuild --skip-lost", or delete the records below endOffset'
+  'A remote segment is missing from the object store: consumers stop at firstOffset, and no replica can start at endOffset. Restore the object. If it is lost, run "ottla bucket rebuild --skip-lost", or delete the records below endOffset'
 
 const LAST_MISSING =
-  'A partition is unavailable: its log is behind the object store, and the object of the last uploaded segment does not exist. Restore the object. If it is lost, run "ottla bucket rebuild --skip-lost"'
+  'A partition is unavailable: its log is behind the object store, and the last remote segment is missing. Restore the object. If it is lost, run "ottla bucket rebuild --skip-lost"'
 
 const UNSAVED =
   'A partition is unavailable: its leader cannot save the records that differ from the object store before it discards them. Free disk space, or set unclean.leader.election.enable=true on the topic to discard them without a copy'
@@ -54,7 +54,7 @@ export class RemoteErrors {
   missing({ startOffset: firstOffset, endOffset }: RemoteSegment, key: string): RemoteLogError {
     this.#report('error', MISSING, { event: 'tiering.object-missing', firstOffset, endOffset, key })
     return new RemoteLogError(
-      `The object with the offsets from ${firstOffset} to ${endOffset - 1} of "${nameOf(this.#partition)}" does not exist: run "ottla bucket verify". If it is lost, delete the records below ${endOffset}`,
+      `The remote segment for offsets ${firstOffset} to ${endOffset - 1} of "${nameOf(this.#partition)}" is missing from the object store: run "ottla bucket verify". If it is lost, delete the records below ${endOffset}`,
     )
   }
 
@@ -62,7 +62,7 @@ export class RemoteErrors {
   lastMissing({ startOffset: firstOffset, endOffset }: RemoteSegment, key: string): RemoteLogError {
     this.#report('error', LAST_MISSING, { event: 'tiering.log-restart-blocked', firstOffset, endOffset, key })
     return new RemoteLogError(
-      `"${nameOf(this.#partition)}" is unavailable because the object with the offsets from ${firstOffset} to ${endOffset - 1} does not exist: restore it, or run "ottla bucket rebuild --skip-lost"`,
+      `"${nameOf(this.#partition)}" is unavailable because the remote segment for offsets ${firstOffset} to ${endOffset - 1} is missing: restore it, or run "ottla bucket rebuild --skip-lost"`,
     )
   }
 

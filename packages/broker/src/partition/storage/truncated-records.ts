@@ -101,7 +101,8 @@ export class TruncatedRecords {
       if (next >= maxOffset) return true
       const lease = await log.read({ offset: next, maxOffset, maxBytes, minOneBatch: true })
       try {
-        if (lease.bytes === 0) throw new DiskError(`Cannot read offset ${next} of "${log.directory}" now`, 'EAGAIN')
+        if (lease.bytes === 0)
+          throw new DiskError(`Offset ${next} of "${log.directory}" is currently unreadable`, 'EAGAIN')
         for await (const part of diskless?.resolveAll(lease) ?? lease.parts) {
           this.#requireSpace(part.length)
           file.write(part, position)

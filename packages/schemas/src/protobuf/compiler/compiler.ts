@@ -118,7 +118,7 @@ class Compilation {
   #import(name: string): ReadonlySet<DeclaredFile> {
     const path = this.#importPath
     if (path.includes(name))
-      throw new InvalidSchemaError(`The file ${quoted(name)} imports itself. Remove an import of the cycle`)
+      throw new InvalidSchemaError(`The file ${quoted(name)} imports itself. Remove an import to break the cycle`)
     if (path.push(name) > IMPORT_DEPTH_MAX || this.#files.size >= FILES_MAX) {
       throw new InvalidSchemaError(
         `A schema can import at most ${FILES_MAX} files, through at most ${IMPORT_DEPTH_MAX} levels`,
