@@ -37,7 +37,7 @@ test('sales are summed by country and minute, and no order is lost', async () =>
   )
 })
 
-test('only an order that is neither paid nor cancelled gets a reminder, even after a restart', async () => {
+test('a reminder is sent only for an order that is neither paid nor cancelled, even after a restart', async () => {
   const driver = unpaidOrdersApp(async (orderId) => orderId === 'paid').test()
   for (const key of ['paid', 'cancelled', 'open'])
     await driver.send(orderEvents, { key, value: { type: 'placed', email: `${key}@example.com` } })

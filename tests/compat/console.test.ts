@@ -188,7 +188,7 @@ describe('the console', available, () => {
     await page.context().close()
   })
 
-  test('a search hides its stale record count while the broker is unavailable, and resumes afterwards', async () => {
+  test('a search hides its stale record count while the broker is unavailable, and resumes when the broker recovers', async () => {
     await fill()
     const page = await console.open('/topics/orders')
     await page.clock.install()
@@ -444,7 +444,7 @@ describe('the console', available, () => {
     await page.context().close()
   })
 
-  test('shortening the retention of an oversized topic deletes its old records', async () => {
+  test('a user can delete the old records of a topic and reduce its retention time', async () => {
     await createTopics(console.client, [{ name: 'grown', partitions: 1 }])
     await using producer = new Producer(console.client)
     const dayMs = 86_400_000

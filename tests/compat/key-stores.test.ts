@@ -159,7 +159,7 @@ const INVALID_SETTINGS: readonly (readonly [settings: Readonly<Record<string, st
 
 for (const [settings, expected] of INVALID_SETTINGS) {
   test(
-    `${Object.keys(settings).join(', ')}: ${expected.source} is rejected without a secret in the message`,
+    `${Object.keys(settings).join(', ')}: is rejected with ${expected.source}, and the message contains no secret`,
     openssl,
     () => {
       assert.throws(

@@ -445,7 +445,7 @@ test('NestJS is not installed with the package, and NestJS applications can use 
   assert.equal(types.output.toString(), '')
 })
 
-test('a test cluster and a client run under fake timers, whether those are installed before or after the import', async () => {
+test('a test cluster and a client run under fake timers installed either before or after the import', async () => {
   writeFileSync(user.of('fake-timers.cjs'), FAKE_TIMERS_PROGRAM)
   for (const when of ['before', 'after']) {
     const { output } = await succeed(process.execPath, ['like-jest.cjs', 'fake-timers.cjs', when], { cwd: user.path })
@@ -476,14 +476,10 @@ for (const [age, findNode] of [
   ['newest', async () => process.execPath],
   ['oldest', oldestNode],
 ] as const) {
-  test(
-    `the client, the broker and the command work on the ${age} Node that the package supports`,
-    needsOpenssl,
-    async (t) => {
-      const node = await findNode()
-      if (node === null) return t.skip('npm cannot install the oldest supported Node')
-      const { output: version } = await succeed(node, ['--version'])
-      assert.equal(await shortRun(age, [node]), `done on ${version}`)
-    },
-  )
+  test(`the client, the broker and the CLI work on the ${age} supported Node version`, needsOpenssl, async (t) => {
+    const node = await findNode()
+    if (node === null) return t.skip('npm cannot install the oldest supported Node')
+    const { output: version } = await succeed(node, ['--version'])
+    assert.equal(await shortRun(age, [node]), `done on ${version}`)
+  })
 }

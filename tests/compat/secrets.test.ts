@@ -222,7 +222,7 @@ test('a broker does not expose any of its secrets', await needs('etcd-server', '
   await using client = await openClient({ bootstrap, ssl, sasl })
   await createTopics(client, [{ name: 'letters' }])
 
-  await t.test('in errors', async () => {
+  await t.test('error messages contain no secret', async () => {
     const token = await createToken(client)
     secrets.add(token.password)
     isHidden('refused logins', await authenticationErrors({ bootstrap, ssl }, token))
@@ -236,7 +236,7 @@ test('a broker does not expose any of its secrets', await needs('etcd-server', '
     }
   })
 
-  await t.test('over HTTP', async () => {
+  await t.test('HTTP responses contain no secret', async () => {
     for await (const [path, response] of httpResponses(broker.httpUrl)) isHidden(path, response)
   })
 

@@ -72,7 +72,7 @@ test('the gateway encodes and decodes each topic with the schema of its subject 
   }
 })
 
-test('over HTTP/1.0, the gateway returns JSON lines only with a content length, so that truncation is detected', async () => {
+test('over HTTP/1.0, the gateway serves only bounded reads, with a Content-Length that lets clients detect truncation', async () => {
   using directory = new TempDirectory('gateway')
   await using broker = await BrokerProcess.start({ dataDir: directory.path })
   const curl = async (query: string, ...args: string[]): Promise<string> => {

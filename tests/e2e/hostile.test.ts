@@ -41,12 +41,12 @@ after(async () => {
 
 const CLOSING: Readonly<Record<string, Buffer>> = {
   'a garbage frame': framed(Buffer.from('GET / HTTP/1.1\r\nHost: kafka\r\n\r\n')),
-  'another protocol': Buffer.from('SSH-2.0-OpenSSH_9.2\r\n'),
+  'a non-Kafka protocol': Buffer.from('SSH-2.0-OpenSSH_9.2\r\n'),
   'a frame of random bytes': framed(Buffer.from('f3b1a7c09d5e2244887766aa01ff', 'hex')),
   'an empty frame': int32(0),
   'an oversized frame': int32(FRAME_BYTES_MAX + 1),
   'a frame with the maximum int32 size': int32(0x7fff_ffff),
-  'a negative size': int32(-1),
+  'a negative frame size': int32(-1),
   'an unknown API': framed(headerBytes({ key: 999, version: 0 })),
   'a negative API key': framed(headerBytes({ key: -1, version: 0 })),
   'a request with a header but no body': framed(headerBytes({ key: Metadata.key, version: 1 })),
@@ -67,10 +67,10 @@ for (const [kind, bytes] of Object.entries(CLOSING)) {
 
 const REJECTED: Readonly<Record<string, readonly [ErrorName, () => Promise<ErrorName>]>> = {
   'a wrong checksum': ['CORRUPT_MESSAGE', () => produced(bad.wrongCrc())],
-  'a broken record': ['INVALID_RECORD', () => produced(bad.brokenRecord())],
+  'a malformed record': ['INVALID_RECORD', () => produced(bad.brokenRecord())],
   'a batch with a wrong record count': ['INVALID_RECORD', () => produced(bad.wrongCount())],
   'a batch without records': ['INVALID_RECORD', () => produced(bad.noRecords())],
-  'broken compression': ['INVALID_RECORD', () => produced(bad.brokenCompression())],
+  'corrupt compressed data': ['INVALID_RECORD', () => produced(bad.brokenCompression())],
   'a control batch': ['INVALID_RECORD', () => produced(bad.controlBatch())],
   'a batch with magic 0': ['INVALID_RECORD', () => produced(bad.oldMagic(0))],
   'a batch with magic 1': ['INVALID_RECORD', () => produced(bad.oldMagic(1))],

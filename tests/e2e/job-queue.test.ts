@@ -189,7 +189,7 @@ test('add reports the ACLs needed to create the queue, and succeeds once they ar
   await it.queue.add('b')
 })
 
-test('the broker writes a failed job to the dead-letter topic if the worker fails to do so', async () => {
+test('the broker writes a failed job to the dead-letter topic if the worker fails to dead-letter it', async () => {
   await using it = await fixture()
   await it.queue.add('bad')
   await it.ottla('topic', 'alter', 'dlq.mails', '--set', 'max.message.bytes=1000')
@@ -253,7 +253,7 @@ test('a handler can add jobs to another queue while close waits for it, and queu
   assert.deepEqual(await it.take(1), ['0 more parts'])
 })
 
-test('retryDead deletes dead-letter records after each transaction, and keeps its committed offsets for later calls', async () => {
+test('retryDead deletes dead-letter records after each transaction, and retains its committed offsets for later calls', async () => {
   await using it = await fixture()
   await it.queue.counts()
   const letterOf = (group: string) => {

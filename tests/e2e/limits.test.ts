@@ -19,7 +19,7 @@ const LONG_POLL_MS = 60_000
 const directory = new TempDirectory('limits')
 after(() => directory[Symbol.dispose]())
 
-test('a second broker fails to start on a locked data directory and names the directory, while the first keeps running', async () => {
+test('a second broker fails to start on a locked data directory and reports the path, while the first broker keeps running', async () => {
   const dataDir = directory.of('shared')
   await using first = await BrokerProcess.start({ dataDir })
   const errors = await startupError({ dataDir }, CANNOT_START)
@@ -113,7 +113,7 @@ for (const signal of ['SIGTERM', 'SIGINT'] as const) {
   })
 }
 
-test('--http serves /live, /ready, /metrics and the console, and nothing else', async () => {
+test('--http serves only /live, /ready, /metrics and the console', async () => {
   const http = `127.0.0.1:${await freePort()}`
   await using broker = await BrokerProcess.start({ dataDir: directory.of('http'), args: ['--http', http] })
   await using client = await connect(broker)

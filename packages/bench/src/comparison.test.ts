@@ -42,7 +42,7 @@ test('a metric’s unit determines whether lower values are better', () => {
   for (const name of ['messages/s', 'MB/s', 'requests/s']) assert.ok(!isCost(name), name)
 })
 
-test('the required ratio of a metric defaults to that of its workload', () => {
+test('a metric’s required ratio defaults to the workload’s required ratio', () => {
   const metrics = [{ name: 'a ms' }, { name: 'b ms', required: 3 }, { name: 'c ms', required: null }]
   const row = { ...rowOf('row', metrics), required: 2 }
   const samples = [sampleOf('ottla', { 'a ms': 1, 'b ms': 1, 'c ms': 1 })]

@@ -42,7 +42,7 @@ test('a comparison shows both systems’ results, their ratio, and whether the r
   assert.deepEqual(cellsOf(against, /^slow /).slice(2, 7), ['900', '0 %', '–', '–', '–'])
 })
 
-test('reports broker process metrics on separate lines, with pass or fail only for those that have a required ratio', () => {
+test('reports broker process metrics on separate lines, and marks pass or fail only if a ratio is required', () => {
   assert.deepEqual(cellsOf(against, /broker CPU s\/M/), ['broker CPU s/M', '0.5', '150 %', '2', '0 %', '4.00'])
   const resident = ['resident MB', '100', '0 %', '100', '0 %', '1.00', '≥ 2', 'MISSED']
   assert.deepEqual(cellsOf(against, /resident MB/), resident)

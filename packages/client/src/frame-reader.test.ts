@@ -38,7 +38,7 @@ test('frames are parsed regardless of chunk boundaries, and stay valid after the
   )
 })
 
-test("bytes read directly into a frame's buffer are not copied, whatever the chunk boundaries", () => {
+test("bytes read directly into a frame's buffer are not copied, regardless of chunk boundaries", () => {
   const bodies = fc.array(fc.uint8Array({ maxLength: 40 }), { maxLength: 6 })
   fc.assert(
     fc.property(bodies, fc.array(fc.integer({ min: 1, max: 30 }), { minLength: 1 }), (arrays, steps) => {

@@ -101,7 +101,7 @@ test('an unused Kafka instance can be closed, and an instance that failed to con
   await settled(time, kafka.close())
 })
 
-test('requires the brokers option, and rejects other names for it', () => {
+test('requires the brokers option, and rejects alternative option names', () => {
   assert.throws(
     () => new Kafka({ bootstrap: 'a:1' } as unknown as KafkaOptions),
     /specify the bootstrap servers as brokers: \['HOST:PORT'/,

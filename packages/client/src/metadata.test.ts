@@ -137,7 +137,7 @@ test('reconnects to lost brokers, no more often than the backoff allows', async 
   assert.ok(broker.count(ApiVersions) >= 1)
 })
 
-test('sends two lookups for the same partition in separate requests, because brokers reject duplicates', async () => {
+test('sends two offset lookups for the same partition in separate requests, because brokers reject duplicates', async () => {
   const { time, broker, open } = await fakeCluster()
   broker.on(ListOffsets, ({ topics }) => ({
     topics: topics.map(({ name, partitions }) => ({

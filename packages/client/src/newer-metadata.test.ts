@@ -39,7 +39,7 @@ test("a group's lag includes a partition that was added after the topic's metada
   assert.deepEqual([...ends.values()], [5])
 })
 
-test('a request to delete records goes to the current leader, even if the cached leader is stale', async () => {
+test('a DeleteRecords request is sent to the current leader, even if the cached leader is stale', async () => {
   const { time, network, broker, open } = await fakeCluster()
   const other = await FakeBroker.start(network.join('b2'), 9092)
   let leaderId = 1

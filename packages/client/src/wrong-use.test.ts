@@ -166,7 +166,7 @@ for (const [code, outcome, withinMs] of [
   })
 }
 
-test('an admin function that is passed a kafkajs object or a single name fails with a usage message', async () => {
+test('an admin function fails with a usage message if it is passed a kafkajs-style object or a single name', async () => {
   const { open } = await fakeCluster()
   const client = await open()
   const rows: [call: Promise<unknown>, signed: RegExp][] = [

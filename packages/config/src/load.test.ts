@@ -604,7 +604,7 @@ test('a broker-wide setting that no listener uses causes a warning', () => {
   )
 })
 
-test('warns about token claims that are not verified, and names the settings that enable the checks', () => {
+test('warns about token claims that are not verified, and names the settings that enable verification', () => {
   const reasons = loadConfig({ overrides: OAUTH }).ignored.map(({ key, reason }) => `${key}: ${reason}`)
   assert.match(
     reasons[0]!,

@@ -141,7 +141,7 @@ test('pages still load immediately after a broker has stopped', { timeout: 20_00
   assert.equal((await console.lines('/topics/orders/records')).length, 1)
 })
 
-test('reports an unresponsive broker promptly, without blocking the statistics of the others', {
+test('reports an unresponsive broker promptly, without blocking the statistics of the other brokers', {
   timeout: 20_000,
 }, async () => {
   await using cluster = await LocalCluster.start({ storage: 'memory', port: 0, brokers: 2 })

@@ -31,7 +31,7 @@ test('a multi-valued header round-trips as an array, regardless of the header na
   ])
 })
 
-test("kafkajs options are mapped to those of Ottla's client", async () => {
+test('kafkajs options are mapped to Ottla client options', async () => {
   const { sasl, ...client } = clientOptions({
     connectionTimeout: 1,
     requestTimeout: 2,

@@ -190,7 +190,7 @@ test('a codec is compiled only once, and defining a schema does not compile it',
   }
 })
 
-test('requesting a codec for an unsupported version throws', () => {
+test('requesting a codec for an unsupported version throws an error', () => {
   assert.throws(() => Sample.at(4), /Sample supports versions 0 to 3, not 4/)
   assert.throws(() => Fetch.request.at(3), /FetchRequest supports versions 4 to 18, not 3/)
 })

@@ -46,7 +46,7 @@ test('with --end-with-stdin, a broker exits when its parent process does, even i
   rmSync(data, { recursive: true })
 })
 
-test('reads the same data directory from a properties file encoded in Latin-1, UTF-8 or UTF-16', {
+test('resolves the same data directory from a properties file encoded in Latin-1, UTF-8 or UTF-16', {
   timeout: 60_000,
 }, async () => {
   const parent = mkdtempSync(join(tmpdir(), 'ottla-'))
@@ -202,7 +202,7 @@ test('warns if --listen replaces a TLS listener', { timeout: 60_000 }, async () 
   rmSync(data, { recursive: true })
 })
 
-test('warns if fewer brokers are started than the data directory contains, and reports the expected count', async () => {
+test('warns if the data directory contains data for more brokers than are started, and reports the expected count', async () => {
   const data = mkdtempSync(join(tmpdir(), 'ottla-'))
   for (const name of ['broker-1', 'broker-2', 'broker-3']) mkdirSync(join(data, name))
   const main = fileURLToPath(new URL('main.ts', import.meta.url))

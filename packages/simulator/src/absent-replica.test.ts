@@ -24,7 +24,7 @@ function startsFromScratch(cluster: SimulatedCluster, id: number): boolean {
 
 for (const [name, offlineDays] of [
   ['a replica that is offline for less than three days replicates the tombstone that it missed', 2],
-  ['a replica that misses a tombstone for more than three days fetches the partition again from the start', 4],
+  ['a replica that misses a tombstone for more than three days refetches the whole partition', 4],
 ] as const) {
   test(name, async () => {
     const settings = { 'log.cleaner.backoff.ms': '5000' }
@@ -92,7 +92,7 @@ test('replication continues after a leader change and after a restart of the new
   await cluster.time.until(producer[Symbol.asyncDispose]())
 })
 
-test('a new replica refetches the log if it was interrupted mid-transaction and compaction removed the transaction marker', async () => {
+test('a new replica refetches the log if replication was interrupted mid-transaction and compaction removed the transaction marker', async () => {
   const settings = { 'log.cleaner.backoff.ms': '5000' }
   const brokerSettings = [{}, {}, { 'replica.fetch.max.bytes': '100', 'replica.fetch.response.max.bytes': '100' }]
   await using cluster = await SimulatedCluster.start({ seed: 'marker', settings, brokerSettings })

@@ -7,7 +7,7 @@ import { Trial } from './search/trial.ts'
 const SEEDS_MAX = 30
 
 for (const lie of ['files', 'names'] as const) {
-  test(`the checkers detect a disk that skips fsyncs of ${lie}`, async () => {
+  test(`the checkers detect a disk that skips fsyncs of ${lie === 'names' ? 'directories' : lie}`, async () => {
     assert.match(await firstAnomalies({ ...SINGLE_BROKER, faults: ['power-loss'], lie }), /^(lost|not in sync)/)
   })
 }

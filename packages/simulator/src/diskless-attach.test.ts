@@ -31,7 +31,7 @@ async function transact(w: Awaited<ReturnType<typeof tieredFixture>>): Promise<v
   await time.run(20_000)
 }
 
-test('transactions in segments that are merged in parts', async (t) => {
+test('transactions in segments that are merged in multiple parts', async (t) => {
   const configs = { 'diskless.enable': 'true', 'internal.segment.bytes': '2500' }
   await using w = await tieredFixture({ replicas: [2], configs, settings: { 'diskless.merge.interval.ms': '10000' } })
   const { time, objects: store } = w.cluster

@@ -48,7 +48,7 @@ test('a diskless partition survives two consecutive unclean elections, but loses
   assert.deepEqual(await cluster.time.until(cluster.objects.list('diskless/')), [])
 })
 
-test('a stale leader recovers its records from an unlisted merged segment that extends beyond them', async () => {
+test('a stale leader recovers its records from a merged segment that ends beyond its log and is not listed in a manifest', async () => {
   const configs = { 'diskless.enable': 'true', 'internal.segment.bytes': '1000000', 'retention.ms': '-1' }
   const settings = { 'diskless.merge.interval.ms': '30000' }
   await using fixture = await tieredFixture({ replicas: [3, 2], configs, settings })
@@ -73,7 +73,7 @@ test('a stale leader recovers its records from an unlisted merged segment that e
   assert.deepEqual(await fixture.read(), ['0', '1', 'new4', 'new5', 'new6'])
 })
 
-test('a replica’s saved copy of truncated records contains the data, not object references', async () => {
+test('a replica’s backup of truncated records contains the record data, not object references', async () => {
   const configs = { 'diskless.enable': 'true', 'internal.segment.bytes': '1000000' }
   await using fixture = await tieredFixture({ replicas: [3, 2], configs })
   const { cluster } = fixture
@@ -94,7 +94,7 @@ test('a replica’s saved copy of truncated records contains the data, not objec
   assert.equal(endOffsetOf(copy), 3)
 })
 
-test('a new leader merges the records of its predecessor without waiting for the merge interval', async () => {
+test('a new leader merges the previous leader’s records without waiting for the merge interval', async () => {
   const configs = { 'diskless.enable': 'true', 'internal.segment.bytes': '1000000' }
   await using fixture = await tieredFixture({ replicas: [1, 2], configs })
   await fixture.put(2)

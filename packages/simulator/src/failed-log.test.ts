@@ -166,11 +166,11 @@ for (const isDamaged of [true, false]) {
 }
 
 for (const [name, { configs, isCrash }] of Object.entries({
-  'an eligible replica': { configs: { 'min.insync.replicas': '3' }, isCrash: false },
-  'a replica in doubt': { configs: { 'min.insync.replicas': '3' }, isCrash: true },
+  'the election of an eligible leader replica': { configs: { 'min.insync.replicas': '3' }, isCrash: false },
+  'the election of a replica that shut down uncleanly': { configs: { 'min.insync.replicas': '3' }, isCrash: true },
   'an unclean election': { configs: { 'unclean.leader.election.enable': 'true' }, isCrash: false },
 })) {
-  test(`when two candidates have unreadable logs, the partition gets a leader through ${name}`, async () => {
+  test(`when two leader candidates have unreadable logs, leadership is restored through ${name}`, async () => {
     await using w = await fixture('two unreadable', configs)
     await w.send('a')
     if (isCrash) w.cluster.crashBroker(3, { power: false })

@@ -28,7 +28,7 @@ test('producers do not wait for a killed broker’s session to expire, even if i
   await cluster.time.until(producer[Symbol.asyncDispose]())
 })
 
-test('neither producers nor a killed broker that restarts immediately wait for its old session to expire', async () => {
+test('after a broker is killed and restarts immediately, neither the broker nor producers wait for its old session to expire', async () => {
   for (const killed of [1, 3]) {
     await using cluster = await SimulatedCluster.start({ seed: 'started again', brokers: 3 })
     const client = await cluster.client()

@@ -199,7 +199,7 @@ test('a consumer without committed offsets or a reset policy does not fail if it
   assert.equal(String((await time.until(consumer.records().next())).value!.value), 'b')
 })
 
-test('a transactional offset commit for a deleted topic is rejected, even if another offset in it has no topic id', async () => {
+test('a transactional offset commit for a deleted topic is rejected, even if another offset in the request has no topic id', async () => {
   await using w = await fixture('transaction')
   const { time } = w.cluster
   await time.until(createTopics(w.admin, [{ name: 'other', assignments: [IDS] }]))

@@ -9,7 +9,7 @@ import { DATA_DIRECTORY } from './machine.ts'
 const TOPIC = 't'
 const RECORDS = 20
 
-test('after a power failure, a broker restored from a stale online or offline backup is not elected', async () => {
+test('after a power failure, a broker restored from a stale online or offline backup is not elected leader', async () => {
   for (const isCopiedRunning of [false, true]) {
     await using cluster = await SimulatedCluster.start({ seed: 'restored copy', brokers: 3 })
     const client = await cluster.client()

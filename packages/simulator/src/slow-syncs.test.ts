@@ -11,7 +11,7 @@ import { NO_PACE } from './pace.ts'
  */
 const SYNC_MS = 53
 
-test('a record is acknowledged as soon as all replicas have fsynced it, even if the fetch also covers idle partitions', async () => {
+test('a record is acknowledged as soon as all replicas have fsynced it, even if the replica fetch also includes idle partitions', async () => {
   const cluster = await SimulatedCluster.start({ seed: 'slow syncs', pace: { ...NO_PACE, syncMs: () => SYNC_MS } })
   for (const id of cluster.ids) cluster.slowSyncs(id, 0)
   const { time } = cluster

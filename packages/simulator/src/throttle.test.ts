@@ -125,7 +125,7 @@ test('throttled replicas do not delay unthrottled ones, and resume when the thro
   assert.ok((await untilInSync(w)) < 5000)
 })
 
-test('a follower with only throttled partitions still fetches often enough to detect whether its leader is alive', async () => {
+test('a follower with only throttled partitions still fetches often enough to detect a leader failure', async () => {
   await using w = await fixture('asks', {
     broker: 2,
     entries: { 'follower.replication.throttled.rate': '100' },

@@ -45,14 +45,14 @@ function savedReasons({ cluster }: Fixture): string[] {
   return disk.exists(directory) ? disk.list(directory).map(({ name }) => name) : []
 }
 
-test('with unclean elections enabled, a leader saves its uncommitted tail with the reason unclean-election', async () => {
+test('with unclean elections enabled, a leader backs up its uncommitted records with the reason "unclean-election"', async () => {
   await using w = await tieredFixture({ ...REPLICAS, configs: UNCLEAN })
   await electWithUncommittedTail(w)
   assert.deepEqual(await w.read(), numbers(9))
   assert.deepEqual(savedReasons(w), ['unclean-election'])
 })
 
-test('with unclean elections enabled, a leader serves clients even without disk space to save its uncommitted tail', async () => {
+test('with unclean elections enabled, a leader serves clients even without disk space to back up its uncommitted records', async () => {
   await using w = await tieredFixture({ ...REPLICAS, configs: UNCLEAN })
   w.cluster.fillDisk(2, 8_000_000)
   await electWithUncommittedTail(w)
@@ -61,7 +61,7 @@ test('with unclean elections enabled, a leader serves clients even without disk 
   assert.ok(hasLogged(w, 'tiering.tail-not-saved'))
 })
 
-test('with unclean elections disabled, a leader that lacks disk space to save its tail does not truncate it, and logs a remedy', async () => {
+test('with unclean elections disabled, a leader without disk space for a backup keeps its uncommitted records, and logs how to fix it', async () => {
   await using w = await tieredFixture(REPLICAS)
   const freeSpace = w.cluster.fillDisk(2, 8_000_000)!
   await electWithUncommittedTail(w)
@@ -74,7 +74,7 @@ test('with unclean elections disabled, a leader that lacks disk space to save it
 })
 
 for (const how of ['restart', 'crash']) {
-  test(`a leader does not commit a tail that it cannot save, so uploaded records survive a ${how}`, async () => {
+  test(`a leader does not commit a log tail that it cannot back up, so uploaded records survive a ${how}`, async () => {
     await using w = await tieredFixture(REPLICAS)
     const { cluster } = w
     const freeSpace = cluster.fillDisk(2, 8_000_000)!
@@ -88,7 +88,7 @@ for (const how of ['restart', 'crash']) {
   })
 }
 
-test('a leader restarted as the sole replica does not commit a tail that it cannot save', async () => {
+test('a leader restarted as the sole replica does not commit a log tail that it cannot back up', async () => {
   await using w = await tieredFixture(REPLICAS)
   const { cluster, client } = w
   const freeSpace = cluster.fillDisk(2, 8_000_000)!
@@ -127,7 +127,7 @@ test('a follower does not read remote segments while the manifest ends within it
 })
 
 for (const how of ['restart', 'crash']) {
-  test(`during an outage of the store, a sole replica serves all its records soon after a ${how}, without an append`, async () => {
+  test(`during an object store outage, a sole replica serves all its records soon after a ${how}, without needing a new write`, async () => {
     await using w = await tieredFixture({ replicas: [2], configs: { 'local.retention.bytes': '-2' } })
     const { cluster } = w
     await w.put(4)

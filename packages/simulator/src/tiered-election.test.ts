@@ -81,7 +81,7 @@ test('a new leader compares its log with the manifest without waiting for the up
   assert.deepEqual(await cluster.time.until(Promise.all([first, send('idle')])), [0, 1])
 })
 
-test('during an object store outage, an empty log blocks other topics on the same connection only once', async () => {
+test('during an object store outage, only the first write to an empty tiered log delays other topics on the same connection', async () => {
   await using w = await tieredFixture({ replicas: [1, 2, 3] })
   const { cluster } = w
   const { time } = cluster
@@ -208,7 +208,7 @@ test('preserves batch order if the first batch is rejected before transaction ve
   assert.deepEqual([await send(1), await send(0), await send(1)], ['OUT_OF_ORDER_SEQUENCE_NUMBER', 'NONE', 'NONE'])
 })
 
-test('preserves batch order if the first batch is rejected while the leader has no session', async (t) => {
+test('preserves batch order if the first batch is rejected while the leader has no broker session', async (t) => {
   await using w = await tieredFixture({ replicas: [1, 2] })
   await w.put(1)
   const send = await idempotentSender(w, 1)
@@ -218,7 +218,7 @@ test('preserves batch order if the first batch is rejected while the leader has 
   assert.deepEqual([await send(1), await send(0), await send(1)], ['OUT_OF_ORDER_SEQUENCE_NUMBER', 'NONE', 'NONE'])
 })
 
-test('a rejected retry does not block a producer whose state has been removed from the log', async () => {
+test('a rejected retry does not block a producer after its producer state has expired', async () => {
   await using w = await tieredFixture({
     replicas: [2, 1],
     configs: { 'min.insync.replicas': '2' },

@@ -20,7 +20,7 @@ async function configure({ cluster, client }: Fixture, configs: Record<string, s
 
 // A broker whose watch was compacted receives many changes in one metadata image. The mocks simulate this by dropping the images in
 // between.
-test('a deposed leader commits no unreplicated records when an update enables tiering and lowers min.insync.replicas', async (t) => {
+test('a deposed leader commits no unreplicated records when a config change enables tiering and lowers min.insync.replicas', async (t) => {
   await using w = await tieredFixture({ replicas: [2, 3], configs: { ...UNTIERED, 'min.insync.replicas': '2' } })
   const { cluster, client } = w
   const { time } = cluster
@@ -52,7 +52,7 @@ test('a deposed leader commits no unreplicated records when an update enables ti
   assert.deepEqual(new Set(highWatermarks), new Set([2]))
 })
 
-test('a leader re-elected as tiering is enabled preserves the segments uploaded by the interim leader', async (t) => {
+test('a leader that is re-elected while tiering is being enabled preserves the segments uploaded by the interim leader', async (t) => {
   await using w = await tieredFixture({ replicas: [2, 3], configs: UNTIERED })
   const { cluster, client } = w
   const { time } = cluster
@@ -77,7 +77,7 @@ test('a leader re-elected as tiering is enabled preserves the segments uploaded 
 })
 
 for (const replicas of [[2], [2, 3]]) {
-  test(`a leader from a pre-tiering backup checks the manifest when tiering is enabled (replicas ${replicas})`, async () => {
+  test(`a leader restored from a pre-tiering backup checks the manifest when tiering is enabled (replicas ${replicas})`, async () => {
     await using w = await tieredFixture({ replicas, configs: UNTIERED })
     const { cluster } = w
     const { time } = cluster

@@ -33,7 +33,7 @@ for (const [remedy, kept] of [
   ['restore', 5],
   ['rebuild', 4],
 ] as const) {
-  test(`a leader that needs the producer state of a lost object logs the object’s key, and recovers after a ${remedy}`, async () => {
+  test(`a leader that needs producer state from a lost object logs the object’s key, and recovers after a ${remedy}`, async () => {
     await using w = await tieredFixture({ replicas: [2], configs: UNCLEAN })
     const { cluster } = w
     const lost = await loseLastObject(w)
@@ -52,7 +52,7 @@ for (const [remedy, kept] of [
     assert.deepEqual(await w.read(), [...numbers(kept), '6'])
   })
 
-  test(`a new follower that needs the producer state of a lost object logs the object’s key, and joins the ISR after a ${remedy}`, async () => {
+  test(`a new follower that needs producer state from a lost object logs the object’s key, and joins the ISR after a ${remedy}`, async () => {
     await using w = await tieredFixture({ replicas: [2] })
     const { time } = w.cluster
     const lost = await loseLastObject(w)
@@ -93,7 +93,7 @@ test('rebuilding the manifest before the broker starts preserves the end offset 
 })
 
 for (const count of [1, 2]) {
-  test(`restoring a backup that ends in ${count} adjacent filler segments preserves later segments, even if the start of its leader epoch is lost`, async () => {
+  test(`restoring a backup that ends within ${count} adjacent lost segments preserves later segments, even if the epoch start offset is lost`, async () => {
     await using w = await tieredFixture({ replicas: [2], configs: UNCLEAN })
     const { cluster } = w
     const { time } = cluster

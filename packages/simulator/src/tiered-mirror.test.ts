@@ -45,5 +45,5 @@ async function restoreMirror(sourceStartOffset: number): Promise<void> {
 
 test('a mirror restored from a backup resumes mirroring after the uploaded records', () => restoreMirror(0))
 
-test('a mirror restored from a backup resumes even if the source has deleted the records that follow the backup', () =>
+test('a mirror restored from a backup resumes even if the source has deleted the records written after the backup', () =>
   restoreMirror(5))

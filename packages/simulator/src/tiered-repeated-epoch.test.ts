@@ -97,7 +97,7 @@ for (const replicas of [[2], [2, 3]]) {
   })
 }
 
-test('records written after a restore survive if the log ends in the filler for a lost object', async () => {
+test('records written after a restore survive if the log ends within the offset range of a lost object', async () => {
   await using w = await tieredFixture({ replicas: [2], configs: { 'remote.storage.enable': 'false' } })
   const { time, image } = w.cluster
   const restoreCluster = await backUp(w)
@@ -117,7 +117,7 @@ test('records written after a restore survive if the log ends in the filler for 
   await assertNewRecords(w, 3)
 })
 
-test('records written after a restore during an object store outage survive, even below the manifest’s start', async () => {
+test('records written after a restore during an object store outage survive, even below the manifest’s start offset', async () => {
   await using w = await tieredFixture({ replicas: [2] })
   const { cluster, client } = w
   const restoreCluster = await backUp(w)
@@ -136,7 +136,7 @@ test('records written after a restore during an object store outage survive, eve
 })
 
 for (const count of [0, 3]) {
-  test(`a local log that ends before the manifest’s start offset is saved only if it has new records (${count} new)`, async () => {
+  test(`a local log that ends before the manifest’s start offset is backed up only if it has new records (${count} new)`, async () => {
     await using w = await tieredFixture({ replicas: [2], configs: { 'remote.storage.enable': 'false' } })
     const restoreCluster = await backUp(w)
     await restoreCluster()
@@ -155,7 +155,7 @@ for (const count of [0, 3]) {
   })
 }
 
-test('a leader saves records appended after a restore, even if their timestamps are old', async () => {
+test('a leader backs up records appended after a restore, even if their timestamps are old', async () => {
   await using w = await tieredFixture({ replicas: [2], configs: { 'remote.storage.enable': 'false' } })
   const { time } = w.cluster
   const restoreCluster = await backUp(w)
@@ -177,7 +177,7 @@ test('a leader saves records appended after a restore, even if their timestamps 
 })
 
 for (const isDiskless of [false, true]) {
-  test(`a ${isDiskless ? 'diskless ' : ''}leader saves its records before discarding them for a manifest with a higher epoch`, async (t) => {
+  test(`a ${isDiskless ? 'diskless ' : ''}leader backs up its records before discarding them because the manifest has a higher epoch`, async (t) => {
     const settings = { 'diskless.merge.interval.ms': '5000' }
     await using w = await tieredFixture({ replicas: [2, 3], configs: { 'diskless.enable': `${isDiskless}` }, settings })
     const { cluster } = w

@@ -39,7 +39,7 @@ async function electStaleReplica(w: Fixture, meanwhile?: () => Promise<unknown>)
 // A broker whose watch was compacted receives many changes in one metadata image. The mocks simulate this by dropping the images in
 // between.
 for (const hasRead of [false, true]) {
-  test(`a re-elected leader serves the uploads of an epoch that it missed${hasRead ? ' (manifest read)' : ''}`, async (t) => {
+  test(`a re-elected leader serves the records uploaded during a leader epoch that it missed${hasRead ? ' (after rereading the manifest)' : ''}`, async (t) => {
     await using w = await tieredFixture({ replicas: [3, 2], settings: SETTINGS })
     const { cluster } = w
     await cluster.stopBroker(3)
@@ -60,7 +60,7 @@ for (const hasRead of [false, true]) {
   })
 }
 
-test('a stale replica serves all uploaded records if it is elected in the update that enables tiering', async (t) => {
+test('a stale replica serves all uploaded records if it is elected in the metadata update that enables tiering', async (t) => {
   await using w = await tieredFixture({ replicas: [3, 2], configs: { 'remote.storage.enable': 'false' } })
   const { cluster } = w
   await w.put(2)
@@ -83,7 +83,7 @@ test('a stale replica serves all uploaded records if it is elected in the update
   assert.deepEqual(await w.read(), numbers(9))
 })
 
-test('a former leader with uncommitted records serves all uploaded records if it is elected as tiering is enabled', async (t) => {
+test('a former leader with uncommitted records serves all uploaded records if it is elected while tiering is being enabled', async (t) => {
   await using w = await tieredFixture({
     replicas: [3, 2],
     settings: SETTINGS,
@@ -132,7 +132,7 @@ test('a sole replica restored from an empty backup reports the end offset of the
   assert.equal((await time.until(listOffsets(w.client, [{ ...PLACE, at: 'end' }])))[0]!.offset, 9)
 })
 
-test('a re-elected leader reports the remote end offset even if it had cached a manifest that it never owned', async (t) => {
+test('a re-elected leader reports the remote end offset even if it had cached another leader’s manifest', async (t) => {
   await using w = await tieredFixture({
     replicas: [3, 2],
     settings: SETTINGS,
@@ -168,7 +168,7 @@ test('a re-elected leader reports the remote end offset even if it had cached a 
   assert.equal((await time.until(listOffsets(w.client, [{ ...PLACE, at: 'end' }])))[0]!.offset, 9)
 })
 
-test('a stale replica appends after the remote log if one update makes it both leader and sole replica', async (t) => {
+test('a stale replica appends after the remote log if one metadata update makes it both leader and sole replica', async (t) => {
   await using w = await tieredFixture({ replicas: [3, 2], settings: SETTINGS })
   const { cluster, client } = w
   const { time } = cluster
@@ -246,7 +246,7 @@ test('a new replica elected before its first fetch response preserves the log st
   assert.deepEqual(await w.read(), numbers(7).slice(2))
 })
 
-test('a replica that has lost the start offset in a crash fetches it again before it joins the ISR', async () => {
+test('a replica that lost its log start offset in a crash refetches the offset before joining the ISR', async () => {
   await using w = await tieredFixture({
     replicas: [3],
     configs: { 'local.retention.ms': '100' },

@@ -81,7 +81,7 @@ test('a leader without a start offset checkpoint does not report its local start
   assert.deepEqual(await w.read(), numbers(10))
 })
 
-test('if restored metadata reuses leader epochs, the partition gets a higher epoch than any in the object store', async () => {
+test('if restored metadata reuses leader epochs, the partition’s epoch is bumped above every epoch in the object store', async () => {
   await using w = await tieredFixture({ replicas: [1, 2] })
   const { cluster } = w
   const { time } = cluster
@@ -126,7 +126,7 @@ test('a topic recreated while a broker is down does not inherit the old log star
   )
 })
 
-test('a leader that missed a deletion adopts the remote start offset after deleting its older local segments', async () => {
+test('a leader that missed a record deletion adopts the remote start offset after deleting its older local segments', async () => {
   await using w = await tieredFixture({ replicas: [1, 2], configs: { 'local.retention.bytes': '100000' } })
   const { cluster, client } = w
   const { time } = cluster
@@ -236,7 +236,7 @@ test('a crash leaves no gap in the log if retention was deleting a segment at th
   assert.deepEqual(await w.read(), numbers(10).slice(1))
 })
 
-test('a replica that was offline when tiering was enabled has no gap, even if its local retention was ahead', async () => {
+test('a replica that was offline when tiering was enabled has no offset gap, even if retention deleted more of its log than the leader’s', async () => {
   await using w = await tieredFixture({ replicas: [1, 2], configs: UNTIERED, settings: NO_PERIODIC_CHECKPOINT })
   const { cluster } = w
   const { time } = cluster

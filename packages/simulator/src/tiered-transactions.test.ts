@@ -65,7 +65,7 @@ async function moveTo(w: Fixture, id: number): Promise<void> {
   assert.equal(w.state().leader, id)
 }
 
-test('a backup that ends at a replaced marker does not conflict with the later segments', async () => {
+test('a backup that ends at a lost and replaced transaction marker does not conflict with later segments', async () => {
   await using w = await tieredFixture({ replicas: [2], configs: UNCLEAN })
   const { cluster } = w
   let backup!: ReturnType<typeof copyOf>
@@ -128,7 +128,7 @@ async function markersReplacing(
   return [...batchesIn(filler!)].filter((batch) => isControl(readBatchHeader(batch, 0).attributes)).length
 }
 
-test('a lost marker is replaced even if the producer snapshot before it is corrupt', async () => {
+test('a lost transaction marker is replaced even if the preceding producer snapshot is corrupt', async () => {
   await using w = await tieredFixture({ replicas: [2] })
   const { time } = w.cluster
   const other = new Producer(w.client)

@@ -189,7 +189,7 @@ test('if all disks of a partition are lost, the uploaded records survive and new
   assert.deepEqual(await w.read(), ['0', '1', '2', '3', '4', '5', '6', '7', '8', '10', '11', '12', '13', '14'])
 })
 
-test('the objects of a topic deleted during an object store outage are removed later, whichever broker is controller', async () => {
+test('the objects of a topic deleted during an object store outage are removed later, regardless of which broker is the controller', async () => {
   await using w = await tieredFixture({ replicas: [1, 2, 3] })
   const { cluster } = w
   await w.put(5)
@@ -240,7 +240,7 @@ test('producers whose batches are being uploaded when their broker stops are red
   assert.deepEqual([...new Set(await cluster.time.until(Promise.all(outcomes)))], ['NOT_LEADER_OR_FOLLOWER'])
 })
 
-test('the next sweep removes an object that was uploaded after its deleted topic was swept', async () => {
+test('an object whose upload completes after its deleted topic was garbage-collected is removed by the next sweep', async () => {
   await using w = await tieredFixture({ replicas: [1] })
   const { cluster } = w
   await w.put(2)

@@ -78,7 +78,7 @@ for (const options of [{ minInSync: 2 }, { minInSync: 1 }, { usesElr: false }]) 
 }
 
 for (const options of [{ minInSync: 2 }, { minInSync: 1 }, { usesElr: false }]) {
-  test(`a broker that restarts before the others are fenced remains a leader candidate: ${JSON.stringify(options)}`, async () => {
+  test(`a broker that restarts before the other brokers are fenced remains a leader candidate: ${JSON.stringify(options)}`, async () => {
     await using w = await crashed(options)
     const { cluster } = w
     for (const id of [1, 2]) await cluster.startBroker(id)

@@ -52,7 +52,7 @@ test('the store works with a user that has read and write permission only on its
 })
 
 test(
-  'works with an etcd that restricts status and compaction to administrators, like 3.6.11, and warns that it will fill up',
+  'works with an etcd that restricts status and compaction to administrators, like 3.6.11, and logs that compaction needs the root role',
   options,
   async (t) => {
     await using etcd = await EtcdMember.start()
@@ -140,7 +140,7 @@ test(
 )
 
 test(
-  'a running store treats etcd as unavailable while its password is changed or its permissions are revoked',
+  'a running store treats etcd as unavailable while its user’s password is invalid or its permissions are revoked',
   options,
   async () => {
     await using etcd = await EtcdMember.start()
@@ -170,19 +170,23 @@ async function assertUnavailable(store: MetadataStore, message: RegExp): Promise
   assert.deepEqual(commit, { type: 'unknown' })
 }
 
-test('opening a store without the required permissions fails with an error that names them', options, async () => {
-  await using etcd = await EtcdMember.start()
-  using operator = await Operator.of(etcd)
-  const account = await operator.addUserOf('/another')
-  await operator.enable()
-  const assertRejected = async (given: typeof account | null, message: RegExp): Promise<void> => {
-    const opening = openStore({ addresses: [etcd.address], prefix: PREFIX, account: given })
-    await assert.rejects(opening, { name: StoreBroken.name, message })
-  }
-  await assertRejected(account, /no permission to read and write keys with the prefix "\/test\/"/)
-  await assertRejected({ ...account, password: 'guessed' }, /authentication failed/)
-  await assertRejected(null, /requires authentication: set a user in metadata.store/)
-})
+test(
+  'opening a store without the required permissions fails with an error that lists those permissions',
+  options,
+  async () => {
+    await using etcd = await EtcdMember.start()
+    using operator = await Operator.of(etcd)
+    const account = await operator.addUserOf('/another')
+    await operator.enable()
+    const assertRejected = async (given: typeof account | null, message: RegExp): Promise<void> => {
+      const opening = openStore({ addresses: [etcd.address], prefix: PREFIX, account: given })
+      await assert.rejects(opening, { name: StoreBroken.name, message })
+    }
+    await assertRejected(account, /no permission to read and write keys with the prefix "\/test\/"/)
+    await assertRejected({ ...account, password: 'guessed' }, /authentication failed/)
+    await assertRejected(null, /requires authentication: set a user in metadata.store/)
+  },
+)
 
 test('reauthenticates when its token expires, even if only a watch is active', options, async () => {
   await using etcd = await EtcdMember.start({ args: ['--auth-token-ttl', '1'] })
@@ -206,7 +210,7 @@ test('reauthenticates when its token expires, even if only a watch is active', o
 })
 
 test(
-  'a watch survives an etcd that reports an expired token as permission denied, as before 3.5.6',
+  'a watch recovers when etcd reports an expired token as "permission denied", as versions before 3.5.6 do',
   options,
   async () => {
     await using etcd = await EtcdMember.start()

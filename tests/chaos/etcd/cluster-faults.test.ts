@@ -73,7 +73,7 @@ const place = (...members: readonly { address: string }[]): string =>
   `etcd://${members.map(({ address }) => address).join(',')}/three`
 
 test(
-  'brokers survive an etcd that is unresponsive for longer than a session, and resume when it returns',
+  'brokers survive an etcd outage longer than the session timeout, and resume when etcd recovers',
   options,
   async (t) => {
     await using etcd = await EtcdMember.start()
@@ -89,21 +89,17 @@ test(
   },
 )
 
-test(
-  'producers are unaffected by an etcd that is killed and returns within the session timeout',
-  options,
-  async (t) => {
-    await using etcd = await EtcdMember.start()
-    await underLoad(t, { store: () => place(etcd), sessionMs: LONG_SESSION_MS }, async ({ client }) => {
-      const before = await stateOf(client, TOPIC)
-      await etcd.restart()
-      assert.deepEqual(await stateOf(client, TOPIC), before)
-    })
-  },
-)
+test('producers are unaffected if etcd is killed and restarts within the session timeout', options, async (t) => {
+  await using etcd = await EtcdMember.start()
+  await underLoad(t, { store: () => place(etcd), sessionMs: LONG_SESSION_MS }, async ({ client }) => {
+    const before = await stateOf(client, TOPIC)
+    await etcd.restart()
+    assert.deepEqual(await stateOf(client, TOPIC), before)
+  })
+})
 
 test(
-  'leaders keep their partitions and acknowledge records when any one of three etcd members is killed',
+  'leaders retain leadership and acknowledge records when any one of three etcd members is killed',
   options,
   async (t) => {
     await using etcd = await startEtcd(3)
@@ -119,7 +115,7 @@ test(
 )
 
 test(
-  'a leader partitioned only from etcd acknowledges nothing on its own, and becomes a follower when it reconnects',
+  'a leader partitioned only from etcd acknowledges no unreplicated writes, and becomes a follower when it reconnects',
   options,
   async (t) => {
     await using etcd = await EtcdMember.start()
@@ -136,7 +132,7 @@ test(
 )
 
 test(
-  'a leader paused for longer than its session loses leadership, and acknowledges nothing on its own',
+  'a leader paused beyond its session timeout loses leadership, and acknowledges no unreplicated writes',
   options,
   async (t) => {
     await using etcd = await EtcdMember.start()
@@ -167,7 +163,7 @@ test('while etcd is out of space, topic creation fails but produce requests succ
   })
 })
 
-test('a broker whose revision was compacted in etcd reloads all metadata', options, async (t) => {
+test('a broker reloads all metadata if etcd has compacted its watch revision', options, async (t) => {
   await using etcd = await EtcdMember.start()
   await using proxy = await TcpProxy.to(etcd.port)
   await underLoad(t, { store: (id) => place(id === ALL[2] ? proxy : etcd) }, async ({ cluster, client }) => {

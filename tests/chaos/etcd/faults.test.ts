@@ -27,7 +27,7 @@ test('an etcd restart loses no commits or watch events', options, async () => {
 })
 
 test(
-  'when etcd is unreachable, a commit fails as unknown and a read as unavailable, in bounded time and with its address',
+  'when etcd is unreachable, a commit times out with an unknown outcome, and a read times out with an error that names the address',
   options,
   async () => {
     await using etcd = await EtcdMember.start()
@@ -48,7 +48,7 @@ test(
   },
 )
 
-test('if one of three members is paused, requests and watches fail over to another', options, async () => {
+test('if one of three etcd members is paused, requests and watches fail over to another member', options, async () => {
   await using cluster = await startEtcd(3)
   const [first, second] = cluster.members
   await using store = await openStore({ addresses: cluster.members.map(({ address }) => address) })
@@ -149,7 +149,7 @@ test('writes have an unknown outcome until etcd’s corruption alarm is cleared'
 })
 
 test(
-  'an etcd with lower limits fails large writes as unknown with a specific error, and accepts the others',
+  'a write that exceeds etcd’s configured limits has an unknown outcome and logs the relevant flags, while smaller writes succeed',
   options,
   async () => {
     const limits = ['--max-request-bytes', '100000', '--max-txn-ops', '8']

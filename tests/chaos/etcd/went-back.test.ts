@@ -70,7 +70,7 @@ test('rejects an etcd that was restored from a backup, and does not write to it'
   })
 })
 
-test('watches also reject a restored etcd that has since reached newer revisions', options, async () => {
+test('a watch also detects a restored etcd, even if that etcd has since reached newer revisions', options, async () => {
   await withStaleResponses(systemClock, async ({ store, older }) => {
     await using other = await openStore({ addresses: [older.address], prefix: '/other' })
     for (let i = 0; i < 9; i++) await committed(other, 'x', `${i}`)

@@ -82,7 +82,7 @@ describe('consumer groups of real clients', skip === undefined ? {} : { skip }, 
 
   describe('stabilize in the minimum number of rebalances', { concurrency: true }, () => {
     for (const { client, assignor } of CASES) {
-      test(`${client.name}, ${assignor}: stabilizes after members join, leave or crash, and topics or partitions change`, async () => {
+      test(`${client.name}, ${assignor}: stabilizes after members join, leave or crash, and after topic or partition changes`, async () => {
         const group = nameOf('life', client, assignor)
         const lifecycle = parties.use(
           new GroupLifecycle({ observer, bootstrap: broker.bootstrap, group, client, assignor }),

@@ -42,7 +42,7 @@ describe('coverage of API versions', () => {
     assert.deepEqual(coverageOf(other, [CLOSED]), [false, false])
   })
 
-  test('includes only versions that both brokers advertise and at least one implements', () => {
+  test('includes only API versions that both brokers advertise and at least one broker implements', () => {
     const range = (apiKey: number, minVersion: number, maxVersion: number) => ({ apiKey, minVersion, maxVersion })
     const ours = { apiKeys: [range(0, 0, 12), range(3, 2, 13), range(18, 0, 4)] }
     const theirs = { apiKeys: [range(0, 0, 5), range(3, 0, 4), range(16, 0, 5)] }

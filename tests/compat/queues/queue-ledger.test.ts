@@ -43,7 +43,7 @@ test('reports an unacknowledged record as lost, unless it was archived at the de
   ])
 })
 
-test('reports the redelivery of an accepted record, unless a new leader had not seen the acknowledgement', () => {
+test('reports the redelivery of an accepted record, unless the new leader had not received the acknowledgement', () => {
   for (const leaderChangeMs of [Infinity, 2_000]) {
     const queue = fixture({ leaderChangeMs })
     queue.got('a', 1_000)

@@ -17,7 +17,7 @@ const { skip: noPython } = await needs('python3-confluent-kafka')
 const clients = noPython === undefined ? ['ottla', 'debian-librdkafka'] : ['ottla']
 
 test(
-  `transactional copies by ${clients.join(' and then ')} equal the input although clients, leaders and coordinators are killed`,
+  `a topic is copied exactly once by ${clients.join(' and then ')} while clients, leaders and coordinators are killed`,
   options,
   async (t) => {
     // If the test fails, any child process that still runs is killed when this process exits.

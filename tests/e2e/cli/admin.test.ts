@@ -58,7 +58,7 @@ test('an error that affects several resources of a request is printed once, with
   assert.match(missing, /"no1"[\s\S]*"no2"/)
 })
 
-test('a command prints existing resources before reporting missing ones', async () => {
+test('describe commands print the existing resources before reporting the missing resources', async () => {
   await topicWithRecords('known')
   await alterGroupOffsets(client, 'known', { offsets: [{ topic: 'known', partition: 0, offset: 1 }] })
   assert.match(

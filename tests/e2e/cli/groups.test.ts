@@ -263,7 +263,7 @@ test('consume --group commits the printed records, leaves the group when interru
   }
 })
 
-test('consume --group fails if its output cannot be written, and does not commit the lost records', {
+test('consume --group fails if its output cannot be written, and does not commit the unwritten records', {
   timeout: 60_000,
 }, async () => {
   await using it = await fixture()

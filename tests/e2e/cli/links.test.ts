@@ -23,7 +23,7 @@ after(async () => {
   await source?.[Symbol.asyncDispose]()
 })
 
-test('a link mirrors topics until they are promoted, after which they accept writes', async () => {
+test('a link mirrors topics until they are promoted, and promoted topics accept writes', async () => {
   await there(['topic', 'create', 'orders', 'others', '--partitions', '2'])
   await there(['produce', 'orders', '--quiet'], { file: 'a\nb\nc\n' })
   const created = await here(['link', 'create', 'old', '--from', source!.bootstrap, '--topics', 'ord*'])

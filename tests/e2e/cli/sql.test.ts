@@ -201,7 +201,7 @@ test('a field named current_date is not mistaken for the SQL function', async ()
   assert.deepEqual(await csv('select count(*) as n from dated where _timestamp > "current_date"::date'), ['n', '2'])
 })
 
-test('a table function, macro or renamed view scans the whole topic even if another reference is filtered', async () => {
+test('a filter on one reference to a topic is not pushed down to a table function, macro or view that also reads the topic', async () => {
   const narrowed = 'orders o where o._offset = 0'
   assert.deepEqual(await csv(`select sum(count) as n from histogram(orders, country), ${narrowed}`), ['n', '3'])
   const macro = 'create macro size(t) as (select count(*) from query_table(t))'
@@ -212,7 +212,7 @@ test('a table function, macro or renamed view scans the whole topic even if anot
   assert.deepEqual(await csv(`${view}; select count(*) as n from b`), ['n', '3'])
 })
 
-test('undecodable records are omitted from the table with a warning, and can be queried in the rejected schema', async () => {
+test('undecodable records are omitted from the table with a warning, and can be queried as rejected.TOPIC', async () => {
   const unknownId = Buffer.from([0, 0, 0, 9, 9, 1])
   await fill('dirty', ['{"a":1}', '{"a":"x","b":', 'text', unknownId, { value: null }, '{"a":2}'])
   const lines = await csv(`select ${VALUES} from dirty where a > 0`)
@@ -326,7 +326,7 @@ test('a schema with a missing reference is reported for values and keys, and doe
   assert.match(notices[1]!, /^_key of "dangling" is not decoded in 1 record.*offset 2: the schema ids\/2 is unusable/)
 })
 
-test('a duplicate key resolves to its last value in a Protobuf map that is declared as repeated entries', async () => {
+test('the last value wins for a duplicate key in a Protobuf map declared as a repeated map_entry message', async () => {
   const schema = `syntax = "proto3";
     message M { repeated XEntry x = 1; message XEntry { option map_entry = true; string key = 1; int32 value = 2; } }`
   const entries = Buffer.from(['0a050a01611001', '0a050a01621002', '0a050a01611003'].join(''), 'hex')
@@ -506,7 +506,7 @@ test('an imported database cannot install an extension', async () => {
   assert.equal(requests, 0)
 })
 
-test('rejects disabling preserve_insertion_order', async () => {
+test('preserve_insertion_order cannot be disabled', async () => {
   assert.match(await ottla(['sql', 'set preserve_insertion_order = false'], { code: 1 }), /locked/)
 })
 

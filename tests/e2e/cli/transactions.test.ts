@@ -160,7 +160,7 @@ test('--from -N returns N records, regardless of offset gaps', async () => {
   assert.match(await ottla(['consume', 'newest', '--group', 'g', '--count', '3']), /^committed 2\naborted 2\nplain 2\n/)
 })
 
-test('consume --json --follow reports that it waits for open transactions, and marks aborted records', async () => {
+test('consume --json --follow reports that it is waiting for open transactions, and marks aborted records', async () => {
   await createTopic('followed')
   await leaveOpen('followed')
   const waiting = deferred<void>()
@@ -260,7 +260,7 @@ test('does not report a transaction as definitely hanging while a coordinator is
   )
 })
 
-test('reports an abort only once the partition confirms it, even after a lost response or without a leader', async () => {
+test('transaction abort reports success only after the partition confirms the abort, even if a response is lost or no leader exists', async () => {
   const { broker, open, time } = await fakeCluster()
   await time.run(HOUR_MS)
   const led = metadataResponse({ names: ['t'], partitions: 1 })

@@ -111,7 +111,7 @@ describe('MemoryDisk after a crash', () => {
     }
   })
 
-  test('after a failed sync the bytes become durable only if they are written again', async () => {
+  test('after a failed sync, the bytes become durable only if they are written again', async () => {
     for (const isWrittenAgain of [false, true]) {
       for (const seed of SEEDS) {
         const disk = withRoot({ random: seededRandom(seed) })

@@ -48,7 +48,7 @@ describe('NodeDisk', () => {
     assert.equal(modeOf(`${root}/a`), 0o755)
   })
 
-  test('a failure to lock a directory includes the likely cause in the error message', () => {
+  test('the error for a failed directory lock includes the likely cause', () => {
     const { path } = new NodeDisk().open(join(newRoot(), 'file'), { create: true })
     assert.throws(() => new NodeDisk().lockDirectory(path), /Check that it is a directory and that this user can write/)
   })

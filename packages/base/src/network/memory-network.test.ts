@@ -117,7 +117,7 @@ describe('MemoryNetwork', () => {
     assert.equal(network.openEnds, 0)
   })
 
-  test('bytes in flight arrive even after the connection has timed out on the sender’s side', async () => {
+  test('bytes in flight arrive even after the sender’s connection has timed out', async () => {
     const { time, network, client, server } = await twoHosts()
     network.slow('one', 'two', 50)
     client.connection.write([Buffer.from('request')])
@@ -155,7 +155,7 @@ describe('MemoryNetwork', () => {
     assert.equal(time.pendingTimers, 0)
   })
 
-  test('a host that is partitioned from all others can still connect to itself', async () => {
+  test('a host that is partitioned from all other hosts can still connect to itself', async () => {
     const time = new FakeTime()
     const network = new MemoryNetwork({ timers: time })
     network.cut('one')

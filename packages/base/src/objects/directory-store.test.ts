@@ -72,7 +72,7 @@ describe('DirectoryObjectStore', () => {
     }
   })
 
-  test('a hung lock on the file server blocks neither other calls nor closing the store', async () => {
+  test('a hung lock on the file server does not block other calls or prevent the store from closing', async () => {
     const posted: unknown[] = []
     const hanging: BackgroundThread = {
       post: (message) => posted.push(message),

@@ -95,7 +95,7 @@ describe('systemTimers', () => {
     await new Promise<void>((resolve) => systemTimers.endOfTurn(resolve))
   })
 
-  test('sleep leaves no timer behind, whether it completes or is aborted', async () => {
+  test('sleep leaves no pending timer, whether it completes or is aborted', async () => {
     const timerCount = () => process.getActiveResourcesInfo().filter((name) => name === 'Timeout').length
     await systemTimers.sleep(1)
     // Other tests of this process may have left timers.

@@ -115,7 +115,7 @@ test('a plan never increases the load imbalance of a broker, and predicts the re
   )
 })
 
-test('draining removes all replicas from a broker, and fails if no other broker can take them', () => {
+test('draining removes all replicas from a broker, and fails if no other broker can host them', () => {
   fc.assert(
     fc.property(clusters, (state) => {
       try {
@@ -312,7 +312,7 @@ function large(): ClusterState {
   return stateOf(racks, partitions)
 }
 
-test('20 brokers with 10,000 partitions get a balanced plan when a broker joins or leaves', () => {
+test('balances 10,000 partitions across 20 brokers when a broker joins or leaves', () => {
   const state = large()
   const plan = planBalance(state)
   for (const { plan: one, count } of [

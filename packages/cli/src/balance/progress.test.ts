@@ -4,7 +4,7 @@ import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { fakeStreams } from '../testing/cli-fixture.ts'
 import { BalanceProgress, progressText } from './progress.ts'
 
-test('the progress line shows moves, bytes, the rate and the remaining time', () => {
+test('the progress line shows reassignments, bytes, the transfer rate and the remaining time', () => {
   const progress = { movesDone: 3, moves: 12, bytesDone: 10 * 2 ** 20, bytes: 70 * 2 ** 20 }
   assert.equal(progressText(progress, 10), '3 of 12 moves, 10.0 MiB of 70.0 MiB, 1.0 MiB/s, 60 s left')
   assert.equal(progressText(progress, 100), '3 of 12 moves, 10.0 MiB of 70.0 MiB, 102.4 KiB/s, 10 min left')

@@ -93,7 +93,7 @@ async function gather(consumer: AssignedConsumer): Promise<string[]> {
 
 const log = [batch(0, ['a', 'b', 'c']), batch(3, ['d']), batch(4, ['e', 'f'])]
 
-test('starts at the end if the offset is −1, which listOffsets returns if all records are older than a timestamp', async () => {
+test('starts at the log end for offset −1, which listOffsets returns if all records are older than the timestamp', async () => {
   const { read, end } = await fixture(log)
   assert.deepEqual(await (await read({ from: -1 })).all(), [])
   const { consumer } = await read({ from: -1, until: end + 1 })

@@ -70,7 +70,7 @@ test('an incremental fetch includes changed partitions, and removes omitted ones
   assert.deepEqual(nextRequest(session, [row(0, 6), row(1, 7), row(2, 1)]), [9, 3, [[1, 7]], []])
 })
 
-test('adds a recreated topic to the forgotten topics only when fetching by topic id', () => {
+test('lists a recreated topic in ForgottenTopicsData only when fetching by topic id', () => {
   const session = opened()
   assert.deepEqual(nextRequest(session, [row(0, 0, 'second'), row(1, 7)]), [9, 1, [[0, 0]], ['first 0']])
   const named = { usesIds: false }

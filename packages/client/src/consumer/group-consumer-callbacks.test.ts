@@ -53,7 +53,7 @@ test('consumer protocol: a member that leaves during a revocation commits, and s
   await settled(it.time, consumer.leave(), 100)
 })
 
-test('leave can be called again from a rebalance callback that leave itself triggered', async () => {
+test('leave() is reentrant from a rebalance callback that it triggered', async () => {
   const it = await classicFixture()
   const consumer: GroupConsumer = await it.join(leavingIn('onRevoked', it.events, () => consumer))
   it.happened()
@@ -61,7 +61,7 @@ test('leave can be called again from a rebalance callback that leave itself trig
   assert.deepEqual(it.happened().slice(-3), ['onRevoked 0,1,2', 'onRevoked ends', 'leave m'])
 })
 
-test('calling leave from onAssigned or onLost completes and clears the assignment', async () => {
+test('leave() completes and clears the assignment when called from onAssigned or onLost', async () => {
   for (const name of ['onAssigned', 'onLost'] as const) {
     const it = await classicFixture()
     const joined = deferred<GroupConsumer>()
@@ -75,7 +75,7 @@ test('calling leave from onAssigned or onLost completes and clears the assignmen
   }
 })
 
-test('leave waits for a running rebalance callback unless it is called from that callback', async () => {
+test('leave() waits for a running rebalance callback, unless that callback is the caller', async () => {
   const it = await classicFixture()
   const consumer = await it.join({
     onRevoked: async () => {

@@ -194,7 +194,7 @@ test('forEach: the member leaves the group without committing the record if the 
 })
 
 for (const way of ['forEach', 'forEachBatch'] as const) {
-  test(`${way}: leave waits for the handler and commits the processed records`, async () => {
+  test(`${way}: leave() waits for the handler and commits the processed records`, async () => {
     const it = await member({ autoCommit: { everyMs: 1e6 } })
     const work = deferred<void>()
     const reading = it.consumer[way](async () => await work.promise)
@@ -208,7 +208,7 @@ for (const way of ['forEach', 'forEachBatch'] as const) {
   })
 }
 
-test('forEach: leave does not wait for a handler that hangs, or for the handler that called leave', async () => {
+test('forEach: leave() does not wait for a hung handler, or for the handler that called leave()', async () => {
   for (const isInside of [false, true]) {
     const it = await member({ autoCommit: { everyMs: 1e6 } })
     const leave = async (): Promise<void> => await it.consumer.leave()
@@ -223,7 +223,7 @@ test('forEach: leave does not wait for a handler that hangs, or for the handler 
 })
 
 for (const [program, workMs, expected] of [
-  ['quick', 10, ['0:0-2', '0:3-5', '1:0-5', '2:0-5']],
+  ['fast', 10, ['0:0-2', '0:3-5', '1:0-5', '2:0-5']],
   ['slow', 10_000, ['0:0-2', '0:3-5', '1:0-2', '1:3-5', '2:0-2', '2:3-5']],
 ] as const) {
   test(`forEachBatch: buffered batches are ${workMs < 1000 ? 'merged' : 'not merged'} for a ${program} handler`, async () => {

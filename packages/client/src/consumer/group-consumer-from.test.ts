@@ -110,7 +110,7 @@ for (const [name, open] of [
     })
   }
 
-  for (const way of ['leaves', 'gives the partition up'] as const) {
+  for (const way of ['leaves', 'revokes the partition'] as const) {
     test(`${name}: after an offset reset to the log end, a member commits its position when it ${way}`, async () => {
       const it = await open()
       rejectOutOfRange(it as Fixture)
@@ -119,7 +119,7 @@ for (const [name, open] of [
       const reading = consumer.records().next()
       reading.catch(() => {})
       await it.time.run(1000)
-      if (way === 'gives the partition up') {
+      if (way === 'revokes the partition') {
         it.script.assigned = places()
         it.script.heartbeat = 'REBALANCE_IN_PROGRESS'
         it.script.next = ({ memberEpoch }) => ({ memberEpoch, assignment: { topicPartitions: [] } })

@@ -229,7 +229,7 @@ test('delays revocation while a manual commit is queued behind an auto-commit', 
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test('a commit of lost partitions is not retried, even if they are reassigned to the member', async () => {
+test('a commit for lost partitions is not retried, even if they are reassigned to the member', async () => {
   const it = await nextFixture()
   const consumer = await it.join({ autoCommit: false })
   it.script.commit = () => 'COORDINATOR_LOAD_IN_PROGRESS'
@@ -364,7 +364,7 @@ test('classic: a member can leave the group on a broker that supports only an ol
 })
 
 for (const sessionTimeoutMs of [6_000, 45_000]) {
-  test(`classic: a member replaces a dead connection before its session of ${sessionTimeoutMs} ms expires`, async () => {
+  test(`classic: a member replaces a dead connection within its session timeout of ${sessionTimeoutMs} ms`, async () => {
     const it = await classicFixture()
     const consumer = await it.join({ sessionTimeoutMs })
     const heartbeatMs: number[] = []

@@ -147,7 +147,7 @@ test('a commit omits an offset that is part of an open transaction', async () =>
   await settled(time, Promise.all([consumer.leave(), reading]), 2000)
 })
 
-test('a transaction does not commit its output without the consumed offsets after the consumer leaves the group', async () => {
+test('a transaction fails if its consumer left the group before sendOffsets, so that no output is committed without offsets', async () => {
   const { consumer, producer, time, id } = await transactional({ groupInstanceId: 'one' })
   const copying = producer.transaction(async (transaction) => {
     for await (const { value } of consumer.records()) void transaction.send('t', { partition: 1, value })
@@ -213,7 +213,7 @@ test("with concurrency by key, calling leave() in a handler waits for the partit
   assert.equal(it.committed.get(0), 2)
 })
 
-test('concurrent handlers that all call leave do not deadlock', async () => {
+test('concurrent handlers that all call leave() do not deadlock', async () => {
   const it = await classicFixture()
   const consumer = await it.join({ onLost: (lost) => assert.deepEqual(lost, []) })
   const reading = consumer.forEach(
@@ -226,7 +226,7 @@ test('concurrent handlers that all call leave do not deadlock', async () => {
   await settled(it.time, reading, 1000)
 })
 
-test('disables the async context on leave to avoid a memory leak on Node 22', async (t) => {
+test('leave() disables the async context to avoid a memory leak on Node 22', async (t) => {
   const disable = t.mock.method(AsyncValue.prototype, 'disable')
   const it = await classicFixture()
   const consumer = await it.join()
@@ -234,7 +234,7 @@ test('disables the async context on leave to avoid a memory leak on Node 22', as
   assert.equal(disable.mock.callCount(), 1)
 })
 
-test('sendOffsets(consumer) is rejected outside the running handler, unless it is given explicit offsets', async () => {
+test('sendOffsets(consumer) without explicit offsets is rejected if it is called outside a handler while a handler is running', async () => {
   const { consumer, producer, time, id } = await transactional()
   const reading = consumer.forEach(async ({ partition, offset }) => {
     if (partition === 0 && offset === 2) await time.sleep(3000)

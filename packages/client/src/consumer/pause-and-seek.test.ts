@@ -171,7 +171,7 @@ test('seek rejects an unassigned partition and an invalid offset', async () => {
 })
 
 for (const event of ['leave', 'rebalance'] as const) {
-  test(`a record is not treated as processed if its handler seeks back to it during a ${event}`, async () => {
+  test(`a record is not treated as processed if its handler seeks back to it while the member ${event === 'leave' ? 'leaves' : 'rebalances'}`, async () => {
     const it = await member({ assignors: ['range'], autoCommit: { everyMs: 1e6 } })
     const database = deferred<void>()
     const reading = it.consumer.forEach(async (record) => {

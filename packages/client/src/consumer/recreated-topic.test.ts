@@ -166,7 +166,7 @@ test('ignores an offset committed for a deleted topic of the same name', async (
   await settled(it.time, consumer.leave(), 10_000)
 })
 
-test('offsets are committed with their topic id even if another offset in the same commit has none', async () => {
+test('offsets are committed with their topic id even if another offset in the same commit has no topic id', async () => {
   const it = await classicFixture()
   it.script.assigned = places(0, 1)
   const sent: string[] = []

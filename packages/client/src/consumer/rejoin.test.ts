@@ -23,7 +23,7 @@ for (const [name, open] of [
   ['classic', classicFixture],
   ['consumer protocol', nextFixture],
 ] as const) {
-  test(`${name}: after a processing timeout, the next forEach rejoins and starts with the same record`, async () => {
+  test(`${name}: after a processing timeout, the next forEach rejoins the group and redelivers the interrupted record`, async () => {
     const it = await open()
     it.script.assigned = places(0)
     const consumer = await it.join({ processingTimeoutMs: 8000 })

@@ -209,7 +209,7 @@ test('a dead-letter record includes the message of a thrown non-Error object', (
   assert.equal(messageOf({ code: 7 }), '{ code: 7 }')
 })
 
-test('a rebalance does not count as an attempt, and a fenced producer fails the call without dead-lettering', async () => {
+test('a rebalance error does not count as a delivery attempt, and a fenced producer fails forEach without dead-lettering the record', async () => {
   const it = await member(classicFixture)
   const attempts: number[] = []
   const reading = it.consumer.forEach(

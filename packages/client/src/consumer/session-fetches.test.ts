@@ -73,7 +73,7 @@ test('a reader uses incremental fetches after its first request, and closes the 
   assert.match(it.requests.at(-1)!, /^7\/-1 {2}-$/)
 })
 
-test('closing a reader during a long poll closes its fetch session immediately over another connection', async () => {
+test('closing a reader during a long poll closes its fetch session immediately over a separate connection', async () => {
   const it = await fixture()
   await it.time.run(1600)
   await settled(it.time, it.consumer[Symbol.asyncDispose]())

@@ -96,7 +96,7 @@ test('commit rejects if any acknowledgement since the last commit failed, includ
   await settled(it.time, it.consumer.commit(), 100)
 })
 
-test('each commit reports the results of the acknowledgements made before it', async () => {
+test('each commit reports the results of the preceding acknowledgements', async () => {
   await using it = await fixture()
   const [first, second] = [await it.next(), await it.next()]
   first.accept()
@@ -111,7 +111,7 @@ test('each commit reports the results of the acknowledgements made before it', a
   assert.deepEqual([one?.status, other?.status], ['fulfilled', 'rejected'])
 })
 
-test('acknowledgements that are retried after a lost session do not replace newer ones', async () => {
+test('acknowledgements that are retried after a lost share session do not replace newer acknowledgements', async () => {
   await using it = await fixture()
   const record = await it.next()
   record.renew()

@@ -57,7 +57,7 @@ for (const isBusy of [false, true]) {
   })
 }
 
-test('rejects offsets of a revoked partition outside onRevoked, and after the transaction in onRevoked has aborted', async () => {
+test('sendOffsets rejects a revoked partition outside onRevoked, and after the transaction in onRevoked has aborted', async () => {
   const { time, script, served, consumer, collected, flush, id } = await collecting(async (own) => {
     await time.sleep(5000)
     await own().catch(() => {})
@@ -291,7 +291,7 @@ test('when leaving the group, consumer.commit() in onRevoked omits the records t
 
 for (const cause of ['the session timeout', 'the processing timeout'] as const) {
   for (const slowOffset of [0, 2]) {
-    test(`output that is redelivered after ${cause} at offset ${slowOffset} is not committed twice`, async () => {
+    test(`output is not committed twice if records are redelivered after ${cause} expires at offset ${slowOffset}`, async () => {
       const { time, script, consumer, collected, flush, id } = await collecting(async () => {})
       consumer.pause(places(1))
       const delaysMs = [cause === 'the session timeout' ? 10_000 : 30_000]
@@ -369,7 +369,7 @@ test('the context of a finished handler does not send the offsets of records tha
 })
 
 for (const cause of ['lost', 'revoked', 'lost before a rejoin'] as const) {
-  test(`explicit offsets do not overwrite the progress of the new owner of a partition that was ${cause}`, async () => {
+  test(`explicit offsets do not overwrite the new owner’s commits after a partition was ${cause}`, async () => {
     const { time, script, consumer, producer, committed, id } = await collecting(async () => {})
     const at = (...offsets: number[]) => offsets.map((offset, partition) => ({ topic: 't', partition, offset }))
     const commit = (...offsets: number[]) => settled(time, consumer.commit(at(...offsets)), 1000)
@@ -429,7 +429,7 @@ test("another producer's transaction does not overwrite an offset pending in a h
   await settled(time, Promise.all([consumer.leave(), reading]), 1000)
 })
 
-test('does not resend an explicit offset that was already committed after its partition was revoked', async () => {
+test('after a partition is revoked, does not resend its already committed explicit offset', async () => {
   const { time, script, consumer, producer, id } = await collecting(async () => {})
   const send = (offsets: number[], openMs: number) =>
     producer.transaction(async (transaction) => {

@@ -100,9 +100,9 @@ test("a handler's transaction does not commit a record that another handler is s
 
 for (const [outcome, hangUpAt] of [
   ['was stored', 'after'],
-  ['has never arrived', 'before'],
+  ['was never received', 'before'],
 ] as const) {
-  test(`a batch is copied exactly once if its commit ${outcome} and gets no response before the delivery timeout`, async () => {
+  test(`a batch is copied exactly once if its commit request ${outcome} and the delivery timeout expires without a response`, async () => {
     const { time, join, client, id, served, broker } = await fixture('consumer')
     broker.on(OffsetFetch, ({ groups }) => ({
       groups: groups.map(({ groupId, topics }) => {
@@ -225,7 +225,7 @@ test('a retried commit omits a partition that another member now owns', async ()
   await settled(time, consumer.leave(), 10_000)
 })
 
-test('a deleted topic does not block transactions that consume other topics', async () => {
+test('a deleted topic does not block transactions that commit offsets for other topics', async () => {
   const { time, join, producer, id, served, broker, script } = await fixture('consumer')
   script.assigned = places(0, 1)
   serveMarker({ broker, time })

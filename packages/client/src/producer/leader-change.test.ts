@@ -64,7 +64,7 @@ function ledBy(leaderId: number) {
 }
 
 for (const outcome of ['refuses', 'hangs up'] as const) {
-  test(`preserves batch order if the previous leader delays a batch and then ${outcome}`, async () => {
+  test(`preserves batch order if the previous leader delays a batch and then ${outcome === 'refuses' ? 'rejects it' : 'disconnects'}`, async () => {
     const { time, first, next, log, old, overtake } = await fixture()
     const { sending } = await overtake()
     assert.equal(first.count(Produce), 2)

@@ -136,7 +136,7 @@ test('a fenced producer id is replaced by a new one', async () => {
   assert.deepEqual(logs[0]!.values, texts(2))
 })
 
-test('a non-retriable error fails the records with a message that gives the cause and a remedy', async () => {
+test('a non-retriable error fails the records with a message that states the cause and a fix', async () => {
   const { time, producer, script } = await fixture()
   script.intercept = () => rejection('MESSAGE_TOO_LARGE')
   const send = producer.send('t', { value: 'x' })
@@ -184,7 +184,7 @@ test('deliveryTimeoutMs also applies if the leader receives a record but never r
   assert.equal(producer.bufferedBytes, 0)
 })
 
-test('with acks 1, only one batch per partition is in flight, so order is kept without sequence numbers', async () => {
+test('with acks 1, only one batch per partition is in flight, so order is preserved without sequence numbers', async () => {
   const { time, producer, broker, script, logs } = await fixture({ acks: 1, batchBytesMax: 200 })
   script.intercept = (append, attempt) => (attempt % 3 === 1 ? rejection('NOT_LEADER_OR_FOLLOWER') : append())
   await settled(time, producer.sendBatch('t', values(60)), 60_000)
@@ -283,7 +283,7 @@ test('immediately rejects a record that exceeds the maximum request size', async
   await assert.rejects(settled(time, producer.send('t', { value: Buffer.alloc(1000) })), RecordTooLargeError)
 })
 
-test('a record that exceeds the regular request size is sent in a request of its own', async () => {
+test('a record that exceeds the regular request size is sent in a separate request', async () => {
   const { time, producer, logs } = await fixture({ requestBytesMax: 1000, recordBytesMax: 5000 })
   const sizes = [10, 4000, 20]
   await settled(

@@ -175,7 +175,7 @@ test('metadata refreshes back off during a long leaderless period, but still dis
 })
 
 for (const [state, bufferBytesMax] of [
-  ['an unknown topic', 1e6],
+  ['topic metadata', 1e6],
   ['buffer space', 1],
 ] as const) {
   test(`send copies the caller's array and bytes before it waits for ${state}`, async () => {

@@ -31,7 +31,7 @@ test('applies each user’s own permissions, even immediately after a request fr
   assert.deepEqual([guests.user, guests.topics], ['guest', 0])
 })
 
-test('a user with Describe but not Read permission gets all statistics except those that require reading records', async () => {
+test('a user with Describe but not Read permission can view all statistics except those that require reading records', async () => {
   await using broker = await Broker.start({ storage: 'memory', port: 0, settings: SETTINGS })
   await using console = new TestConsole(broker.bootstrap, { mechanisms: ['PLAIN'] })
   const sasl = { mechanism: 'PLAIN', username: 'admin', password: 'one' } as const

@@ -86,7 +86,7 @@ test('never reports a lock duration longer than the idle timeout of a connection
   assert.equal(job!.lockMs, 9 * 60_000)
 })
 
-test('a client that holds a job lock is not evicted when the maximum number of callers is exceeded', async () => {
+test('a client that holds a job lock is not evicted when the caller limit is exceeded', async () => {
   const visitors = ['ann', 'bob']
   await using fixture = await gatewayFixture({ users: visitors, callersMax: 2 })
   const [first, second] = [fixture.gateway, await fixture.openGateway()]

@@ -25,7 +25,7 @@ test('closes a connection only after the last lock acquired on it has expired', 
   assert.deepEqual(closed(), [second.lane, first.lane])
 })
 
-test('a share session keeps a dedicated connection from a bounded pool until its job is acknowledged or its lock expires', async (t) => {
+test('a share session holds a dedicated connection from a bounded pool until its job is acknowledged or the job’s lock expires', async (t) => {
   const time = new FakeTime()
   await using client = new Client(
     {},

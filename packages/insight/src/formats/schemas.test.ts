@@ -96,7 +96,7 @@ test('retries with backoff if the registry is unavailable or rejects requests', 
   assert.ok('read' in schemas.known('ids/1', 't-value')!)
 })
 
-test('reports an unknown or invalid schema, and still loads others', async () => {
+test('reports an unknown or invalid schema, and still loads other schemas', async () => {
   const broken = { '1': 404, '2': { schema: '{' }, '3': { schema: 'message', schemaType: 'PROTOBUF' } } as const
   const others = { '4': { schema: 'x', schemaType: 'XML' }, '5': { schema: '"int"' } } as const
   const replies: Readonly<Record<string, number | object>> = { ...broken, ...others }

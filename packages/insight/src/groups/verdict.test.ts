@@ -43,7 +43,7 @@ test('a dead consumer with lag is reported as stopped, even if its commit histor
   assert.equal(verdictOf(progress([])), 'stopped')
 })
 
-test('a group is not reported as stopped in one partition while it commits in other partitions', () => {
+test('a group is not reported as stopped on one partition while it commits offsets for other partitions', () => {
   const waiting = progress([[5, 10]], { lag: 500 }, 200 * SECOND)
   assert.equal(verdictOf({ ...waiting, groupCommitMs: NOW - 200 * SECOND }), 'stopped')
   assert.equal(verdictOf({ ...waiting, groupCommitMs: NOW - 5 * SECOND }), 'not-reached')
@@ -95,12 +95,12 @@ test('a committed offset beyond the log end indicates lost records, unless the c
   assert.equal(verdictOf(progress([[50, 0]], { lag: -1 }, SECOND)), 'fine')
 })
 
-test('the status of a group is the most severe status of its partitions', () => {
+test('a group’s status is the most severe status among its partitions', () => {
   assert.equal(worstOf(['fine', 'behind', 'stuck']), 'stuck')
   assert.equal(worstOf([]), null)
 })
 
-test('downsamples an hour of frequent commits, but retains the last ten', () => {
+test('downsamples an hour of frequent commits, but retains the last ten commits', () => {
   let commits: { atMs: number; offset: number }[] = []
   for (let i = 0; i < 2 * 3_600; i++) commits = thinned([...commits, { atMs: i * SECOND, offset: i }])
   assert.ok(commits.length < 80, `${commits.length}`)

@@ -26,7 +26,7 @@ storeContract('the SQLite store', {
   reopenAfterCrash: (store) => open(paths.get(store)!),
 })
 
-it('opens the database in write-ahead log mode', async () => {
+it('opens the database in WAL mode', async () => {
   const path = join(directory, 'settings.sqlite')
   await using _store = openSqliteStore({ path, disk })
   const database = new DatabaseSync(path)

@@ -140,7 +140,11 @@ const BOMBS: Record<string, { codec: Codec; make: () => Buffer; maxBytes: number
   'gzip of zeros': { codec: 'gzip', make: gzipBomb, maxBytes: 32 * MEBI },
   'zstd of zeros': { codec: 'zstd', make: zstdBomb, maxBytes: 32 * MEBI },
   'snappy blocks of zeros': { codec: 'snappy', make: snappyBomb, maxBytes: 32 * MEBI },
-  'a snappy claim': { codec: 'snappy', make: () => Buffer.from('ffffffff0700', 'hex'), maxBytes: 32 * MEBI },
+  'a snappy header that declares a huge size': {
+    codec: 'snappy',
+    make: () => Buffer.from('ffffffff0700', 'hex'),
+    maxBytes: 32 * MEBI,
+  },
   'lz4 blocks of zeros': { codec: 'lz4', make: lz4Bomb, maxBytes: 32 * MEBI },
 }
 const BLOCKED_MS_MAX = 500
@@ -302,7 +306,7 @@ test('lz4 block checksums are verified, while the content size and content check
   assertRejected('lz4', frame, 'corrupt')
 })
 
-test('decompressing into a Scratch buffer gives the same result as into new memory, and does not modify the input', () => {
+test('decompressing into a Scratch buffer yields the same result as decompressing into a new buffer, and does not modify the input', () => {
   const scratch = new Scratch()
   const texts = ['a'.repeat(300_000), 'Ottla '.repeat(20), '', Array.from({ length: 9000 }, (_, i) => i).join()]
   for (const codec of ['lz4', 'snappy', 'gzip', 'zstd'] as const) {

@@ -46,7 +46,7 @@ test('decodes a record that spans two decompressed blocks at any split point, ev
   }
 })
 
-test('decoding corrupt records gives the same result for multiple decompressed blocks as for a single buffer', () => {
+test('decoding corrupt records yields the same result for multiple decompressed blocks as for a single buffer', () => {
   const random = numbersFrom(34)
   const batch = batchOf([BLOCK_BYTES - 100, 40, 30, 20, 10, 50, 60, BLOCK_BYTES, 5])
   const near = BATCH_OVERHEAD + BLOCK_BYTES - 100

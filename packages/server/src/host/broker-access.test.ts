@@ -32,7 +32,7 @@ test('console users authenticate on a client listener, preferring one with TLS',
   }
 })
 
-test('a user created with `ottla user set` authenticates on the first attempt, whichever mechanisms the listener accepts', () => {
+test('a user created with `ottla user set` authenticates on the first attempt, regardless of the listener’s SASL mechanisms', () => {
   const config = brokerConfig({
     listeners: 'SASL_PLAINTEXT://:1',
     'inter.broker.listener.name': 'SASL_PLAINTEXT',

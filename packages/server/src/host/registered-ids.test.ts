@@ -25,7 +25,7 @@ test('concurrent validations share one registry query, and a valid schema id is 
   assert.match((await check())!, /not registered under the subject "t-value"/)
 })
 
-test('a cached schema id stays valid for ten minutes of a registry outage, and is then reported as unknown', async () => {
+test('a cached schema id stays valid for the first ten minutes of a registry outage, after which validation fails as unavailable', async () => {
   const { registry, check } = fixture()
   await check()
   Object.assign(registry, { isDown: true, nowMs: 599_000 })

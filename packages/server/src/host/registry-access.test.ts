@@ -81,7 +81,7 @@ function allow(user: string, operation: Acl['operation'], resource: Partial<Acl>
   }
 }
 
-test('a subject is authorized by the ACLs of its topic, and callers get no access to the registry’s internal topic', async () => {
+test('a subject is authorized by its topic’s ACLs, and callers cannot access the registry’s internal topic', async () => {
   await using cluster = await startCluster(SASL, 2)
   await using client = await openClient({ bootstrap: cluster.bootstrap, sasl: as('admin') })
   await createAcls(client, [

@@ -109,7 +109,7 @@ const secured: [name: string, settings: Record<string, string>, user: string | n
   ['TLS and no truststore', { listeners: 'SSL://127.0.0.1:0', 'inter.broker.listener.name': 'SSL', ...TLS_ONLY }, null],
   ['TLS', { listeners: 'SSL://127.0.0.1:0', 'inter.broker.listener.name': 'SSL', ...TLS }, null],
   [
-    'TLS and SASL, advertised at a name that resolves elsewhere',
+    'TLS and SASL, and an advertised host name that resolves to another address',
     {
       listeners: 'SASL_SSL://127.0.0.1:0',
       'advertised.listeners': 'SASL_SSL://kafka.invalid:9093',
@@ -322,7 +322,7 @@ test('the HTTP endpoint serves the console in addition to its admin routes', asy
   assert.equal((await httpGet(broker.httpPort!, '/api/v1/topics')).body, '[]')
 })
 
-test('the HTTP endpoint supports TLS with either its own certificates or the default certificates of the listeners', async () => {
+test('the HTTP endpoint supports TLS with either its own certificates or the listeners’ default certificates', async () => {
   const http = { host: '127.0.0.1', port: 0, tls: true }
   const other = selfSigned('http')
   const ownSettings = {

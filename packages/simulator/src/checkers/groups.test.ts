@@ -29,7 +29,7 @@ test('reports members that skip records or rewind, and records that no member co
   assert.deepEqual(kinds(session('a', [0, 1], { endedMs: 5 }), session('b', [3], { assignedMs: 6 })), ['unseen'])
 })
 
-test('reports a member that starts below the offset that was committed when the partition was assigned', () => {
+test('reports a member that starts below the offset that was committed at assignment time', () => {
   const early = session('a', [0, 1, 2], { endedMs: 9, commits: [{ offset: 3, sentMs: 4, ackedMs: 5 }] })
   assert.deepEqual(kinds(early, session('b', [2, 3], { assignedMs: 10 })), ['committed-offset regression'])
   assert.deepEqual(kinds(early, session('b', [3], { assignedMs: 10 })), [])

@@ -35,7 +35,7 @@ function anomaliesOf(samples: readonly Sample[], elr: readonly number[] = []) {
   return anomalies
 }
 
-test('reports an in-sync replica that lacks a committed record exactly once, even after the leader has stopped', () => {
+test('reports an in-sync replica that lacks a committed record only once, even after the leader has stopped', () => {
   const committed: Sample = [[1, 2], replica(1, { highWatermark: 5, syncedOffset: 7 })]
   const lagging: Sample = [[2], replica(2, { highWatermark: 3, syncedOffset: 4 })]
   const reported = ["not in sync: broker 2 of t-0's isr has synced 4 of 5"]

@@ -66,7 +66,7 @@ test('reports concurrent processing of the same job, unless an outage occurred a
   assert.deepEqual(kinds(checkAttempts(historyOf(twice, 10_000))), [])
 })
 
-test('reports the redelivery of an accepted job, unless its worker was killed before it could acknowledge', () => {
+test('reports the redelivery of an accepted job, unless its worker was killed before sending the acknowledgement', () => {
   const again = job([attempt('accepted', [10_000, 10_100]), attempt('accepted', [15_000, 16_000])])
   const [soon, later] = [10_200, 14_000].map((fromMs) => {
     const history = historyOf(again)
@@ -76,7 +76,7 @@ test('reports the redelivery of an accepted job, unless its worker was killed be
   assert.deepEqual([soon, later], [[], ['redelivered']])
 })
 
-test('reports a job that is archived before handlers saw all delivery attempts, unless an outage occurred', () => {
+test('reports a job that is archived with fewer deliveries than the delivery limit, unless an outage occurred', () => {
   const failed = attempt('released', [10_000, 10_001])
   assert.deepEqual(outcomeOf(historyOf(job([failed, failed])), { letter: USED_UP }), [])
   assert.deepEqual(outcomeOf(historyOf(job([failed])), { letter: USED_UP }), ['unseen deliveries'])

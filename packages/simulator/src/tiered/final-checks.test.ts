@@ -29,7 +29,7 @@ test('reports each kind of unfinished background work', () => {
   assert.equal(kindOf({ followers: [{ ...LEADER, baseOffsets: [0, 10, 20] }] }), 'not deleted')
 })
 
-test('allows a follower’s log start offset to exceed its leader’s only if a deletion was requested', () => {
+test('allows a follower’s log start offset to exceed the leader’s only if a record deletion was requested', () => {
   const followers = [{ ...LEADER, logStartOffset: 5 }]
   assert.equal(kindOf({ followers }), 'diverged')
   assert.equal(kindOf({ followers, deletableTo: 5 }), undefined)

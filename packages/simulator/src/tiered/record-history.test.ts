@@ -27,7 +27,7 @@ test('accepts a missing record that compaction may have removed', () => {
   assert.deepEqual(history.check(read(history, [0, 2]), 0), [])
 })
 
-test('accepts a gap only if its deletion was requested before the consumer skipped it', () => {
+test('accepts an offset gap only if deletion of those records was requested before the consumer skipped them', () => {
   const history = historyOf(6)
   history.allowDeletion(2)
   read(history, [2, 3])
@@ -76,7 +76,7 @@ test('if a restore cannot read the manifest, tolerates losing remote-only record
   assert.deepEqual(history.check(read(history, [0]), 0), ['lost: the acknowledged records at 1 cannot be read'])
 })
 
-test('allows two leaders to differ only in records that compaction can remove', () => {
+test('allows the logs of two leaders to differ only in records that compaction can remove', () => {
   const history = historyOf(3)
   history.send({ name: '3', isSupersedable: true })
   assert.deepEqual(history.differences(read(history, [0, 1, 2]), read(history, [0, 2, 3])), [1])

@@ -13,7 +13,7 @@ function kinds(records: readonly ReturnType<typeof put>[], writes: readonly Writ
 
 const ALL = [put(0, 'a'), put(1, 'b'), deletion(2, 'a'), put(3, 'c')]
 
-test('reports a reader that saw a key but missed the tombstone that deleted it', () => {
+test('reports a reader that read a key but missed the tombstone that deleted it', () => {
   assert.deepEqual(kinds([put(0, 'a'), put(1, 'b'), put(3, 'c')], ALL, [0, 1, 2, 3]), ['deleted key'])
   assert.deepEqual(kinds(ALL, ALL, [0, 1, 2, 3]), [])
   assert.deepEqual(kinds([put(1, 'b'), put(3, 'c')], ALL, [1, 3]), [])
@@ -25,16 +25,16 @@ test('accepts a key that was rewritten, or whose tombstone is unacknowledged or 
   assert.deepEqual(kinds([put(3, 'a')], ALL, [3]), [])
 })
 
-test('reports a reader that saw a key from an aborted transaction', () => {
+test('reports a reader that read a key from an aborted transaction', () => {
   assert.deepEqual(kinds([put(0, 'x')], [], [0]), ['aborted read'])
 })
 
-test('reports a read of a record that compaction had already removed, but not of a newly appended record', () => {
+test('reports a read of a record that compaction had already removed, but accepts a read of a newly appended record', () => {
   assert.deepEqual(kinds([put(1, 'b'), put(3, 'c')], ALL, [3]), ['superseded'])
   assert.deepEqual(kinds([put(1, 'b'), put(3, 'c')], ALL, [1]), [])
 })
 
-test('reports a replica that missed a tombstone or a transaction marker, even if its log ends before that record', () => {
+test('reports a replica that missed a tombstone or a transaction marker, even if its log ends before the missed record', () => {
   const log = { topic: 't', partition: 0, open: [], records: [{ offset: 0, key: 'a', value: '0' }] }
   const written = { writes: ALL, abortedKeys: ABORTED }
   assert.match(

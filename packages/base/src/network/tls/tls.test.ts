@@ -234,7 +234,7 @@ test('a TLS client fails with a descriptive error when it connects to a plaintex
 const RECORD_HEADER = Buffer.from([0x16, 3, 1, 0x10, 0])
 
 for (const [what, everyMs] of [
-  ['says nothing', null],
+  ['sends nothing', null],
   ['sends its first message byte by byte', 20],
 ] as const) {
   test(`a client that ${what} is disconnected at the handshake timeout`, () =>

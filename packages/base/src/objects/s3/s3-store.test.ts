@@ -100,7 +100,7 @@ describe('S3ObjectStore', () => {
   })
 
   for (const [what, quirk, message] of [
-    ['ignores conditions', { ignoresConditions: true }, /ignores If-Match/],
+    ['ignores preconditions', { ignoresConditions: true }, /ignores If-Match/],
     ['rejects every ETag', { matches: 'none' }, /rejects If-Match with the current ETag/],
     ['requires encryption', { requiresEncryption: true }, /AccessDenied.*add the option "encryption"/],
   ] as const) {
@@ -201,7 +201,7 @@ describe('S3ObjectStore', () => {
     await assert.rejects(store.list(''), { failure: 'unavailable', message: /ECONNREFUSED/ })
   })
 
-  test('reports errors that require operator action as denied, with the reason', async (t) => {
+  test('reports an error that requires operator action as "denied", and includes the reason', async (t) => {
     const { server, store } = await fixture(t)
     server.failNext(rejection(403, 'AccessDenied'))
     const denied = { failure: 'denied', message: /Cannot list objects in bucket "ottla-test": AccessDenied: .*403/ }

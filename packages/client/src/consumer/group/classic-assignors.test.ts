@@ -46,7 +46,7 @@ function wantedKeys(members: readonly AssignorMember[], counts: ReadonlyMap<stri
 }
 
 for (const name of ['range', 'roundrobin', 'sticky'] as const) {
-  test(`${name}: every partition goes to exactly one of the members that subscribe to its topic`, () => {
+  test(`${name}: every partition is assigned to exactly one member that subscribes to its topic`, () => {
     fc.assert(
       fc.property(groups, (group) => {
         const counts = countsOf(group.counts)
@@ -75,7 +75,7 @@ for (const name of ['roundrobin', 'sticky', 'cooperative-sticky'] as const) {
   })
 }
 
-test('range: assigns consecutive partitions per topic, and gives the remainder to the first members', () => {
+test('range: assigns consecutive partitions per topic, and assigns the remainder to the first members', () => {
   const members = ['m2', 'm0', 'm1'].map((memberId) => ({ ...fresh(0, ['a', 'b']), memberId }))
   const assignment = ASSIGNORS.range(
     members,
@@ -187,7 +187,7 @@ test('cooperative-sticky: a partition that another member still owns is assigned
   )
 })
 
-test('if two members claim a partition, the member with the higher generation keeps it, and on a tie neither does', () => {
+test('if two members claim a partition, the member with the higher generation keeps it, and on a tie neither member does', () => {
   const place = { topic: 'a', partition: 0 }
   const claim = (index: number, generation: number): AssignorMember => {
     return { ...fresh(index, ['a']), owned: [place], generation }
@@ -218,7 +218,7 @@ test('range and roundrobin: static members sort before dynamic members regardles
 })
 
 for (const name of ['range', 'cooperative-sticky'] as const) {
-  test(`${name}: members get the partitions that have a replica in their rack`, () => {
+  test(`${name}: members are assigned the partitions that have a replica in their rack`, () => {
     const members = [0, 1, 2].map((index) => fresh(index, TOPICS))
     const assignment = ASSIGNORS[name](members, countsOf([12, 6, 3]), { racks: IN_TURN })
     for (const [index, { memberId }] of members.entries())

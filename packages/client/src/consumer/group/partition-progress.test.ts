@@ -63,7 +63,7 @@ test('records processed out of order are committed without gaps and are not rede
   assert.equal(progress.doneOffset, 9)
 })
 
-test('the offset skips a transaction marker and takes its leader epoch, but never skips a batch in progress', () => {
+test('the offset to commit advances past a transaction marker and adopts its leader epoch, but never passes a batch in progress', () => {
   const progress = started()
   progress.drained({ offset: 6, leaderEpoch: 8 })
   assert.deepEqual(progress.uncommitted(), { offset: 6, leaderEpoch: 8 })
@@ -88,7 +88,7 @@ for (const [outcome, stored, done] of [
   ['was not stored', 5, 2],
   ['was stored', 4, 4],
 ] as const) {
-  test(`tracks the offset after a truncation below the committed offset if an in-doubt commit ${outcome}`, () => {
+  test(`after a log truncation below the committed offset, tracks the correct position if an in-doubt commit ${outcome}`, () => {
     const progress = started()
     doubted(progress)
     progress.learn({ offset: stored, leaderEpoch: 7 })
@@ -96,7 +96,7 @@ for (const [outcome, stored, done] of [
   })
 }
 
-test('an offset from before a seek is not mistaken for that of an in-doubt commit', () => {
+test('an offset committed before a seek is not mistaken for the result of an in-doubt commit', () => {
   const progress = new PartitionProgress()
   progress.seek(2)
   doubted(progress)
@@ -127,7 +127,7 @@ test('an in-doubt commit of the first records of a recreated topic is recognized
   assert.equal(progress.doneOffset, 4)
 })
 
-test('does not rewind the offset while a transaction with a higher offset is in doubt', () => {
+test('does not rewind the position while a transactional commit of a higher offset is in doubt', () => {
   const progress = started()
   doubted(progress)
   assert.equal(progress.doneOffset, 2)

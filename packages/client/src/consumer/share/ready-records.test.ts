@@ -39,7 +39,7 @@ test('a backlog on a low-latency broker does not starve the partitions on high-l
   assert.deepEqual(await time.until(work(6)), [0, 1, 2, 0, 1, 2])
 })
 
-test('an idle handler waits only briefly for a broker if another member has acquired its records', async () => {
+test('an idle handler waits only briefly for a broker whose records another member has acquired', async () => {
   let isTaken = false
   const { time, work } = worker([1, 30], (broker) => broker === 0 || !isTaken)
   await time.until(work(1))

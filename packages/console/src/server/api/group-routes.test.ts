@@ -134,7 +134,7 @@ test('an offset reset requires a preview and an empty group', async () => {
   assert.deepEqual([memberList.length, offsets[0]!.memberId], [1, memberList[0]!.id])
 })
 
-test('applies the previewed offset reset exactly, or rejects it if the group has committed since', async () => {
+test('applies the previewed offset reset exactly, or rejects it if the group has committed since the preview', async () => {
   await using opened = await open()
   const { client, console } = opened
   await alterGroupOffsets(client, 'billing', { offsets: [at(0, 2)] })

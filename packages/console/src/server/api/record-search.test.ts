@@ -153,7 +153,7 @@ test('a search with few matches scans the whole topic and reports completion', a
   assert.deepEqual([end.reason, end.read, end.cursor], ['complete', 3_000, null])
 })
 
-test('a stopped search resumes from its last reported progress', async () => {
+test('a stopped search resumes from the last reported cursor', async () => {
   await using opened = await open(3)
   await send(opened.client, spread(3_000, 3))
   const lines = await opened.console.lines<RecordLine>('/topics/t/records?search=99&limit=1000')

@@ -49,9 +49,9 @@ test('decodes a response that contains a key with invalid UTF-8', () => {
 })
 
 for (const [what, bytes] of [
-  ['an endless varint', `18${'ff'.repeat(11)}`],
-  ['a length beyond the message', '12ff01'],
-  ['a length beyond 2^53', '12ffffffffffffffff7f'],
+  ['an overlong varint', `18${'ff'.repeat(11)}`],
+  ['a length that exceeds the message size', '12ff01'],
+  ['a length greater than 2^53', '12ffffffffffffffff7f'],
   ['a truncated string', '12030a0561'],
   ['a tag without a value', '18'],
   ['an unknown wire type', '0f'],

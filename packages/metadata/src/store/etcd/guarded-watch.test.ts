@@ -59,7 +59,7 @@ test('filters internal keys and progress notifications out of watch events', asy
 
 const COMPACTED: readonly (readonly [what: string, messages: readonly Given[], reaches?: boolean])[] = [
   ['etcd reports compaction', [created, { canceled: true, compactRevision: 9 }]],
-  ['etcd’s history does not reach back to the start revision', [created, { events: [event('a', 6)] }], false],
+  ['etcd no longer retains the start revision', [created, { events: [event('a', 6)] }], false],
   ['a revision is delivered twice', [created, { events: [event('a', 5)] }]],
   [
     'the rest of a revision arrives in a later message',

@@ -36,7 +36,7 @@ function fixture(respond: () => Promise<number> = async () => TTL_MS) {
   return { time, leases, events, requestTimes, rounds, pass }
 }
 
-test('renews a lease while the event loop is responsive, and measures the TTL from the last tick before the renewal', async () => {
+test('renews a lease while the event loop is responsive, and measures the TTL from the last event loop tick before the renewal', async () => {
   const { time, leases, requestTimes, pass, rounds } = fixture()
   await pass(10 * TTL_MS, true)
   const lastRequestMs = requestTimes.at(-1)!

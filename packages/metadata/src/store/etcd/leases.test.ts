@@ -38,7 +38,7 @@ function fixture() {
   return { time, logger, leases, commands, revoked, started, hold, shared }
 }
 
-test('a lease is seen as expired right after a process pause, before any timer fires', () => {
+test('a lease is treated as expired immediately after a process pause, before any timer fires', () => {
   const { time, hold } = fixture()
   const lease = hold(1)
   time.advance(TTL_MS / 2)

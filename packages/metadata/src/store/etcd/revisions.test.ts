@@ -64,7 +64,7 @@ test('discards a single stale response without concluding that etcd was rolled b
   assert.equal(revisions.latestSeen.value, 10)
 })
 
-test('detects an etcd rollback only if responses stay stale for longer than an election', () => {
+test('detects an etcd rollback only if responses stay stale for longer than a leader election takes', () => {
   const { time, show } = fixture()
   for (let ms = 0; ms < 10_000; ms += 1_000) {
     assert.throws(() => show(9), passing)
@@ -80,7 +80,7 @@ test('two stale responses separated by a process pause are not treated as an etc
   assert.throws(() => show(9), passing)
 })
 
-test('detects an etcd rollback from the stored data, even if etcd has since passed the old revision', () => {
+test('detects an etcd rollback from a key’s revision, even if etcd has since passed the last known revision', () => {
   const { revisions, show } = fixture()
   revisions.saw({ key: 'a', revision: 9 })
   revisions.saw({ key: 'b', revision: 8 })
