@@ -151,7 +151,7 @@ test('startup removes the files of an unfinished segment split', async () => {
   assert.deepEqual(namesIn(fixture), [fileName(0, '.log')])
 })
 
-test('startup completes a segment swap whose sources are deleted, even if a later compaction left files behind', async () => {
+test('startup completes a segment swap whose source segments are deleted, even if a later compaction left files behind', async () => {
   const fixture = fixtureWith({
     [path(0, '.log')]: batches(0, 1),
     [path(0, '.log.cleaned')]: batches(1),

@@ -112,7 +112,7 @@ test('batches that were written before a log was unloaded are made durable by th
   assert.equal((await fixture.finished(fixture.open())).logEndOffset, 1)
 })
 
-test('active and sealed segments share the open file limit, and the least recently used are closed first', async () => {
+test('active and sealed segments share the open file limit, and the least recently used segments are closed first', async () => {
   const fixture = new LogFixture()
   const names = [0, 1, 2, 3].map((index) => `/data/many-${index}`)
   const logs = await Promise.all(names.map((directory) => fixture.finished(fixture.open({ directory }))))

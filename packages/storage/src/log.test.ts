@@ -43,7 +43,7 @@ test('appends in the same event loop iteration are coalesced into one write and 
   assert.deepEqual([log.writtenOffset, log.syncedOffset], [10, 0])
 })
 
-test('callers that request an fsync while another is in flight share the next fsync', async () => {
+test('callers that request an fsync while one is already in flight share the next fsync', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   fixture.append(log)
@@ -124,7 +124,7 @@ test('a segment rolls when it reaches its size or time limit, or when its index 
   assert.equal(indexed.segmentCount, 2, 'the time index is considered full one entry early')
 })
 
-test('a new log accepts appends but does not roll until its segment’s directory entry is durable', async () => {
+test('a new log accepts appends but does not roll until the directory entry of its first segment is durable', async () => {
   const fixture = new LogFixture({ settings: { segmentBytes: 1 } })
   fixture.disk.holdSyncs(DIRECTORY)
   const log = await fixture.finished(fixture.open())
@@ -222,7 +222,7 @@ test('a read that races with a truncation sees the log either before or after th
   assert.equal((await readBatches(log, 3)).length, 2)
 })
 
-test('a deleted segment’s file is removed only after its last reader is done', async () => {
+test('a deleted segment’s file is removed only after its last reader has finished', async () => {
   const fixture = new LogFixture({ settings: { segmentBytes: 1000 }, tailBytesMax: 16 * 1024 })
   const log = await fixture.finished(fixture.open())
   for (let i = 0; i < 60; i++) fixture.append(log, { valueBytes: 400 })
@@ -532,7 +532,7 @@ test('appends are written immediately once the buffered bytes exceed the limit',
   assert.equal(log.writtenOffset, log.logEndOffset)
 })
 
-test('a failed open leaks no file descriptor, and a retry succeeds after the disk recovers', async () => {
+test('a failure to open a log leaks no file descriptor, and a retry succeeds after the disk recovers', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
   fixture.append(log)

@@ -137,7 +137,7 @@ test('a truncation does not advance the last stable offset past a transaction wh
   assert.equal(log.lastStableOffset(3, { isExact: true }), 2)
 })
 
-test('an open transaction survives two crashes, even if the segment in which it began is deleted between them', async () => {
+test('an open transaction survives two crashes, even if the segment with its first batch is deleted between the crashes', async () => {
   for (let seed = 0; seed < 20; seed++) {
     const fixture = new LogFixture({ random: seededRandom(seed) })
     const killed = await fixture.finished(fixture.open())
@@ -195,7 +195,7 @@ test('truncation recognizes the end of a transaction whose marker straddles two 
   assert.deepEqual(await found(fixture, log, [2, 0, 2]), { stable: 2, aborted: ['1: 0 to 1'] })
 })
 
-test('a lookup of aborted transactions does no disk I/O for segments that contain none', async () => {
+test('a lookup of aborted transactions performs no disk I/O for segments without aborted transactions', async () => {
   const fixture = new LogFixture({ settings: { segmentBytes: 100 } })
   const { disk } = fixture
   const log = await fixture.finished(fixture.open())

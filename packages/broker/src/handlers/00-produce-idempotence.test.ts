@@ -55,7 +55,7 @@ test('a batch is treated as a duplicate only if both its first and its last sequ
   assert.equal(await send(3), 'NONE 3')
 })
 
-test('rejects a batch with an out-of-order sequence number, and then accepts the batch with the expected one', async () => {
+test('rejects a batch with an out-of-order sequence number, and then accepts the batch with the expected sequence number', async () => {
   await using opened = await open()
   const { send } = opened
   assert.equal(await send(0), 'NONE 0')

@@ -151,7 +151,7 @@ test('a Produce request without a transactional id fails entirely if it contains
   assert.equal((await fetchOne(client)).highWatermark, 0)
 })
 
-test('rejects a batch of an unknown transaction, and holds the connection’s next request until transaction verification finishes', async () => {
+test('rejects a batch of an unknown transaction with INVALID_PRODUCER_ID_MAPPING', async () => {
   await using opened = await open()
   const request = { ...produceRequest(batchOf(TRANSACTIONAL)), transactionalId: 'x' }
   await opened.client.request(FindCoordinator, 4, { keyType: 1, coordinatorKeys: ['x'] })
@@ -269,7 +269,7 @@ test('timestamps far from the broker’s clock are rejected', async () => {
   assert.equal(await at(NOW_MS + 501), 'NONE')
 })
 
-test('a LogAppendTime topic stores the time of the append and returns it', async () => {
+test('a LogAppendTime topic stores the append time and returns it in the response', async () => {
   await using opened = await open({ configs: { 'message.timestamp.type': 'LogAppendTime' } })
   const { client, fixture } = opened
   const wallMs = fixture.time.wallMs()
@@ -278,7 +278,7 @@ test('a LogAppendTime topic stores the time of the append and returns it', async
   assert.equal(batchMaxTimestamp((await fetchOne(client)).records!, 0), wallMs)
 })
 
-test('batches are stored in the topic’s compression type', async () => {
+test('batches are stored with the topic’s compression type', async () => {
   await using opened = await open({ configs: { 'compression.type': 'zstd' } })
   await produceOne(opened.client, batchOf({ codec: 'gzip' }))
   const { records } = await fetchOne(opened.client)

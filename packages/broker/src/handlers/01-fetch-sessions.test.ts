@@ -121,7 +121,7 @@ test('a fetch session can be continued on another connection', async () => {
   assert.equal((await send(await opened.fixture.connect(), id, 1)).error, 'NONE')
 })
 
-test('a partition that returned data moves to the end of the order, so that the others are not starved', async () => {
+test('a partition that returned data moves to the end of the fetch order, so that other partitions are not starved', async () => {
   await using opened = await open()
   const { client } = opened
   for (const partition of [0, 1, 2])

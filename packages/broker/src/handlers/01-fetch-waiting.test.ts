@@ -84,7 +84,7 @@ test('a sessionless fetch waiting for a large minBytes re-checks only the partit
   )
 })
 
-test('a fetch returns immediately if the next records do not fit into its response', async () => {
+test('a fetch returns immediately if the next records do not fit into the response', async () => {
   await using opened = await open({ partitions: 2 })
   const { fixture, client, producer } = opened
   const records = batchOf({ records: [{ value: Buffer.alloc(600) }] })
@@ -234,7 +234,7 @@ test('minBytes applies to the sum of all partitions', async () => {
   assert.deepEqual([offsetsOf(reply, 0), offsetsOf(reply, 1)], [[0], [0]])
 })
 
-test('the deletion of a topic wakes fetches that wait for it', async () => {
+test('deleting a topic wakes the fetches that are waiting on it', async () => {
   await using opened = await open()
   const { fixture, client, producer, park } = opened
   await park()

@@ -257,7 +257,7 @@ test('a failed log returns a storage error, or NOT_LEADER_OR_FOLLOWER before ver
   assert.equal(await errorAt(6), 'KAFKA_STORAGE_ERROR')
 })
 
-test('records that are no longer in memory are read from their file, even by many concurrent readers', async () => {
+test('records that are no longer cached in memory are read from the segment file, even by many concurrent readers', async () => {
   const opened = await open()
   await fill(opened.client, [2, 2, 2], { valueBytes: 1000 })
   await using fixture = await opened.fixture.restart()

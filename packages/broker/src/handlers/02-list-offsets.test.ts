@@ -111,7 +111,7 @@ test('an empty partition has a start and an end offset, and a lookup by timestam
   assert.deepEqual(await list(opened.client, 0), [-1, -1, -1])
 })
 
-test('a lookup by timestamp finds the first record at or after it, inside batches of every codec', async () => {
+test('a lookup by timestamp finds the first record at or after the timestamp, inside batches of every codec', async () => {
   for (const codec of ['none', 'gzip', 'snappy', 'lz4', 'zstd'] satisfies Codec[]) {
     await using opened = await open()
     const at = (...times: number[]) => times.map((ms) => ({ timestampMs: NOW_MS + ms }))
@@ -155,7 +155,7 @@ test('a lookup by timestamp works across many segments, and after a restart', as
   await check(await fixture.connect())
 })
 
-test('consumers see offsets up to the high watermark and replicas up to the log end, regardless of the isolation level', async () => {
+test('consumers receive offsets up to the high watermark, and replicas up to the log end offset, regardless of the isolation level', async () => {
   await using opened = await open()
   const { client, fixture } = opened
   await produceOne(client, batchOf())
@@ -196,7 +196,7 @@ test('a lookup by timestamp finds nothing below the log start offset', async () 
   assert.deepEqual(await list(client, NOW_MS), [2, NOW_MS + 3, 0])
 })
 
-test('unknown partitions and wrong leader epochs return their errors', async () => {
+test('returns the corresponding error for an unknown partition or a wrong leader epoch', async () => {
   await using opened = await open()
   const { client } = opened
   assert.equal(await list(client, LATEST, { topic: 'none' }), 'UNKNOWN_TOPIC_OR_PARTITION')

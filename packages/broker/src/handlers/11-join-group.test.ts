@@ -113,7 +113,7 @@ test('from version 5, a SyncGroup without protocol type or name is rejected for 
   assert.equal(await errorIn(4, {}), 'UNKNOWN_MEMBER_ID')
 })
 
-test('a broker that shuts down responds to pending JoinGroup requests', async () => {
+test('a broker responds to pending JoinGroup requests when it shuts down', async () => {
   const fixture = await GroupFixture.open({ 'group.initial.rebalance.delay.ms': '60000' })
   const { client } = fixture
   client.send(JoinGroup, 3, { ...JOIN, rebalanceTimeoutMs: 300_000, protocols: PROTOCOLS })

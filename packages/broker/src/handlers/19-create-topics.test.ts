@@ -78,7 +78,7 @@ test('omits the topic’s settings from the response if the client may not descr
   assert.deepEqual([topics[0]!.topicConfigErrorCode, topics[0]!.numPartitions, topics[0]!.configs], [29, -1, []])
 })
 
-test('creation requires a permission on the cluster or on the topic', async () => {
+test('topic creation requires a permission on the cluster or on the topic', async () => {
   await using broker = await controllerFixture()
   const denied: Denied = [
     ['create', 'cluster', 'kafka-cluster'],

@@ -41,7 +41,7 @@ test('DescribeLogDirs returns the partitions of a log directory and their sizes,
   }
 })
 
-test('only requested partitions are described, and missing ones are omitted', async () => {
+test('only requested partitions are described, and nonexistent partitions are omitted', async () => {
   await using opened = await open()
   const send = async (topics: Topics) => {
     const { results } = await opened.client.request(DescribeLogDirs, 4, { topics })

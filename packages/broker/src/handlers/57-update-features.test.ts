@@ -64,7 +64,7 @@ for (const version of [0, 1, 2]) {
   })
 }
 
-test('disabling a feature requires a downgrade, and removes its finalized level', async () => {
+test('disabling a feature requires a downgrade, and removes the feature’s finalized level', async () => {
   for (const type of [SAFE_DOWNGRADE, UNSAFE_DOWNGRADE]) {
     await using broker = await controllerFixture()
     assert.equal(await errorOf(broker, [['group.version', 0]]), 'INVALID_UPDATE_VERSION')

@@ -11,7 +11,7 @@ import { call } from '../testing/admin-fixture.ts'
 import { type ControllerFixture, controllerFixture, plaintext } from '../testing/controller-fixture.ts'
 import { envelope } from './58-envelope.ts'
 
-test('a forwarded command is accepted on the inter-broker listener, and rejected on any other', async () => {
+test('a forwarded command is accepted on the inter-broker listener, and rejected on all other listeners', async () => {
   await using one = await controllerFixture()
   const send = async (betweenBrokers: string): Promise<unknown> => {
     const { config } = loadConfig({
@@ -31,7 +31,7 @@ test('a forwarded command is accepted on the inter-broker listener, and rejected
   assert.equal(await send('INSIDE'), 'CLUSTER_AUTHORIZATION_FAILED')
 })
 
-test('a peer is accepted as a broker only with a valid proof based on a secret in the metadata store', async () => {
+test('a peer is authenticated as a broker only if it proves knowledge of a secret in the metadata store', async () => {
   await using one = await controllerFixture({ others: [plaintext(2), plaintext(3)] })
   const nothing = Buffer.alloc(0)
   const send = async (requestPrincipal: Buffer | null): Promise<string> => {

@@ -21,7 +21,7 @@ async function send(fixture: BrokerFixture, name: string, partitionIndexes: numb
   })
 }
 
-test('the producers of a partition are returned with their last sequence, even after a restart', async () => {
+test('the producers of a partition are returned with their last sequence numbers, even after a restart', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()
   await fixture.createTopic(client, 't', { partitions: 2 })

@@ -61,7 +61,7 @@ test('ShareFetch returns an empty response after its maximum wait time if no rec
   assert.equal(fixture.replyBytes.usedBytes, 0)
 })
 
-test('a record stays acquired by its consumer if its acknowledgement cannot be stored', async () => {
+test('a record stays acquired by its consumer if the acknowledgement cannot be persisted', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   await fixture.produce({ count: 2 })
   const [a, b] = [fixture.consumer('a'), fixture.consumer('b')]
@@ -131,7 +131,7 @@ test('ShareFetch returns no leader hint with UNKNOWN_TOPIC_ID', async () => {
   assert.deepEqual(nodeEndpoints, [])
 })
 
-test('the leader reloads the share-partition state after it has been reinitialized', async () => {
+test('the leader reloads the share-partition state after the state has been reinitialized', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   await fixture.produce({ count: 5 }, { count: 5 })
   const a = fixture.consumer('a')
@@ -266,7 +266,7 @@ test('records appended at truncated offsets are delivered even if the share-part
   assert.deepEqual((await a.fetch()).acquired, ['5-9 x1'])
 })
 
-test('ShareFetch resumes at the new log start offset if it advances while the fetch waits for memory', async () => {
+test('ShareFetch resumes at the new log start offset if that offset advances while the fetch waits for memory', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   await fixture.produce({ count: 3 }, { count: 2 })
   const { partition } = fixture.source
@@ -406,7 +406,7 @@ test('an oversized dead-letter record is written in its own batch or without its
   )
 })
 
-test('reads a batch only once when dead-lettering several non-consecutive records from it', async () => {
+test('reads a batch only once when several of its non-consecutive records are dead-lettered', async () => {
   const own = { 'errors.deadletterqueue.topic.name': 'dlq.t', 'errors.deadletterqueue.copy.record.enable': 'true' }
   const fixture = await ShareFixture.open({ group: { ...EARLIEST.group, ...own } })
   await fixture.addLetters({ 'errors.deadletterqueue.group.enable': 'true' })
@@ -420,7 +420,7 @@ test('reads a batch only once when dead-lettering several non-consecutive record
   assert.deepEqual([read.mock.callCount(), letters.map(({ value }) => value?.length)], [1, [10, 10, 10]])
 })
 
-test('a connection that opens several share sessions in sequence tracks only the latest one', async () => {
+test('a connection that opens several share sessions in sequence tracks only the latest session', async () => {
   const fixture = await ShareFixture.open(EARLIEST)
   const closed = new AbortController()
   const begin = (memberId: string) =>

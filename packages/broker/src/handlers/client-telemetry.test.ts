@@ -110,7 +110,7 @@ function encoded(values: readonly Value[]): Buffer {
   return otlpMessage({ resourceMetrics: [{ resource, scopeMetrics: [{ metrics }] }] })
 }
 
-test('a client receives the union of all subscriptions that match it', async () => {
+test('a client receives the union of all matching subscriptions', async () => {
   const fixture = new Fixture()
   const none = await fixture.getSubscription('other', ZERO_UUID)
   assert.notEqual(none.clientInstanceId, ZERO_UUID)

@@ -112,7 +112,7 @@ test('a leader whose broker session has expired serves committed records, and th
   assert.equal(await fixture.errorOf({ version: 18, follower: 2, offset: 1 }), 'NONE', 'a follower can still fetch')
 })
 
-test('a leader whose broker session has expired returns NOT_LEADER_OR_FOLLOWER, not OFFSET_OUT_OF_RANGE, beyond its log end', async () => {
+test('a leader whose broker session has expired returns NOT_LEADER_OR_FOLLOWER, not OFFSET_OUT_OF_RANGE, for an offset beyond its log end', async () => {
   const fixture = await open()
   assert.equal(await fixture.errorOf({ offset: 1 }), 'OFFSET_OUT_OF_RANGE')
   fixture.hasSession = false

@@ -87,7 +87,7 @@ test('a validate-only request is also charged to the quota', async () => {
   assert.deepEqual((await create(client, [['a', 1]])).errors, [REJECTED])
 })
 
-test('partition deletions and additions count toward the mutation quota, but otherwise invalid requests do not', async () => {
+test('partition deletions and additions count toward the mutation quota, but invalid requests do not', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await limited(fixture)
   const admin = await fixture.connect({ clientId: 'admin' })

@@ -93,7 +93,7 @@ test('a failure to create an internal topic is reported to the members', async (
   assert.match(status!.at(-1)!.statusDetail, /Creation failed: log \(.*no\.such\.setting/)
 })
 
-test('a non-empty streams group is listed and rejects offset deletion, and an empty one can be deleted', async () => {
+test('a non-empty streams group is listed and rejects offset deletion, and an empty streams group can be deleted', async () => {
   const { fixture, client } = await started()
   await using _ = fixture
   await fixture.createTopic(client, 'other', { partitions: 1 })

@@ -79,7 +79,7 @@ test('a deleted topic is marked as removed in the object store even if its objec
   assert.deepEqual(Object.fromEntries(states), { [old!.topicId]: 'removed', [topicId]: 'active' })
 })
 
-test('the topic descriptor is uploaded again after an object store outage or if it is missing, but not if it is unchanged', async (t) => {
+test('a topic descriptor is re-uploaded if it is missing or the object store had an outage, but not if it is unchanged', async (t) => {
   await using opened = await openTieredBroker({ settings: { 'remote.log.manager.task.interval.ms': '30000' } })
   const { fixture, client } = opened
   await fixture.time.run(3000)

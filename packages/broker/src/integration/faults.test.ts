@@ -127,7 +127,7 @@ test('a log that cannot be opened at startup returns KAFKA_STORAGE_ERROR until i
   assert.equal((await shown(client)).error, 'NONE')
 })
 
-test('reports a full disk for the affected log directory, and uses freed space without a restart', async () => {
+test('reports which log directory is on a full disk, and uses freed space without a restart', async () => {
   await using fixture = await BrokerFixture.start({ settings: SETTINGS })
   using client = await fixture.connect()
   await fixture.createTopic(client, 't')
@@ -148,7 +148,7 @@ test('reports a full disk for the affected log directory, and uses freed space w
   assert.equal([...batchesIn(records!)].length, highWatermark, 'all acknowledged records are present')
 })
 
-test('a temporarily read-only disk keeps serving reads, and accepts writes again afterwards', async () => {
+test('a broker keeps serving reads while its disk is temporarily read-only, and accepts writes again afterwards', async () => {
   await using fixture = await BrokerFixture.start({ settings: SETTINGS })
   using client = await fixture.connect()
   await fixture.createTopic(client, 't', { partitions: 2 })

@@ -28,8 +28,8 @@ const KINDS: readonly [what: string, act: (client: RawClient, index: number) => 
     'fetch all records and do not read them',
     (client) => client.send(Fetch, 12, fetchRequest({ partitionMaxBytes: 50_000_000 })),
   ],
-  ['send the beginning of a large request', (client) => client.write(beginningOf(MEBIBYTE))],
-  ['send the beginning of an urgent request', (client) => client.write(beginningOf(100_000, Fetch.key))],
+  ['send only part of a large request', (client) => client.write(beginningOf(MEBIBYTE))],
+  ['send only part of a high-priority request', (client) => client.write(beginningOf(100_000, Fetch.key))],
 ]
 
 function beginningOf(bytes: number, apiKey = 0): Buffer {

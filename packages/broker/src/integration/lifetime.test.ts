@@ -103,7 +103,7 @@ test('the first listener is closed if the second listener’s address is in use'
   await machine.stop(await machine.start(TWO_LISTENERS))
 })
 
-test('startup on a locked directory fails with an actionable error', async () => {
+test('startup fails with an actionable error if the log directory is locked', async () => {
   const machine = new Machine()
   const first = await machine.start()
   const second = machine.start({ listeners: 'PLAINTEXT://127.0.0.1:9094' })
@@ -121,7 +121,7 @@ test('an invalid configuration is rejected before startup has any side effects',
   assert.deepEqual([machine.disk.operations, machine.time.pendingTimers], [0, 0])
 })
 
-test('the clean shutdown marker is not written after a failed startup or while a log is unopened, so all logs are recovered', async () => {
+test('the clean shutdown marker is not written after a failed startup or if a log failed to open, so all logs are recovered', async () => {
   const machine = new Machine()
   const first = await machine.start()
   using client = await machine.connect()

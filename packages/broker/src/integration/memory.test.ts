@@ -134,7 +134,7 @@ async function beginSlowly(port: number, topic: string): Promise<RawClient[]> {
 
 for (const [place, tailBytes] of [
   ['memory', 24 * 1024 * 1024],
-  ['files', 2 * 1024 * 1024],
+  ['segment files', 2 * 1024 * 1024],
 ] as const) {
   test(`slow consumers receive uncorrupted records from ${place}, even if the topic is deleted during writes to other topics`, async () => {
     const load = new Load(tailBytes)

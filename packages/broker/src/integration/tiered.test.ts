@@ -177,7 +177,7 @@ test('the records of an idle partition are deleted from the local disk after loc
   assert.deepEqual(await readAll(client), [0, 1, 2])
 })
 
-test('an empty cleanup.policy keeps all records in the object store', async () => {
+test('an empty cleanup.policy retains all records in the object store', async () => {
   await using opened = await open({ 'cleanup.policy': '', 'retention.ms': '1000', 'local.retention.ms': '1000' })
   const { fixture, client } = opened
   await produce(client, 3)
@@ -202,7 +202,7 @@ test('a broker restarted without an object store neither loses remote records no
   assert.deepEqual(await readAll(await again.connect()), [0, 1, 2, 3])
 })
 
-test('disabling tiered storage deletes records that exist only remotely, and re-enabling it deletes nothing', async () => {
+test('disabling tiered storage deletes records that exist only remotely, and re-enabling tiered storage deletes nothing', async () => {
   await using opened = await open({ 'local.retention.bytes': '1500' })
   const { fixture, client } = opened
   await produce(client, 6)
@@ -323,7 +323,7 @@ test('uploads stay within the copy quota on average, and the quota can be raised
   assert.equal((await offsets(client))['-6'], 10)
 })
 
-test('with remote.copy.lag.ms, a closed segment is uploaded once it reaches that age', async () => {
+test('a closed segment is uploaded once it is older than remote.copy.lag.ms', async () => {
   const lag = { 'remote.copy.lag.ms': '60000', 'remote.copy.lag.bytes': '100000', 'local.retention.bytes': '200000' }
   await using opened = await open(lag)
   const { fixture, client } = opened

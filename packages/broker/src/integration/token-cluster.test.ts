@@ -24,7 +24,7 @@ function connect({ port }: Broker, sasl: BrokerConnectionOptions['sasl']): Promi
   return BrokerConnection.open({ ...ports, host: '127.0.0.1', port, clientId: 'test', ...(sasl && { sasl }) })
 }
 
-test('a delegation token from one broker is accepted by all brokers, and its renewal or expiry applies to all immediately', async () => {
+test('a delegation token issued by one broker is accepted by all brokers, and a renewal or expiry applies cluster-wide immediately', async () => {
   const store = new MemoryStore()
   const start = (id: number): Promise<Broker> => {
     const ports = { openStore: async () => new StoreView(store) }

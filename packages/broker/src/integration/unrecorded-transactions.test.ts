@@ -80,7 +80,7 @@ for (const shutdown of ['killed', 'stopped'] as const) {
     assert.equal(await commit(client, IDLE), 'PRODUCER_FENCED')
   })
 
-  test(`a timed-out transaction without a coordinator record is aborted, and its predecessor is committed (${shutdown})`, async () => {
+  test(`a timed-out transaction without a coordinator record is aborted, and the previous transaction is committed (${shutdown})`, async () => {
     await using fixture = await upgraded(shutdown)
     const client = await fixture.connect()
     assert.deepEqual(await stateOf(client, 'overdue'), { isOpen: false, aborted: [2] })

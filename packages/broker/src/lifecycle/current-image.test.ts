@@ -40,7 +40,7 @@ function loggedAfter(...images: readonly MetadataImage[]): unknown[] {
   return logger.lines.map(({ fields: { event: _, ...fields } }) => fields)
 }
 
-test('a security settings mismatch with another broker is logged once, and again only if it changes, not on a restart', () => {
+test('a security settings mismatch with another broker is logged when it appears or changes, but not when that broker restarts', () => {
   const [a, b] = [users('User:a'), users('User:b')]
   const settings = 'super.users: here User:a, there User:b'
   const unequal = imageOf([a, b])

@@ -126,7 +126,7 @@ test('a promoted topic is reported as equal to its source until another record i
   assert.deepEqual(await differences(clusters), ['records:orders different'])
 })
 
-test('for a group that is active in this cluster, offsets are synced only for topics that it does not consume here', async () => {
+test('for a group that is active in the destination cluster, offsets are synced only for topics that it does not consume there', async () => {
   await using clusters = await withOrders(['a', 'b', 'c'])
   const { there, here, time } = clusters
   await clusters.until(createTopics(there, [{ name: 'bills' }]))
@@ -151,7 +151,7 @@ test('for a group that is active in this cluster, offsets are synced only for to
   assert.deepEqual(await differences(clusters), ['group:both pending'])
 })
 
-test('a local topic with the same name as a source topic is reported as a difference and a link failure until it is deleted', async () => {
+test('a local topic with the same name as a source topic is reported as a difference and a link failure until the local topic is deleted', async () => {
   await using clusters = await withOrders(['a'])
   const { here, time } = clusters
   await clusters.until(createTopics(here, [{ name: 'orders' }]))
@@ -252,7 +252,7 @@ test('reports a share group as a difference only if it has offsets for the linkâ
   assert.deepEqual(await differences(clusters), ['group:of-orders different'])
 })
 
-test('reports that a mirror is lagging even if records were deleted from it locally', async () => {
+test('reports that a mirror is lagging even if some of its records were deleted locally', async () => {
   await using clusters = await withOrders(['a', 'b'])
   await clusters.link('orders')
   await clusters.reach(isCaughtUp(2))

@@ -109,7 +109,7 @@ test('a mirror that is stopped while it looks up the source’s start offset doe
   assert.deepEqual([[...reader.mirrors][0]!.state, steps], ['ended', ['end']])
 })
 
-test('a new leader distinguishes its mirror’s end-of-mirroring record from one that was copied from the source', async () => {
+test('a new leader distinguishes the mirror’s own end-of-mirroring record from an end-of-mirroring record copied from the source', async () => {
   for (const [topicId, ends] of [
     ['this topic', 0],
     ['the topic in the source', 1],

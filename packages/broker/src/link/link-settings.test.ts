@@ -50,7 +50,7 @@ test('link credentials use Kafka’s client settings, and error messages never c
   )
 })
 
-test('own.groups accepts any URL-encoded group id, and changing it does not restart the link', () => {
+test('own.groups accepts any URL-encoded group id, and changing the setting does not restart the link', () => {
   const values = new Map([['topics', 'orders']])
   const ids = ['bills', 'a,b c', '50 %']
   const more = new Map([...values, ['own.groups', ids.map(encodeURIComponent).join(',')]])

@@ -166,7 +166,7 @@ test('recreating a topic in the source stops its mirror with an error', async ()
   assert.equal(await clusters.bytesOf(own, 'orders'), before)
 })
 
-test('a restart resumes active mirrors, but not stopped ones', async () => {
+test('a restart resumes active mirrors, but not stopped mirrors', async () => {
   await using clusters = await LinkedClusters.start()
   const { there } = clusters
   await clusters.until(createTopics(there, [{ name: 'orders' }]))
@@ -199,7 +199,7 @@ test('if the source cluster is lost, mirrors can be promoted with the records co
   )
 })
 
-test('reports an unreachable source, and resumes when it recovers', async () => {
+test('reports an unreachable source cluster, and resumes mirroring when the source recovers', async () => {
   await using clusters = await LinkedClusters.start()
   const { there, network } = clusters
   await clusters.until(createTopics(there, [{ name: 'orders' }]))

@@ -185,7 +185,7 @@ test('the event loop delay is exposed as a histogram with cumulative buckets', a
   assert.ok(samples.has('ottla_event_loop_delay_since_start_milliseconds{quantile="0.99"}'))
 })
 
-test('the longest event loop iteration metric is reset on each scrape', async () => {
+test('the metric for the longest event loop iteration is reset on each scrape', async () => {
   await using opened = await open()
   const name = 'ottla_event_loop_turn_max_milliseconds'
   for (let reading = 0; reading < 2; reading++) {

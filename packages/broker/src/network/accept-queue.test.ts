@@ -17,7 +17,7 @@ function fakeSocket() {
   return { done, socket: socket as unknown as Socket }
 }
 
-test('a queued connection stays paused until it is admitted, and is never resumed if it is scheduled to be closed', async () => {
+test('a queued connection stays paused until admitted, and is never resumed once scheduled for closing', async () => {
   const time = new FakeTime()
   const [good, bad] = [fakeSocket(), fakeSocket()]
   using queue = new AcceptQueue({

@@ -186,7 +186,7 @@ test('sends responses in request order, regardless of completion order', async (
   )
 })
 
-test('a request starts only after the previous request has completed, unless the two may be pipelined', async () => {
+test('a request starts only after the previous request has completed, unless both requests can be pipelined', async () => {
   const outcomes: string[] = []
   for (const [firstName, first] of Object.entries(REQUESTS)) {
     for (const [secondName, second] of Object.entries(REQUESTS)) {
@@ -284,7 +284,7 @@ test('stops reading from the socket when the limit of in-flight requests is reac
   assert.equal(fixture.share.usedBytes, 0)
 })
 
-test('mutes a connection when its unread response bytes reach the limit, and unmutes it when the client reads them', async () => {
+test('mutes a connection when its unread response bytes reach the limit, and unmutes it when the client reads the responses', async () => {
   const fixture = await Fixture.open()
   const replyBytes = UNREAD_REPLY_BYTES_MAX / 8
   fixture.handle = () => replyOf(replyBytes)

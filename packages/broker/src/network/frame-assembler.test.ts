@@ -70,7 +70,7 @@ function sizeOnly(size: number): Buffer {
   return prefix
 }
 
-test('a frame whose API cannot start yet reserves no memory for its body, regardless of how the reads are split', () => {
+test('a frame reserves no memory for its body while its API is blocked, regardless of how the reads are split', () => {
   const texts = ['first', `no${'x'.repeat(300)}`, 'last']
   const bytes = Buffer.concat(texts.map(frameOf))
   const keyEnd = frameOf('first').length + 6

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FramePool } from './frame-pool.ts'
 
-test('a buffer from the pool is at least the requested size, and has the length that capacityOf reports', () => {
+test('a pooled buffer has at least the requested size, and its length matches capacityOf', () => {
   const pool = new FramePool({ bytesMax: 1 << 24 })
   for (const size of [0, 1, 4095, 4096, 4097, 100_000, 1 << 22, (1 << 22) + 1]) {
     const buffer = pool.take(size)

@@ -25,7 +25,7 @@ function fixture(settings: Readonly<Record<string, string>>, isBetweenBrokers = 
   return { time, logger, disk, files, open }
 }
 
-test('reloads a changed certificate without a restart, and ignores an invalid one', async () => {
+test('reloads a changed certificate without a restart, and ignores an invalid certificate', async () => {
   const { time, logger, disk, open } = fixture({ 'ssl.keystore.location': PATH })
   using tls = open()
   const before = tls.settings
@@ -101,7 +101,7 @@ test('keeps the current certificates while their files are temporarily inaccessi
   assert.equal(tls.settings.identity!.chain, second.chain)
 })
 
-test('an expired certificate is logged once, and does not replace a valid one', async () => {
+test('an expired certificate is logged once, and does not replace a valid certificate', async () => {
   const long = longLived()
   const { time, logger, disk, open } = fixture({ 'ssl.keystore.location': PATH })
   using tls = open()
@@ -174,7 +174,7 @@ test('warns if a listener requests client certificates without a truststore', ()
   assert.match(logger.lines[0]!.message, /any public CA/)
 })
 
-test('listener-specific settings take precedence over broker-wide ones', () => {
+test('listener-specific settings take precedence over broker-wide settings', () => {
   const own = { 'listener.name.front.ssl.keystore.location': PATH, 'listener.name.front.ssl.client.auth': 'required' }
   using tls = fixture({ 'ssl.keystore.location': '/nowhere', ...own }).open()
   assert.equal(tls.settings.clientCertificate, 'required')

@@ -42,7 +42,7 @@ test('refuses new connections at the connection limit until an existing connecti
   assert.equal(await isServed(await fixture.connect({ host: 'late' })), true)
 })
 
-test('lowering the limit closes the least recently used connections', async () => {
+test('lowering the connection limit closes the least recently used connections', async () => {
   await using fixture = await BrokerFixture.start()
   const clients = await Promise.all(Array.from({ length: 4 }, () => fixture.connect()))
   for (const client of [...clients].reverse()) {
@@ -85,7 +85,7 @@ test('at the connection limit, an inter-broker connection evicts a client connec
   )
 })
 
-test('a starting broker closes new connections if other brokers are available, and otherwise queues them', async () => {
+test('a starting broker closes new connections if other brokers are available, and otherwise queues the connections', async () => {
   const time = new FakeTime()
   const network = new MemoryNetwork({ timers: time })
   let othersServe = true
@@ -166,7 +166,7 @@ test('closes a connection with a stalled partial request if other connections ar
   assert.equal(await isServed(await fixture.connect()), true)
 })
 
-test('disconnects a client that has stopped reading if its responses hold memory that other clients’ fetches need', async () => {
+test('disconnects a client that has stopped reading if its responses hold memory that other clients need for fetches', async () => {
   const [memoryBytes, settings] = [32 * 1_048_576, { 'connections.max.idle.ms': '-1' }]
   await using fixture = await BrokerFixture.start({ memoryBytes, settings })
   const producer = await fixture.connect()
@@ -252,7 +252,7 @@ test('enforces the per-IP connection limit and its overrides', async () => {
   }
 })
 
-test('closes an idle connection, but not one that waits for a response', async () => {
+test('closes an idle connection, but not a connection with a pending response', async () => {
   await using fixture = await BrokerFixture.start({ settings: { 'connections.max.idle.ms': '10000' } })
   const [idle, used, waiting] = [await fixture.connect(), await fixture.connect(), await fixture.connect()]
   await fixture.createTopic(used, 't')
@@ -267,7 +267,7 @@ test('closes an idle connection, but not one that waits for a response', async (
   assert.deepEqual([idle.ended, used.ended, waiting.ended], [true, false, false])
 })
 
-test('a slow transfer is not closed by the idle timeout while it makes progress', async () => {
+test('the idle timeout does not close a connection whose slow transfer is making progress', async () => {
   await using fixture = await BrokerFixture.start({ settings: { 'connections.max.idle.ms': '10000' } })
   const [sending, reading, stopped] = [await fixture.connect(), await fixture.connect(), await fixture.connect()]
   await fixture.createTopic(sending, 't')
@@ -330,7 +330,7 @@ test('with real sockets, connections are served, refused above the limit, and cl
   for (const client of clients) assert.equal(await client.frame(), null)
 })
 
-test('rate-limits warnings about rejected clients, and counts the suppressed ones', async () => {
+test('rate-limits warnings about rejected clients, and counts the suppressed warnings', async () => {
   const [logger, timers] = [new MemoryLogger(), new FakeTime()]
   using log = new ClientLog({ name: 'SSL', logger, timers })
   const warn = (count: number) => {

@@ -31,7 +31,7 @@ async function logIn(client: RawClient, version = 2) {
   return client.request(SaslAuthenticate, version, { authBytes: Buffer.from('\0alice\0a') })
 }
 
-test('reports the session lifetime, and closes the connection on a request after expiry', async () => {
+test('reports the session lifetime, and closes the connection if a request arrives after the session has expired', async () => {
   await using fixture = await startFixture()
   const client = await fixture.connect()
   assert.equal((await logIn(client)).sessionLifetimeMs, SESSION_MS)

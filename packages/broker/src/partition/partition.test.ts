@@ -29,7 +29,7 @@ test('a batch is acknowledged and visible after the write with acks=1, and after
   assert.deepEqual([safe.outcome, one.partition.highWatermark], ['done', 3])
 })
 
-test('large batches are written without waiting for the end of the event loop iteration, and become visible one by one', async () => {
+test('large batches are written without waiting for the end of the event loop iteration, and become visible one at a time', async () => {
   const one = await PartitionFixture.open()
   const { partition } = one
   partition.configure({ ...partition.rules, maxMessageBytes: 3 * UNWRITTEN_BYTES_MAX }, partition.log.settings)
@@ -179,8 +179,8 @@ test('a failed write fails produce requests with acks=1 and acks=all', async () 
 })
 
 for (const [operation, what] of [
-  ['create', 'roll its next segment'],
-  ['write', 'write the batches buffered before it'],
+  ['create', 'roll a new segment'],
+  ['write', 'write the previously buffered batches'],
 ] as const) {
   test(`a batch is rejected immediately if its log cannot ${what}`, async () => {
     const one = await PartitionFixture.open({ settings: { segmentBytes: 200 } })
@@ -203,7 +203,7 @@ test('rejects a batch if its unbuffered write fails', async () => {
   assert.deepEqual([one.partition.isOffline, one.partition.leaderRole?.producersWaiting], [true, 0])
 })
 
-test('a duplicate batch waits until the original is committed, and is acknowledged immediately after that', async () => {
+test('a duplicate batch is acknowledged as soon as the original batch is committed, but not before', async () => {
   const one = await PartitionFixture.open()
   one.parts.disk.holdSyncs()
   const batch = { producerId: 7, producerEpoch: 0, baseSequence: 0, count: 2 }
@@ -479,7 +479,7 @@ test('an out-of-sync follower must reset its log if compaction removed tombstone
   }
 })
 
-test('a last known ELR member is not asked to reset its log, because it may be elected', async () => {
+test('a last known ELR member is not instructed to reset its log, because it may be elected', async () => {
   const { partition } = await PartitionFixture.open({ image: { ...LEADER, replicas: [1, 2], lastKnownElr: [2] } })
   partition.removedTombstones.removedBelow(50)
   const position = { fetchOffset: 40, logStartOffset: 0, lastFetchedEpoch: 0, cleanOffset: 10 }

@@ -107,7 +107,7 @@ test('a disk failure at any step of a follower’s truncation leaves no gap in i
   }
 })
 
-test('deleting a topic on a full disk frees its space', async () => {
+test('deleting a topic on a full disk frees the topic’s disk space', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }, { id: 'U', name: 'u' }])
   for (const id of ['T', 'U']) await one.append(one.find(id), { count: 3 })
@@ -210,7 +210,7 @@ test('records recovered at startup survive a power failure, even if their fsync 
   }
 })
 
-test('a partition that was created on a retry after a disk error survives a power failure, even after a clean shutdown', async () => {
+test('a partition whose creation was retried after a disk error survives a power failure, even after a clean shutdown', async () => {
   const path = '/data/t-0/00000000000000000000.log'
   for (let seed = 0; seed < 10; seed++) {
     const one = new PartitionsFixture({ seed: `${seed}` })

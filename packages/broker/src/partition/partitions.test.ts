@@ -188,7 +188,7 @@ test('a topic may be deleted and recreated while its log is being opened', async
   assert.deepEqual(one.failures, [])
 })
 
-test('after a crash at any point of a deletion, a new topic of the same name has none of the old records', async () => {
+test('after a crash at any point during a topic deletion, a new topic with the same name has none of the old records', async () => {
   for (let operation = 1; operation <= 12; operation++) {
     for (let seed = 0; seed < 10; seed++) {
       const one = new PartitionsFixture({ seed: `${operation} ${seed}` })
@@ -249,7 +249,7 @@ test('at startup, renames directories with a different or unknown topic id, and 
   assert.ok(one.disk.stat(`/data/${stray!.name}/00000000000000000000.log`)!.size > 0)
 })
 
-test('reuses an empty directory without a topic id, left by a crash during its creation', async () => {
+test('reuses an empty partition directory without a topic id, left behind by a crash during partition creation', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }])
   one.disk.remove('/data/t-0/partition.metadata')
@@ -337,7 +337,7 @@ test('keeps a partition offline if it exists in two log directories and the newe
   assert.equal(one.find('T').logEndOffset, 5)
 })
 
-test('when a missing log directory returns, uses its log instead of the replacement that was created in the meantime', async () => {
+test('when a missing log directory becomes available again, uses the original log instead of the replacement created in the meantime', async () => {
   const one = new PartitionsFixture({ paths: ['/one', '/two'] })
   await one.open([{ id: 'T' }])
   await one.append(one.find('T'), { count: 5 })
@@ -373,7 +373,7 @@ test('distributes new partitions evenly over the log directories, taking existin
   assert.deepEqual([one.names('/one').length, one.names('/two').length], [3, 3])
 })
 
-test('does not remove the directories of partitions deleted before a restart until the first metadata image is published', async () => {
+test('defers removing the directories of partitions deleted before a restart until the first metadata image is published', async () => {
   const one = new PartitionsFixture()
   one.disk.makeDirectory('/data/old-3.0123456789abcdef0123456789abcdef-delete/sub')
   one.start()

@@ -41,7 +41,7 @@ test('client id quotas do not apply to a client with an empty id', () => {
   assert.equal(quotas.burstOf(NAME, { user: 'a', clientId: '' }), Number.POSITIVE_INFINITY)
 })
 
-test('a changed quota takes effect immediately, and keeps the usage recorded so far', () => {
+test('a changed quota takes effect immediately, and retains the usage recorded so far', () => {
   const quotas = quotasOf([{ user: 'a' }, 1000])
   const client = { user: 'a', clientId: '' }
   assert.equal(quotas.charge(NAME, client, { amount: 1000, nowMs: 0 }), 0)

@@ -49,7 +49,7 @@ test('clients without a quota can create any number of partitions', () => {
   assert.equal(bill.pauseMs, 0)
 })
 
-test('a changed quota takes effect immediately, and keeps the usage recorded so far', () => {
+test('a changed quota takes effect immediately, and retains the usage recorded so far', () => {
   const { limit, mutations } = fixture(1)
   assert.equal(mutations.billOf(STRICT).take(16), true)
   limit(10)

@@ -39,7 +39,7 @@ test('does not cache results for overlong topic names, or for topics on which no
   assert.equal(remembered.usedBytes, 0)
 })
 
-test('the caches of all connections share one memory budget, and closing a cache releases its share', () => {
+test('the caches of all connections share one memory budget, and closing a cache releases its memory', () => {
   const remembered = new ByteBudget('test', 100_000)
   const authorizer = { rules: rulesOf(operationBit('read'), []), remembered }
   const all = Array.from({ length: 20 }, () => new AuthorizationCache(authorizer))

@@ -75,7 +75,7 @@ for (const [place, error] of [
   })
 }
 
-test('a new leader writes a dead letter only once its high watermark has passed the source record', async () => {
+test('a new leader writes a dead letter only once its high watermark has passed the offset of the source record', async () => {
   const fixture = await openWithLetters()
   fixture.source.partition.update({ ...LEADER, replicas: [1, 2], isr: [1, 2], partitionEpoch: 1 })
   await fixture.produce({ count: 1 })

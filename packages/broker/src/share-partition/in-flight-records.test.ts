@@ -76,7 +76,7 @@ test('acknowledged records are removed from the in-flight state, and the start o
   assert.deepEqual([records.startOffset, records.endOffset, records.isUnsaved], [20, 20, false])
 })
 
-test('a released record is redelivered to any consumer until the delivery limit', () => {
+test('a released record is redelivered to any consumer until the delivery limit is reached', () => {
   const records = empty()
   for (let count = 1; count <= RULES.deliveriesMax; count++) {
     assert.deepEqual(acquire(records, [batch(0, 0)], { member: `m${count}` }), [range(0, 0, count)])
@@ -202,7 +202,7 @@ test('records that fail together are redelivered in progressively smaller groups
   assert.deepEqual(pieces, [250, 125, 62, 31, 1, 1])
 })
 
-test('delivers a record by itself on its final delivery attempt, even if the delivery count limit was lowered', () => {
+test('delivers a record in a batch of its own on the final delivery attempt, even if the delivery count limit was lowered', () => {
   for (const [deliveryCount, deliveriesMax] of [
     [2, 3],
     [3, 3],
@@ -238,7 +238,7 @@ test('releasing a record as unprocessed does not increase its delivery count, ev
   }
 })
 
-test('a delayed record does not keep later accepted, rejected or gap offsets in the in-flight state', () => {
+test('a delayed record does not cause later accepted records, rejected records or offset gaps to be retained in the in-flight state', () => {
   const records = empty()
   acquire(records, [{ ...batch(0, 0), delayed: [{ first: 0, last: 0, dueMs: 1e9 }] }])
   for (let at = 1; at < 3_000; at += 3) {

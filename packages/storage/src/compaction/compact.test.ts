@@ -416,7 +416,7 @@ test('a consumer that is reading a replaced segment continues in the compacted s
   assert.deepEqual(await contents(log, fixture), ['1 b=1', '2 a=2', '3 c=1'])
 })
 
-test('a compaction completes even if retention deletes segments at any point during it', async () => {
+test('a compaction completes even if retention deletes segments while the compaction is running', async () => {
   const kinds: string[] = []
   for (let waitMs = 0; waitMs < 60; waitMs += 2) {
     const fixture = compactionFixture()

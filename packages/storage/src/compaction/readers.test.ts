@@ -74,7 +74,7 @@ test('retains a tombstone for delete.retention.ms even if compacting the precedi
   assert.deepEqual(await linesRead(log, fixture), ['a=1', 'b=1', 'c=1', 'other=1'])
 })
 
-test('a follower retains an old tombstone for delete.retention.ms after removing the records that it supersedes', async () => {
+test('a follower retains an old tombstone for delete.retention.ms after removing the records that the tombstone supersedes', async () => {
   const fixture = compactionFixture()
   const leader = await fixture.finished(fixture.open())
   const follower = await fixture.finished(fixture.open({ directory: '/data/follower' }))

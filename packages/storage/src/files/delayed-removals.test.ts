@@ -73,7 +73,7 @@ test('shutdown removes all pending files without waiting for their delay', async
   assert.deepEqual([time.pendingTimers, removals.count], [0, 0])
 })
 
-test('shutdown does not wait for slow removals, and reports which directories have files left', async () => {
+test('shutdown does not wait for slow removals, and reports which directories still contain files to remove', async () => {
   const disk = new SlowDisk()
   const { time, removals } = setUp(disk)
   removals.after(1000, () => ['/0', '/1', '/2', '/3', '/4', '/5'])

@@ -121,13 +121,18 @@ test('dumping a log’s directory shows all its indexes, snapshots and checkpoin
 
 for (const [what, name, bytes, problem] of [
   [
-    'an index that does not increase',
+    'an index with non-increasing entries',
     '00000000000000000000.index',
     indexOf([5, 50], [4, 60]),
     /offset of an entry is not/,
   ],
   ['a torn index', '00000000000000000000.index', indexOf([5, 50]).subarray(0, 7), /ends inside an entry/],
-  ['an unknown version', '00000000000000000000.txnindex', Buffer.alloc(34, 1), /version is 257/],
+  [
+    'a transaction index with an unknown version',
+    '00000000000000000000.txnindex',
+    Buffer.alloc(34, 1),
+    /version is 257/,
+  ],
   ['a torn snapshot', '00000000000000000003.snapshot', Buffer.alloc(9), /checksum of the snapshot/],
   [
     'a checkpoint with too few entries',

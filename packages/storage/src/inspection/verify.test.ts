@@ -54,12 +54,17 @@ test('verify reports no problems for an empty log', async () => {
 for (const [what, path, change, expected] of [
   ['a flipped bit in the body of a batch', FIRST, (bytes: Buffer) => bytes.writeUInt8(0xff, 65), [FIRST, 0, 'damage']],
   [
-    'a hole',
+    'a zeroed batch',
     FIRST,
     (bytes: Buffer) => void bytes.fill(0, BATCH_BYTES, 2 * BATCH_BYTES),
     [FIRST, BATCH_BYTES, 'damage'],
   ],
-  ['a torn end', FIRST, (bytes: Buffer) => bytes.subarray(0, bytes.length - 1), [FIRST, 4 * BATCH_BYTES, 'damage']],
+  [
+    'a torn write at the end of a segment',
+    FIRST,
+    (bytes: Buffer) => bytes.subarray(0, bytes.length - 1),
+    [FIRST, 4 * BATCH_BYTES, 'damage'],
+  ],
   [
     'an index entry that points into the middle of a batch',
     FIRST.replace('log', 'index'),

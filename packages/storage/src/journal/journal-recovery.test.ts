@@ -23,7 +23,7 @@ async function endOf(fixture: JournalFixture, name: string): Promise<number> {
   return (await fixture.open(name)).logEndOffset
 }
 
-test('an unreadable journal is retained, and its logs stay offline until it can be read', async () => {
+test('an unreadable journal is retained, and its logs stay offline until the journal is readable', async () => {
   const { fixture, logs } = await journaled(2)
   fixture.losePower(logs)
   fixture.isUnreadable = (path) => path.includes('journal')
@@ -64,7 +64,7 @@ test('reopening a failed log restores its lost batches from the journal', async 
   assert.deepEqual([await endOf(fixture, 't-0'), fixture.journal.offlineCount], [4, 0])
 })
 
-test('a failed replay keeps that log offline, and does not undo later truncations of other logs', async () => {
+test('a log whose replay fails stays offline, and later truncations of other logs are not undone', async () => {
   const { fixture, logs } = await journaled(2)
   fixture.losePower(logs)
   fixture.disk.failNext({ operation: 'open', path: FIRST, code: 'EACCES' })

@@ -21,7 +21,7 @@ function statesAfter(...batches: Buffer[]): ProducerStates {
 const check = (states: ProducerStates, each: Buffer, nowMs = NOW_MS) => states.check(each, 0, nowMs)
 const OUT_OF_ORDER = { kind: 'error', error: 'OUT_OF_ORDER_SEQUENCE_NUMBER' }
 
-test('an unknown producer may start with any sequence, and a batch without a producer id is always accepted', () => {
+test('an unknown producer may start with any sequence number, and a batch without a producer id is always accepted', () => {
   assert.equal(check(statesAfter(), batch(41)).kind, 'append')
   assert.equal(check(statesAfter(testBatch()), testBatch()).kind, 'append')
 })
@@ -57,7 +57,7 @@ test('an older producer epoch is fenced, and a newer epoch must start at sequenc
   assert.equal(check(states, batch(0, { producerEpoch: 3 })).kind, 'append')
 })
 
-test('a producer expires after producer.id.expiration.ms, but never with an open transaction', () => {
+test('a producer expires after producer.id.expiration.ms, unless it has an open transaction', () => {
   const states = statesAfter(batch(0))
   assert.deepEqual(check(states, batch(9), NOW_MS + DAY_MS - 1), OUT_OF_ORDER)
   assert.equal(check(states, batch(9), NOW_MS + DAY_MS).kind, 'append')
@@ -89,7 +89,7 @@ test('a producer with future timestamps also expires, even after a restart', () 
   }
 })
 
-test('idle producers expire early, after ten minutes, if a partition has too many producers', () => {
+test('idle producers expire after only ten minutes if a partition has too many producers', () => {
   const states = statesAfter(batch(0, { producerId: 0, transactional: true }))
   const [first, minuteMs] = [batch(0), 60_000]
   const append = (producerId: number, nowMs: number) => {

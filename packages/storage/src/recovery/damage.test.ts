@@ -242,12 +242,12 @@ test('recovery truncates only the corrupt tail of a log compacted by Kafka', asy
   }
 })
 
-test('recovery keeps all records of a Kafka log that was compacted beyond its recovery point', async () => {
+test('recovery retains all records of a Kafka log that was compacted beyond its recovery point', async () => {
   const found = await openCompacted({ recoveryPoint: 1, compactedOffset: 10, isTorn: false })
   assert.deepEqual(found, [0, 1, 5, 6, 10, 11, 12, 13])
 })
 
-test('a segment missing from the middle of a log is reported after a clean or unclean shutdown, and the rest stays readable', async () => {
+test('a segment missing from the middle of a log is reported after a clean or unclean shutdown, and the other segments stay readable', async () => {
   const gone = '00000000000000000004'
   for (const cleanShutdown of [true, false]) {
     for (const traces of [['index', 'timeindex', 'snapshot'], ['snapshot'], ['index']]) {
@@ -296,7 +296,7 @@ test('a stale recovery point lengthens the recovery scan but is otherwise harmle
 for (const [what, change] of [
   ['missing', null],
   ['truncated inside an entry', (bytes: Buffer) => bytes.subarray(0, bytes.length - 3)],
-  ['not rising', (bytes: Buffer) => bytes.fill(0xff, 0, 4)],
+  ['out of order', (bytes: Buffer) => bytes.fill(0xff, 0, 4)],
   ['empty', () => Buffer.alloc(0)],
 ] as const) {
   test(`an index that is ${what} is rebuilt when it is needed`, async () => {

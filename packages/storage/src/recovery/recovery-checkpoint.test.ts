@@ -93,7 +93,7 @@ test('crash recovery scans the log from the position of the last clean close', a
   assert.equal(await recover(fixture, { recoveryPoint: BATCHES, end: BATCHES + 1 }), again.bytes - log.bytes)
 })
 
-test('a log with many producers postpones its recovery checkpoint until enough records were appended', async () => {
+test('a log with many producers postpones its recovery checkpoint until enough records have been appended', async () => {
   const fixture = new LogFixture({ settings: SETTINGS })
   const log = await fixture.finished(fixture.open({ marks: { ...MARKS, bytesPerProducer: 200 } }))
   for (let producerId = 0; producerId < 50; producerId++) {
@@ -122,7 +122,7 @@ test('truncation permanently invalidates a recovery checkpoint beyond the new lo
   assert.equal(markIn(fixture), null)
 })
 
-test('a crash at any point of a truncation leaves no recovery checkpoint beyond a gap in the log', async () => {
+test('a crash at any point during a truncation leaves no recovery checkpoint beyond a gap in the log', async () => {
   for (let seed = 0; seed < 60; seed++) {
     const fixture = new LogFixture({ settings: { ...SETTINGS, segmentBytes: 1800 }, random: seededRandom(seed) })
     const log = await filled(fixture)
@@ -160,7 +160,7 @@ test('a recovery checkpoint is ignored if it is inconsistent with the files of t
   assert.equal(markIn(fixture), null, 'the checkpoint is removed, because the indexes are rebuilt')
 })
 
-test('a recovery checkpoint is ignored if another leader has replaced the batches with others of the same size', async () => {
+test('a recovery checkpoint is ignored if another leader has replaced the batches with different batches of the same size', async () => {
   const fixture = new LogFixture({ settings: SETTINGS })
   const log = await filled(fixture)
   const stale = fixture.disk.readFile(PATH)

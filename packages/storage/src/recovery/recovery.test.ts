@@ -158,7 +158,7 @@ test('a failed fsync is detected after a restart, even if the process was killed
   assert.equal((await fixture.finished(fixture.open())).logEndOffset, 1)
 })
 
-test('after a power failure, a partially rebuilt index is not mistaken for a complete one', async () => {
+test('after a power failure, a partially rebuilt index is not mistaken for a complete index', async () => {
   for (let seed = 0; seed < 40; seed++) {
     const fixture = new LogFixture({ random: seededRandom(seed), settings: { indexIntervalBytes: 100 } })
     const log = await fixture.finished(fixture.open())

@@ -6,7 +6,7 @@ import { type BudgetedTail, CHUNK_BYTES_MAX, CHUNK_BYTES_MIN, TailBudget, TailCh
 
 const OTHER = '/data/t-1'
 
-test('the tail cache uses no memory for an unwritten log, and one small chunk for a low-traffic log', async () => {
+test('the tail cache uses no memory for a log without appends, and one small chunk for a low-traffic log', async () => {
   const fixture = new LogFixture()
   const log = await fixture.open()
   assert.equal(fixture.tail.liveBytes, 0)

@@ -29,7 +29,7 @@ for (const [method, result] of RESULTS) {
   })
 }
 
-test('a top-level failure is returned in the result type of the called method', () => {
+test('a request-level error is converted to the result type of the forwarded method', () => {
   const error = new ProtocolError('NOT_CONTROLLER')
   assert.deepEqual(failAll({ method: 'deleteTopics', args: [['a', 'b']] }, error), [error, error])
   assert.equal(failAll({ method: 'electLeaders', args: [{ election: 'preferred', partitions: [] }] }, error), error)

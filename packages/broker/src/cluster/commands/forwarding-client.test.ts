@@ -112,7 +112,7 @@ test('connects to the controller’s published listener, regardless of the local
   assert.deepEqual([await w.outcomeOf(['a'], 100), w.receivedCalls], [[null], []])
 })
 
-test('retries a call after a metadata update if the controller did not recognize the caller as a broker', async () => {
+test('retries a call after a metadata update if the controller did not recognize the calling broker', async () => {
   await using w = await fixture(done)
   const inside = await FakeBroker.start(w.network.join('inside-2'), PORT)
   const puts = [{ key: PRODUCER_IDS_KEY, value: encodeProducerIds(7) }]

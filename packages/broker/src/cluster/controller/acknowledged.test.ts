@@ -368,6 +368,6 @@ test('with write.caching, every leader has all acknowledged records as long as n
   await live({ isCaching: true, events: [...ADMINS, 'switch caching'] })
 })
 
-test('every leader has all acknowledged records, even if all leader candidates but one lose fsynced records in a crash', async () => {
+test('every leader has all acknowledged records, even if a crash destroys fsynced records on all but one leader candidate', async () => {
   await live({ isCaching: false, events: ['balance', 'configure', 'power failure', 'damage', 'damage', 'outage'] })
 })

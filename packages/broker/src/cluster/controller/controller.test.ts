@@ -191,7 +191,7 @@ test('CreatePartitions preserves existing partitions, and rejects an invalid cou
   assert.deepEqual(unknown.map(errorOf), ['UNKNOWN_TOPIC_OR_PARTITION'])
 })
 
-test('after a topic is deleted, its name can be reused and its id is unknown', async () => {
+test('a deleted topic’s name can be reused, and its topic id is no longer recognized', async () => {
   await using broker = await controllerFixture()
   await broker.client.createTopics([topic('a')], NOW)
   const { id } = broker.image().topicsByName.get('a')!
@@ -371,7 +371,7 @@ test('a leaderless partition gets a leader as soon as its topic or the cluster a
   }
 })
 
-test('group and client metrics settings can be set before the resource exists', async () => {
+test('group and client metrics settings can be configured before the group or subscription exists', async () => {
   await using broker = await controllerFixture()
   const change = async (type: AlterConfig['type'], name: string, key: string, value: string) =>
     errorOf((await broker.client.alterConfigs([alter(name, [set(key, value)], { type })], NOW))[0])
@@ -451,7 +451,7 @@ class SlowStore extends MemoryStore {
   }
 }
 
-test('an operation that began in an earlier controller epoch cannot commit in the next epoch', async () => {
+test('an operation that began in an earlier controller epoch cannot commit in a later epoch', async () => {
   const store = new SlowStore()
   await using broker = await controllerFixture({ store })
   const epoch = broker.image().controllerEpoch

@@ -81,7 +81,7 @@ test('a topic that is created while a machine is restarting gets the full replic
   assert.deepEqual(created(clusterOf({ machines: ['a', 'b'], stopped: [1] })), [2, undefined])
 })
 
-test('a new topic is writable even while most machines are stopped', () => {
+test('a new topic is writable even if the brokers on most machines are stopped', () => {
   assert.deepEqual(created(clusterOf({ machines: ['a', 'b', 'c'], stopped: [2, 3] })), [2, undefined])
 })
 

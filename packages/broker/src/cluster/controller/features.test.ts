@@ -23,7 +23,7 @@ const levels = (entries: { readonly [name: string]: number }) => ({
 })
 const HIGHEST = Object.fromEntries(SUPPORTED_FEATURES.map(({ name, maxVersion }) => [name, maxVersion]))
 
-test('accepts supported feature levels, and rejects an unsupported level or feature with an error that names it', () => {
+test('accepts supported feature levels, and rejects an unsupported level or feature with a descriptive error', () => {
   checkFinalized(levels({}), SUPPORTED_FEATURES)
   checkFinalized(levels(HIGHEST), SUPPORTED_FEATURES)
   for (const unsupported of [{ [METADATA_FEATURE]: 5 }, { 'metadata.version': 6 }, { 'of.the.future': 1 }]) {

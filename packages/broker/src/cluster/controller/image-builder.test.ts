@@ -99,7 +99,7 @@ test('the name of a config resource can contain slashes', () => {
   assert.equal(dynamicConfig(image, 'group', 'a/b/c').values.get('k'), 'v')
 })
 
-test('derives the features epoch from the document revision, and unsets the controller when its document is deleted', () => {
+test('derives the features epoch from the document revision, and unsets the controller when the controller document is deleted', () => {
   const image = applyRevision(emptyImage, 4, [
     put(4, 'features', encodeFeatures(new Map([['x', 2]]))),
     put(4, 'controller', '{"v":1,"broker":3}'),
@@ -153,7 +153,7 @@ test('partition metadata is encoded in the reassignment format only while a reas
   assert.throws(() => decodePartitions(partitionsKey(A, 0), later, 0), /schema version 3/)
 })
 
-test('batches plans into commits up to the size limit, and completes each plan when its last change is committed', () => {
+test('batches plans into commits up to the size limit, and completes each plan once all of its changes are committed', () => {
   const set = (puts: number, name = `${puts}`): ChangeSet => ({
     ifRevision: [],
     puts: Array.from({ length: puts }, (_, i) => ({ key: `${name}/${i}`, value: '' })),

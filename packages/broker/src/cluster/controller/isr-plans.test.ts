@@ -83,7 +83,7 @@ test('a replica does not join the ISR if its broker epoch differs from the epoch
   assert.deepEqual(propose(image(), unknown), [[1, 2, 3], 4, 8, 1])
 })
 
-test('rejecting a retried AlterPartition request bumps the partition epoch to fence its earlier attempts', () => {
+test('rejecting a retried AlterPartition request bumps the partition epoch to fence earlier attempts of the request', () => {
   const [copy, retry] = [wanted([1, 2, 3]), wanted([1, 2, 3], { isRepeated: true })]
   assert.deepEqual(propose(image({}, [3]), retry), [[1, 2], 4, 8, 1])
   assert.equal(propose(image({ partitionEpoch: 8 }), copy), 'INVALID_UPDATE_VERSION')

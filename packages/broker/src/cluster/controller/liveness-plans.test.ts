@@ -346,7 +346,7 @@ test('a log directory that is absent after a restart is reported as missing whil
   assert.deepEqual([...missing(['directory-of-1', 'y'])], [])
 })
 
-test('lowering min.insync.replicas clears the ELR, and raising it again does not restore it', () => {
+test('lowering min.insync.replicas clears the ELR, and raising the setting again does not restore the ELR', () => {
   const metadata = cluster({ 'min.insync.replicas': '2' })
   for (const id of [3, 2]) {
     metadata.dies(id)
@@ -523,7 +523,7 @@ test('an ELR member is elected after a clean shutdown, but moves to the last kno
   }
 })
 
-test('a last known ELR member is elected once the other candidate is unregistered, and cannot then be unregistered itself', () => {
+test('unregistering one of two last known ELR members makes the other electable, and the last member cannot be unregistered', () => {
   const metadata = allDied()
   metadata.comeBack(1, 'crash')
   metadata.unregister(2)

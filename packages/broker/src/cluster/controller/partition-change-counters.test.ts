@@ -10,7 +10,7 @@ function image(partition: Partial<PartitionImage>): MetadataImage {
 }
 
 const rows: [string, Partial<PartitionImage>, Partial<PartitionImage>, number[]][] = [
-  ['an in-sync replica takes over', { leader: 1, isr: [1, 2] }, { leader: 2, isr: [2] }, [1, 0]],
+  ['an in-sync replica is elected', { leader: 1, isr: [1, 2] }, { leader: 2, isr: [2] }, [1, 0]],
   ['an out-of-sync replica is elected', { leader: -1, isr: [1] }, { leader: 3, isr: [3] }, [1, 1]],
   ['an ELR member is elected', { leader: -1, isr: [], elr: [3] }, { leader: 3, isr: [3] }, [0, 1]],
   ['a follower has caught up', { leader: 1, isr: [1] }, { leader: 1, isr: [1, 2] }, [0, 1]],

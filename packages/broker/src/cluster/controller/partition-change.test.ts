@@ -68,7 +68,7 @@ test('lowering min.insync.replicas clears the ELR before the leader can commit r
   assert.equal(changePartition(none, {}, rules([2, 3], lowered)).leader, -1)
 })
 
-test('a replica that leaves the ISR stays in the ELR while fewer than min ISR members have a broker session', () => {
+test('a replica that leaves the ISR stays in the ELR until min.insync.replicas ISR members have a broker session', () => {
   const waiting = rules([2, 3], { hasSession: (id) => id === 2 })
   assert.deepEqual(changePartition(partition({}), { isr: [2, 3] }, waiting).elr, [1])
   const doubted = changePartition(partition({}), { doubted: [1] }, waiting)
@@ -107,7 +107,7 @@ test('when ELR is disabled, the last leader stays in the ISR', () => {
   assert.deepEqual([up.isr, up.leader], [[1], 1])
 })
 
-test('an unclean election chooses the given replica if it is live and no other replica can lead', () => {
+test('an unclean election chooses the specified replica if that replica is live and no clean election is possible', () => {
   const last = partition({ isr: [1] })
   assert.equal(after(last, { isr: [] }, rules([2, 3])).leader, -1)
   const unclean = after(last, { isr: [], uncleanLeader: 3 }, rules([2, 3]))

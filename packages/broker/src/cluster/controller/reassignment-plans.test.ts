@@ -95,7 +95,7 @@ test('if a reassignment removes the leader, the first target replica is elected 
   })
 })
 
-test('a reassignment completes immediately if it only reorders replicas, and waits for the remaining replicas if it removes one', () => {
+test('a reassignment that only reorders replicas completes immediately, and one that removes a replica waits for the rest to be in sync', () => {
   assert.deepEqual(seen(reassign(imageOf(), [3, 2, 1])), {
     replicas: [3, 2, 1],
     isr: [1, 2, 3],
@@ -115,7 +115,7 @@ test('a reassignment completes immediately if it only reorders replicas, and wai
   assert.deepEqual(seen(inSync(waiting, [1, 2, 3])).replicas, [2, 3])
 })
 
-test('a reassignment removes no replica while a replica that it retains is out of sync', () => {
+test('a reassignment removes no replica while a retained replica is out of sync', () => {
   for (const min of ['1', '2', '3']) {
     const image = imageOf({ isr: [1, 2] }, { min })
     const incomplete = inSync(reassign(image, [2, 3, 4]), [1, 2, 4])
@@ -219,7 +219,7 @@ test('during a reassignment, the replication factor is the number of target repl
   assert.equal(rejection(started, [3, 5, 1], false), 'INVALID_REPLICATION_FACTOR')
 })
 
-test('the last replica that has all records is not removed until other replicas have caught up', () => {
+test('the only replica that has all records is not removed until other replicas have caught up', () => {
   const moving = imageOf({ replicas: [4, 1], isr: [4], leader: 4, addingReplicas: [4], removingReplicas: [1] })
   assert.equal(rejection(moving, null), 'INVALID_REPLICA_ASSIGNMENT', 'cancelling would need an unclean election')
   assert.equal(rejection(moving, [2, 3]), 'INVALID_REPLICA_ASSIGNMENT')

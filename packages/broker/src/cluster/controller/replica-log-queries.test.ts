@@ -97,13 +97,13 @@ test('treats the last record’s epoch as unknown if an older broker reports the
 })
 
 for (const [what, first] of [
-  ['a lost answer', null],
+  ['a lost response', null],
   ['a broken connection', 'hang-up'],
-  ['a replica whose log is being truncated', 'NOT_LEADER_OR_FOLLOWER'],
-  ['a broker that does not know the leader epoch yet', 'UNKNOWN_LEADER_EPOCH'],
-  ['a log that is being reopened after a failure', 'KAFKA_STORAGE_ERROR'],
+  ['an error from a replica whose log is being truncated', 'NOT_LEADER_OR_FOLLOWER'],
+  ['an error from a broker that has not received the leader epoch yet', 'UNKNOWN_LEADER_EPOCH'],
+  ['an error from a replica whose failed log is being reopened', 'KAFKA_STORAGE_ERROR'],
 ] as const) {
-  test(`retries the query for ${what}`, async () => {
+  test(`retries the query after ${what}`, async () => {
     const w = await fixture(first, { start: 0, end: 9, epoch: 2 })
     assert.deepEqual(await w.query(2500), { startOffset: 0, endOffset: 9, lastEpoch: 2 })
   })

@@ -45,7 +45,7 @@ for (const [promise, states, expected] of ROWS) {
   })
 }
 
-test('a replica that came online after the log query ranks above a replica known to be empty', () => {
+test('a replica that came online after the log query is preferred over a replica known to be empty', () => {
   assert.equal(elected([EMPTY], { replicas: [1, 2] }), 2)
   assert.equal(elected([log(1)], { replicas: [1, 2] }), 1)
 })

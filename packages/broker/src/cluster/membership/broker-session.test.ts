@@ -26,7 +26,7 @@ function stoppable() {
   return { session, lease, stop }
 }
 
-test('a broker that is paused for longer than the session timeout treats its session as expired as soon as it resumes', () => {
+test('a broker paused beyond its session timeout treats its session as expired immediately after resuming', () => {
   const { session, stop } = stoppable()
   stop(TTL_MS - 1)
   assert.deepEqual([session.isLive, session.isExpired], [true, false])

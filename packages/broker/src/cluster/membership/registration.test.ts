@@ -67,7 +67,7 @@ test('a broker survives a metadata store outage, and gets a new session afterwar
   assert.equal(broker.image().brokers.get(1)?.fenced, false)
 })
 
-test('a broker with an expired session redirects clients once its leadership may have moved, until it has a new session', async () => {
+test('a broker without a session signals expiry once leadership may have moved, and repeats the signal until it has a new session', async () => {
   const store = new UnreachableStore()
   await using broker = await controllerFixture({ store })
   const [registration] = broker.registrations
@@ -117,7 +117,7 @@ test('retries writing the session key if the commit has an unknown outcome', asy
   assert.equal(broker.image().brokers.get(1)?.fenced, false)
 })
 
-test('rejects a broker that advertises the address of another broker, unless that broker’s session ends in the meantime', async () => {
+test('rejects a broker that advertises an address already in use, unless the session of the address’s owner ends in the meantime', async () => {
   await using broker = await controllerFixture()
   const { store, watcher, timers, brokerId } = broker
   const taken = plaintext(brokerId).listeners

@@ -26,7 +26,7 @@ async function suspect(
   return { fixture, commits, logger, suspicions }
 }
 
-test('revokes the session of a broker that refuses connections, and the broker starts a new session if it is alive', async () => {
+test('revokes the session of a broker that refuses connections, and the broker starts a new session if it is still running', async () => {
   const { fixture, commits } = await suspect(2)
   await using one = fixture
   assert.deepEqual(commits[0]!.deletes, ['alive/2'])
@@ -36,7 +36,7 @@ test('revokes the session of a broker that refuses connections, and the broker s
   assert.deepEqual([one.image().brokers.get(2)!.fenced, one.image().brokers.get(2)!.epoch], [false, before])
 })
 
-test('logs a warning for a broker that refuses connections, unless either broker is shutting down cleanly', async () => {
+test('logs a warning when a peer refuses connections, unless the local broker or the peer is in controlled shutdown', async () => {
   const warnings = async (isStopping: boolean, isOtherStopping: boolean) => {
     const { fixture, logger, suspicions } = await suspect(9, undefined, isStopping)
     await using one = fixture
@@ -63,7 +63,7 @@ test('revokes a session at most once per incarnation if a live broker keeps refu
   assert.equal(commits.length, 2)
 })
 
-test('revoking the session of a controller that refuses connections also ends its term', async () => {
+test('revoking the session of a controller that refuses connections also ends the controller’s term', async () => {
   const { fixture, commits } = await suspect(1)
   await using one = fixture
   assert.deepEqual(commits[0]!.deletes.toSorted(), ['alive/1', 'controller'])

@@ -205,7 +205,7 @@ test('does not report an unresponsive leader if the follower or the leader has n
   assert.deepEqual([...dead.committed, ...alive.committed], [])
 })
 
-test('a reporting follower revokes the leader’s session once, and retries after a commit conflict', async () => {
+test('a follower that reported the leader attempts the session revocation once, and retries only after a commit conflict', async () => {
   const fixture = new Fixture()
   fixture.addReport(2, 1)
   fixture.addReport(3, 1)

@@ -75,7 +75,7 @@ test('the retention period of a group’s offsets starts when the group becomes 
   assert.deepEqual([fixture.fetch(), fixture.list()], [[], []])
 })
 
-test('an open transaction prevents the expiration of its offsets and of the group', () => {
+test('an open transaction prevents its pending offsets and their group from expiring', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit()
   fixture.commitInTransaction(70)

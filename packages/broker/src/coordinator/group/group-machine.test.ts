@@ -7,7 +7,7 @@ import { GroupMachineFixture } from './testing/group-machine-fixture.ts'
 const types = (records: readonly { type: string; value: unknown }[]) =>
   records.map(({ type, value }) => `${value === null ? '-' : '+'}${type}`)
 
-test('a group that has only offsets is empty and has no protocol type', () => {
+test('a group that only stores committed offsets is in the Empty state and has no protocol type', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit()
   assert.deepEqual(fixture.list(), ['g classic Empty ""'])
@@ -148,7 +148,7 @@ test('an empty classic group is replaced when the first consumer protocol member
   assert.deepEqual(fixture.list(), ['g consumer Stable "consumer"'])
 })
 
-test('a rejected heartbeat does not create a new group or remove an existing one', () => {
+test('a rejected heartbeat does not create a new group or remove an existing group', () => {
   const fixture = new GroupMachineFixture()
   fixture.commit()
   assert.equal(fixture.consumerHeartbeat({ memberEpoch: 3 }).error, 'GROUP_ID_NOT_FOUND')

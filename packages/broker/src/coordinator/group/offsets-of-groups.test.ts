@@ -147,7 +147,7 @@ test('a fetch with requireStable returns UNSTABLE_OFFSET_COMMIT while a transact
   assert.deepEqual(fixture.fetch(stable), ['t-0=5', 't-1=5'])
 })
 
-test('if a partition has a transactional and a non-transactional offset commit, the later one in the log takes precedence', () => {
+test('if a partition has both a transactional and a non-transactional offset commit, the later record in the log takes precedence', () => {
   const fixture = new GroupMachineFixture()
   fixture.commitInTransaction(70, { offset: 2 })
   fixture.commit({ offset: 1 })

@@ -82,7 +82,7 @@ test('an abandoned transaction marker is not delivered during the producer’s n
   assert.equal(broker.count(WriteTxnMarkers), 1)
 })
 
-test('a restarted broker is contacted on a new connection, even if the old one appears alive', async () => {
+test('a restarted broker is contacted on a new connection, even if the old connection still appears open', async () => {
   const time = new FakeTime()
   const network = new MemoryNetwork({ timers: time })
   const broker = await FakeBroker.start(network.join('other'), 9092)

@@ -39,7 +39,7 @@ test('spreads a step’s responses over several event loop turns, even if the st
   assert.equal(time.pendingTurn, false)
 })
 
-test('without a session, sends a response only if leadership is confirmed', () => {
+test('without a broker session, sends a response only if leadership is confirmed', () => {
   const { time, confirmations, committed, outcomes, responses } = fixture({ hasLease: false })
   for (const name of ['a', 'b', 'c']) committed.send(responses(name))
   time.turn()

@@ -170,7 +170,7 @@ test('a coordinator loads its partition even under min ISR, and exposes only com
   assert.equal(read.outcome, 'waiting')
 })
 
-test('a member’s timeout starts only once the member’s pending response can be sent', async () => {
+test('a member’s timer starts only once the records of its pending response are committed', async () => {
   const fixture = await CoordinatorFixture.open()
   const fired: string[] = []
   const timer = (key: string, startsOnceCommitted: boolean) => {

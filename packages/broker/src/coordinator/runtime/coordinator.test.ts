@@ -43,7 +43,7 @@ test('applies a request in the event loop turn of its arrival, and responds once
   assert.equal(pending.outcome, '', 'the response reflects the state at the time the request was handled')
 })
 
-test('records that need no durability are acknowledged without an fsync, and are flushed with later records', async () => {
+test('records that do not require durability are acknowledged without an fsync, and are flushed with later records', async () => {
   const fixture = await CoordinatorFixture.open()
   const repeatable: ToyOperation = (machine, ticket) => ({
     ...put(['a', '1'])(machine, ticket, 0),
@@ -323,7 +323,7 @@ test('fails pending requests and reloads the log if another broker may have led 
   assert.equal(fixture.machines.length, 2, 'the partition is not reloaded within the same leader epoch')
 })
 
-test('keeps pending requests and loaded state if the broker is re-elected in the next leader epoch', async () => {
+test('retains pending requests and loaded state if the broker is re-elected in the next leader epoch', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.disk.holdSyncs()
   const [written, waiting] = [fixture.submit(put(['a', '1'])), fixture.submit(wait)]
@@ -340,7 +340,7 @@ test('keeps pending requests and loaded state if the broker is re-elected in the
   assert.equal(waiting.outcome, 'NOT_COORDINATOR')
 })
 
-test('a partition is unloaded when its leadership moves away, and reloaded when it returns', async () => {
+test('a partition is unloaded when the broker loses leadership, and reloaded when the broker regains leadership', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.submit(put(['a', '1']))
   await fixture.settle()
@@ -544,7 +544,7 @@ test('the number of parked responses is bounded while nothing is committed', asy
   assert.equal(later.outcome, 'a=1')
 })
 
-test('a request that exceeds the limit on parked responses still renews the member’s session, and succeeds if it needs no commit', async () => {
+test('at the limit on parked responses, a request that needs no commit succeeds, and a request that writes records is rejected', async () => {
   const fixture = await CoordinatorFixture.open()
   fixture.disk.holdSyncs()
   fixture.submit(put(['a', '1']))

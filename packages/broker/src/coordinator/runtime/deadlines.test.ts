@@ -122,7 +122,7 @@ test('scheduling a deadline during the grace period does not change the length o
   assert.deepEqual(one.fired, ['gone at 32000', 'short at 32000'])
 })
 
-test('a heartbeat that is waiting in the socket buffer prevents its session from expiring', async () => {
+test('a heartbeat that is waiting in the socket buffer prevents the member’s session from expiring', async () => {
   const one = new Fixture()
   one.start('member', 1000)
   one.time.advance(1000)

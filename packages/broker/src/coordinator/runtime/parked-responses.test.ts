@@ -21,7 +21,7 @@ function fixture() {
   return { time, parked, outcomes, answers }
 }
 
-test('sends responses in order, each once the state that it depends on is committed', () => {
+test('sends responses in order, each after the state that it depends on is committed', () => {
   const { parked, outcomes, answers } = fixture()
   parked.park(answers('a'), 5, 100)
   parked.park(answers('b', 'c'), 7, 100)

@@ -4,7 +4,7 @@ import { Uncommitted } from './uncommitted-changes.ts'
 
 const was = (value: string) => () => ({ value })
 
-test('reads return a key’s old value until its first change commits, and then wait for its latest change to commit', () => {
+test('reads return a key’s old value until its first change is committed, and afterwards wait for the latest change to be committed', () => {
   const uncommitted = new Uncommitted<{ value: string }>()
   uncommitted.committed(10)
   uncommitted.changing('a', 11, was('first'))
@@ -23,7 +23,7 @@ test('does not track already committed changes, such as those from log replay', 
   assert.equal(uncommitted.count, 0)
 })
 
-test('does not return old values after a failover, because clients may have seen the new values', () => {
+test('does not return old values after a failover, because clients may have read the new values', () => {
   const uncommitted = new Uncommitted<{ value: string }>()
   uncommitted.changing('a', 1, was('old'))
   uncommitted.takeOver()

@@ -81,7 +81,7 @@ test('with transaction version 2, EndTxn with the previous epoch is treated as a
   assert.equal(end(transaction(), { epoch: 6 }), 'PRODUCER_FENCED')
 })
 
-test('after a transaction with transaction version 1, EndTxn with the previous epoch is fenced, not treated as a retry', () => {
+test('after a version 1 transaction, EndTxn with the previous epoch is fenced, not treated as a retry', () => {
   for (const [state, requested] of [
     ['CompleteCommit', 'commit'],
     ['CompleteAbort', 'abort'],

@@ -157,7 +157,7 @@ test('once all markers are written, reports the partitions in which the producer
   assert.deepEqual([state.begun, state.delivered], [['t-0'], ['a']])
 })
 
-test('a request waiting for marker delivery times out', async () => {
+test('a request times out if the markers that it waits for are not delivered', async () => {
   const { time, state, deliver, delivery } = fixture({ t: [1, -1] })
   const over: string[] = []
   const waitFor = (id: string) => void delivery.delivered(id, 20).then((isOver) => over.push(`${id} ${isOver}`))

@@ -111,7 +111,7 @@ test('a new producer waits for the markers of the previous transaction, and fenc
   await done(coordinator[Symbol.asyncDispose]())
 })
 
-test('a transaction completes on its last marker, even while the coordinator is rejecting client requests', async () => {
+test('a transaction completes when its last marker is written, even while the coordinator is rejecting client requests', async () => {
   let isRejecting = false
   const probes: Probes = {
     reach: () => {},

@@ -91,7 +91,7 @@ class Fixture {
   }
 }
 
-test('a transaction goes from Ongoing through PrepareCommit to CompleteCommit, and the next transaction uses the next epoch', () => {
+test('a transaction transitions from Ongoing through PrepareCommit to CompleteCommit, and the next transaction uses the next epoch', () => {
   const fixture = new Fixture()
   assert.equal(fixture.init(), 'needs producer id')
   assert.deepEqual(fixture.init(9), { producerId: 9, epoch: 0 })

@@ -92,7 +92,7 @@ test('rejected and validate-only requests are not logged as changes', () => {
   assert.equal(isChange('Produce'), false)
 })
 
-test('the log line for a request with thousands of changes lists only the first few', () => {
+test('the log line for a request with thousands of changes lists only the first few changes', () => {
   const { log, logger, client } = open()
   const topics = Array.from({ length: 5_000 }, () => ({ name: 'x'.repeat(30_000), errorCode: 0 }))
   log.note('CreateTopics', client, { request: {}, reply: { topics } })

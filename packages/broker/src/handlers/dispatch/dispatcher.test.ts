@@ -210,7 +210,7 @@ test('a null client id is treated as empty, and the connection records the most 
   assert.equal(client.clientId, '')
 })
 
-test('a request that cannot be served closes only its own connection, with one log line', async () => {
+test('a request that cannot be served closes only its own connection, and is logged once', async () => {
   await using fixture = await BrokerFixture.start()
   const [good, bad] = [await fixture.connect(), await fixture.connect()]
   for (const bytes of [

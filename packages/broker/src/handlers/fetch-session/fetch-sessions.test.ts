@@ -71,7 +71,7 @@ test('a request with the final epoch creates no session, and closes the session 
   assert.equal(rejection(start(sessionId, 1)), 'FETCH_SESSION_ID_NOT_FOUND')
 })
 
-test('a full request with a session id closes that session and creates another', () => {
+test('a full request with a session id closes that session and creates a new session', () => {
   const { sessions, start, begin } = fixture()
   const { sessionId } = begin(0)
   const second = started(start(sessionId, 0, { partitions: [partition(1)] }))
@@ -98,7 +98,7 @@ test('the session epoch wraps to 1 after its maximum value', () => {
   assert.deepEqual([0, 1, INT32_MAX - 1, INT32_MAX].map(epochAfter), [1, 2, INT32_MAX, 1])
 })
 
-test('an incremental request adds, changes and forgets partitions, and keeps the others in order', () => {
+test('an incremental request adds, changes and forgets partitions, and preserves the order of the remaining partitions', () => {
   const { start, begin } = fixture()
   const { sessionId } = begin(0, 1, 2)
   const changed = start(sessionId, 1, {
@@ -135,7 +135,7 @@ test('evicts a session that has no partitions', () => {
   assert.deepEqual([last.sessionId, last.partitions.count, sessions.count], [0, 0, 0])
 })
 
-test('a partition that returned records is served after the others', () => {
+test('a partition that returned records is served after the other partitions', () => {
   const { start, begin } = fixture()
   const session = begin(0, 1, 2)
   session.partitions.served(partitionsOf(session)[0]!)

@@ -140,7 +140,7 @@ test('every fetch in a session marks the follower as caught up on idle partition
   assert.equal(one!.caughtUpMs, movedMs)
 })
 
-test('a different client that reuses a session receives all partition state that was not sent to it', async () => {
+test('all partitions of a session are read again if the client’s rack, replica id or broker epoch changes', async () => {
   const { begin, fetch, fetching } = await fixture()
   const { partitions } = begin(0, 1)
   fetch(partitions)

@@ -65,7 +65,7 @@ test('consumers are not redirected to a follower that lags, is fenced, or lacks 
   assert.deepEqual([lagging.partition.errorCode, lagging.partition.preferredReadReplica], [0, undefined])
 })
 
-test('the most caught-up of several replicas in a rack is chosen', async () => {
+test('the most caught-up replica in the consumer’s rack is chosen', async () => {
   const { sentTo } = await leader([broker(1, 'a'), broker(2, 'b'), broker(3, 'b')])
   assert.equal(await sentTo({ rack: 'b' }), 2)
 })

@@ -144,7 +144,7 @@ test('a waiting fetch fails when the leader of its partition changes', async () 
   assert.equal(errorName(running.response!.responses[0]!.partitions[0]!.errorCode), 'FENCED_LEADER_EPOCH')
 })
 
-test('a fetch does not wait if its partition has changed during a file read', async () => {
+test('a fetch does not wait if its partition changed during a file read', async () => {
   const fixture = await Fixture.open({ tailBytesMax: 200_000 })
   for (let i = 0; i < 2; i++) await fixture.append(10_000, 30)
   const running = fixture.begin({ minBytes: 1_000_000, maxWaitMs: 1000, maxBytes: 1_000_000, currentLeaderEpoch: 0 })

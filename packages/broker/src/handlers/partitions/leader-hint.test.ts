@@ -99,7 +99,7 @@ async function offsetOf(fixture: FetchFixture, timestamp: number, { version = 10
   return errorCode === 0 ? offset : errorName(errorCode)
 }
 
-test('a new leader does not return an end offset that could be lower than that of the previous leader (KIP-207)', async () => {
+test('a new leader does not return an end offset that could be lower than the previous leader’s end offset (KIP-207)', async () => {
   const [LATEST, EARLIEST, MAX_TIMESTAMP] = [-1, -2, -3]
   const fixture = await FetchFixture.open({ image: LED_ELSEWHERE })
   await fixture.follow(3, 1)

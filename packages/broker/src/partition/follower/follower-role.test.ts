@@ -135,7 +135,7 @@ test('an empty log adopts the leader’s tombstone bounds, and uses conservative
   }
 })
 
-test('lowers the clean offset before appending if the new leader’s compaction is behind the previous leader’s', async () => {
+test('lowers the clean offset before appending if the new leader has compacted less of the log than the previous leader', async () => {
   const { parts, log, role, reported, fetched } = await fixture({ rules: { compacted: true } })
   const marks = { highWatermark: 16, logStartOffset: 0, compactedOffset: 9 }
   await parts.finished(role.appendFetched([fetched(0, 4, 0)], { ...marks, cleanOffset: 9 }))
@@ -159,7 +159,7 @@ async function filled(highWatermark: number, rules: Partial<FollowerHost['rules'
 
 const SAVED = '/data/.ottla_truncated/committed/t-0/00000000000000000004-8-3-T.log'
 
-test('backs up committed records before truncating them, and reports the backup file in a metric until it is removed', async () => {
+test('backs up committed records before truncating them, and reports the backup file in a metric until the file is removed', async () => {
   const { parts, log, fetched, truncate, reasons } = await filled(6)
   await truncate()
   assert.equal(log.logEndOffset, 4)

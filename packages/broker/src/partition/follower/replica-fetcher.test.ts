@@ -243,7 +243,7 @@ test('does not read the fetch position of unchanged partitions when building a f
   )
 })
 
-test('fetches throttled partitions in round-robin order if the quota allows only one per fetch', async () => {
+test('fetches throttled partitions in round-robin order if the quota allows only one partition per fetch', async () => {
   await using w = await fixture()
   w.quota.configure({ bytesPerSecond: 100, windows: 11, windowMs: 1000 })
   for (const index of [0, 1, 2]) {
@@ -268,7 +268,7 @@ test('a partition is not fetched before its log is fsynced', async () => {
   assert.deepEqual(w.requested(), ['0/0: 0@5'])
 })
 
-test('removes a partition from the fetch session during a slow fsync, and fetches the others with a short maxWaitMs', async () => {
+test('removes a partition from the fetch session during a slow fsync, and fetches the other partitions with a short maxWaitMs', async () => {
   await using w = await fixture()
   const [slow, quick, gate] = [new FollowedLog(0), new FollowedLog(1), deferred<void>()]
   slow.gate = gate.promise

@@ -108,7 +108,7 @@ test('offloads small batches to the worker thread once the event loop iterationâ
   assert.ok(!(begin().inspect(batch, { rules: RULES }) instanceof Promise))
 })
 
-test('an offloaded batch delays the requestâ€™s later batches only for the same partition', async () => {
+test('an offloaded batch delays later batches of the request only if they are for the same partition', async () => {
   const { time, begin } = open()
   const [request, leader] = [begin(), { rules: RULES }]
   const order: string[] = []
@@ -139,7 +139,7 @@ test('the decompression limit of a request applies across all its worker jobs', 
   assert.deepEqual(kinds, [...Array(8).fill('inspected'), 'refused', 'refused'])
 })
 
-test('work on batches with a corrupt trailer is charged to the quota, and does not starve other requests', async () => {
+test('inspecting batches with a corrupt trailer is charged to the quota, and does not starve other requests', async () => {
   const { time, begin, requester } = open()
   const corrupt = zeros('gzip', 5_000_000)
   corrupt.buffer[corrupt.end - 6]! ^= 0xff
@@ -187,7 +187,7 @@ test('fails queued batches on shutdown, so that producers retry on another leade
 const VALIDATED = { rules: { ...RULES, schemas: { topic: 't', key: null, value: 'TopicNameStrategy' } } } as const
 const withId = (id: number) => whole(batchOf({ records: [{ value: Buffer.from([0, 0, 0, 0, id]) }] }))
 
-test('a batch with a cached schema id does not overtake one that waits for the registry', async () => {
+test('a batch with a cached schema id does not overtake a batch that is waiting for the schema registry', async () => {
   const unavailable = Promise.reject(new Error('unavailable'))
   unavailable.catch(() => {})
   const { time, begin } = open({ schemaIds: { check: ({ id }) => (id === 1 ? null : unavailable) } })
@@ -201,7 +201,7 @@ test('a batch with a cached schema id does not overtake one that waits for the r
   )
 })
 
-test('a broker without the registry rejects the batches of a topic that requires schema ids', async () => {
+test('a broker without a schema registry rejects batches for a topic that requires schema ids', async () => {
   const { time, begin } = open()
   const { inspection } = await time.until(later(begin().inspect(withId(1), VALIDATED)))
   assert.equal(inspection.kind === 'refused' && inspection.error, 'POLICY_VIOLATION')

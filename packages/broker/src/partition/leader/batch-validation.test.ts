@@ -100,7 +100,7 @@ const messages: Record<string, RegExp> = {
   'a record that is malformed': /Record 0 is malformed/,
 }
 
-test('an invalid batch is rejected with the same error as in Kafka, and a reason', () => {
+test('an invalid batch is rejected with the same error code as in Kafka, and with an error message', () => {
   for (const [name, error, change, rules] of REJECTIONS) {
     const batch = batchOf({ records: [{}, {}] })
     change(batch)
@@ -112,7 +112,7 @@ test('an invalid batch is rejected with the same error as in Kafka, and a reason
   }
 })
 
-test('a batch with two errors is rejected with the one that Kafka checks first', () => {
+test('a batch with two errors is rejected with the error that Kafka checks first', () => {
   for (let first = 0; first < REJECTIONS.length; first++) {
     for (let second = first + 1; second < REJECTIONS.length; second++) {
       const [firstName, firstError, firstChange, firstRules] = REJECTIONS[first]!
@@ -142,7 +142,7 @@ test('a batch of exactly max.message.bytes is accepted, and a larger one is reje
   assert.equal(errorOf(batch, { maxMessageBytes: batch.length - 1 }), 'MESSAGE_TOO_LARGE')
 })
 
-test('a batch that is larger than a segment is rejected, recompressed or not', () => {
+test('a batch that is larger than a segment is rejected, whether or not it is recompressed', () => {
   const batch = batchOf({ records: [{ value: 'v'.repeat(1000) }] })
   assert.equal(errorOf(batch, { segmentBytes: batch.length }), 'valid')
   assert.equal(errorOf(batch, { segmentBytes: batch.length - 1 }), 'RECORD_LIST_TOO_LARGE')
@@ -229,7 +229,7 @@ function gapped(codec: Codec, fields: Omit<TestBatch, 'codec'> = {}, step = 2): 
   return batch
 }
 
-test('record offsets with gaps are renumbered, compressed or not', () => {
+test('record offsets with gaps are renumbered, in both compressed and uncompressed batches', () => {
   const fields = { records: [{ value: 'a' }, { value: 'b', headers: [{ key: 'h', value: '1' }] }, { key: 'c' }] }
   for (const codec of CODECS) {
     const batch = gapped(codec, { ...fields, producerId: 4, producerEpoch: 1, baseSequence: 8 })
@@ -285,7 +285,7 @@ test('a compressed batch with a wrong number of records is rejected', () => {
   }
 })
 
-test('a batch that is too large after decompression gets MESSAGE_TOO_LARGE', () => {
+test('a batch that is too large after decompression is rejected with MESSAGE_TOO_LARGE', () => {
   const plain = batchOf()
   for (const codec of ['gzip', 'zstd'] as const) {
     const blob = compress(codec, Buffer.alloc(80 * 1024 * 1024))
@@ -407,7 +407,7 @@ test('a wrong maximum timestamp in a batch header is corrected', () => {
   assert.deepEqual(stored(lie), batch)
 })
 
-test('a batch with the maximum number of records is scanned once, and its fields are unchanged', () => {
+test('a batch with 20,000 records is stored with its record count unchanged', () => {
   const records = Array.from({ length: 20_000 }, (_, i) => ({ value: String(i) }))
   const output = stored(batchOf({ records }))
   assert.equal(batchRecordCount(output, 0), 20_000)

@@ -109,7 +109,7 @@ test('the high watermark does not wait for a follower that is re-replicating a l
   assert.equal(joined(20), Infinity)
 })
 
-test('the high watermark does not wait for a restarted or removed follower before it has caught up again', () => {
+test('the high watermark does not wait for a follower that restarted or left the ISR until that follower has caught up again', () => {
   const leader = term([1, 2, 3])
   const joined = (nowMs: number) => leader.endOfJoiners({ brokers: alive, nowMs, lagMaxMs: 1000 })
   fetched(leader, 3, 100, 100, 0)
@@ -216,7 +216,7 @@ test('a follower is lagging if it exceeds the maximum lag time, but not if it ke
   )
 })
 
-test('a caught-up follower never lags, however long the partition is idle', () => {
+test('a caught-up follower is never considered lagging, no matter how long the partition is idle', () => {
   const leader = term([1, 2, 3])
   fetched(leader, 2, 200, 200, 0)
   fetched(leader, 3, 200, 200, 0)
@@ -277,7 +277,7 @@ test('lists the in-sync followers whose logs contain a given offset, most caught
   assert.deepEqual(leader.followersWith(50), [2], 'an out-of-sync follower may lag indefinitely')
 })
 
-test('the low watermark is the lowest log start offset of all live or electable replicas, and unknown until all have fetched', () => {
+test('the low watermark is the lowest log start offset of all live or electable replicas, and is unknown until all of them have fetched', () => {
   const leader = term([1, 2, 3])
   const start = (replicaId: number, logStartOffset: number) =>
     leader.observeFetch({ replicaId, brokerEpoch: 20, fetchOffset: 70, logStartOffset, leaderEndOffset: 100, nowMs: 0 })

@@ -42,7 +42,7 @@ test('accepts records only if they consist of exactly one complete batch with ma
   for (const [name, records, expected] of rows) assert.equal(outcome(records), expected, name)
 })
 
-test('accepts zstd only in Produce versions that support it, and checks this first', () => {
+test('accepts zstd only in Produce versions that support it, and checks the version first', () => {
   const batch = batchOf({ codec: 'zstd' })
   assert.equal(outcome(batch), `0..${batch.length}`)
   assert.equal(outcome(batch, false), 'UNSUPPORTED_COMPRESSION_TYPE')

@@ -26,7 +26,7 @@ test('accepts batches with a newer epoch from a producer that has abandoned its 
   assert.equal(rejected.isOvertakenBy(batch(4, { producerEpoch: 1 }), 0, UNKNOWN), false)
 })
 
-test('does not block a producer with state in the log, because sequence validation already protects it', () => {
+test('does not block a producer that has state in the log, because sequence validation already prevents reordering', () => {
   const rejected = new RejectedBatches(CLOCK)
   rejected.add(sequenceOf(batch(7), 0), 'KAFKA_STORAGE_ERROR')
   assert.equal(rejected.isOvertakenBy(batch(8), 0, KNOWN), false)

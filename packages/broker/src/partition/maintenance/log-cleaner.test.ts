@@ -284,7 +284,7 @@ test('removes an expired tombstone only while all replicas are in sync, includin
   await fixture.stop()
 })
 
-test('retains a tombstone for an offline replica for at most three days, and writes a checkpoint before removing it', async () => {
+test('retains a tombstone for an offline replica for at most three days, and writes a checkpoint before removing the tombstone', async () => {
   const fixture = new Fixture({ 'log.cleaner.backoff.ms': '7200000' })
   await fixture.start([topic('t', KEEPING)])
   const cleanAfter = async (record: string) => {
@@ -309,7 +309,7 @@ test('retains a tombstone for an offline replica for at most three days, and wri
   await fixture.stop()
 })
 
-test('an uncleanable log is reported and skipped, and others are still compacted', async () => {
+test('an uncleanable log is reported and skipped, and other logs are still compacted', async () => {
   const fixture = new Fixture()
   await fixture.start([topic('broken', {}), topic('whole', {})])
   await fixture.write('broken', times(8, 'a='))
@@ -371,7 +371,7 @@ test('retains all records if compaction is disabled for a topic while its log is
   await fixture.stop()
 })
 
-test('does not compact if the cleaner is disabled, and leaks no files or timers when it is stopped', async () => {
+test('the cleaner does not compact when disabled, and leaks no files or timers when stopped', async () => {
   const off = new Fixture({ 'log.cleaner.enable': 'false' })
   await off.start([topic('t', {})])
   await off.write('t', times(8, 'a='))

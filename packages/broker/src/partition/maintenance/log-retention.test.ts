@@ -87,7 +87,7 @@ test('expires producer state after one day of inactivity', async () => {
   assert.equal(one.find('T').log.producers.count, 0)
 })
 
-test('the oldest segments are deleted if a log has more than retention.bytes', async () => {
+test('the oldest segments are deleted if the log size exceeds retention.bytes', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T', configs: { ...SMALL_SEGMENTS, 'retention.bytes': '400' } }])
   one.partitions.keepRetention(one.config)
@@ -137,7 +137,7 @@ test('reverting a lowered retention limit cancels the pending segment deletions'
   await one.stop()
 })
 
-test('without the delete policy, only segments below the log start are deleted', async () => {
+test('without the delete policy, only segments below the log start offset are deleted', async () => {
   for (const policy of ['compact', '']) {
     const one = new PartitionsFixture()
     const configs = { ...SMALL_SEGMENTS, 'retention.ms': '1', 'retention.bytes': '1', 'cleanup.policy': policy }
@@ -151,7 +151,7 @@ test('without the delete policy, only segments below the log start are deleted',
   }
 })
 
-test('DeleteRecords advances the log start immediately, and the segments below it are deleted later', async () => {
+test('DeleteRecords advances the log start offset immediately, and the segments below that offset are deleted later', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T', configs: SMALL_SEGMENTS }])
   await fill(one, 60)
@@ -163,7 +163,7 @@ test('DeleteRecords advances the log start immediately, and the segments below i
   assert.deepEqual(segmentsOf(one), ['55.log', '56.log', '57.log', '58.log', '59.log'])
 })
 
-test('applies the highest offset among concurrent DeleteRecords requests, and retains it after a crash', async () => {
+test('applies the highest offset among concurrent DeleteRecords requests, and retains that offset after a crash', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }])
   for (let batch = 0; batch < 10; batch++) await one.append(one.find('T'))
@@ -353,7 +353,7 @@ test('a log that is offline because the disk is full comes back online after ret
   opened.log.verify()
 })
 
-test('on a full disk, DeleteRecords deletes whole segments, and deletes the remaining records once space is free', async () => {
+test('on a full disk, DeleteRecords deletes whole segments, and deletes the remaining records once disk space is available', async () => {
   const one = new PartitionsFixture()
   const configs = { 'internal.segment.bytes': '1000' }
   await one.open([{ id: 'T', configs }])

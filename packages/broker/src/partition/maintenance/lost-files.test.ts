@@ -11,14 +11,14 @@ const SOON_MS = 3000
 
 /** The scenarios in which partition t-0 loses its files. */
 const LOSSES: Readonly<Record<string, (one: PartitionsFixture) => Promise<void> | void>> = {
-  'its directory': (one) => one.disk.removeTree('/data/t-0'),
-  'its directory, recreated empty': async (one) => {
+  'directory is deleted': (one) => one.disk.removeTree('/data/t-0'),
+  'directory is replaced by an empty one': async (one) => {
     await one.disk.removeTree('/data/t-0')
     one.disk.makeDirectory('/data/t-0')
   },
-  'its directory, by a rename': (one) => one.disk.rename('/data/t-0', '/data/old'),
-  'its segment': (one) => one.disk.remove(`/data/t-0/${SEGMENT}`),
-  "its segment's bytes": (one) => one.disk.open(`/data/t-0/${SEGMENT}`).truncate(0),
+  'directory is renamed': (one) => one.disk.rename('/data/t-0', '/data/old'),
+  'segment file is deleted': (one) => one.disk.remove(`/data/t-0/${SEGMENT}`),
+  'segment file is emptied': (one) => one.disk.open(`/data/t-0/${SEGMENT}`).truncate(0),
 }
 
 /** Opens the topics, with a fake controller that records every log failure report in `reported`. */
@@ -45,7 +45,7 @@ function errors(one: PartitionsFixture): string[] {
 }
 
 for (const [what, take] of Object.entries(LOSSES)) {
-  test(`a partition that has lost ${what} goes offline within seconds, is reported once, and is not recreated empty`, async () => {
+  test(`a partition whose ${what} goes offline within seconds, is reported once, and is not recreated empty`, async () => {
     const one = await open([{ id: 'T' }, { id: 'U', name: 'u' }])
     for (const id of ['T', 'U']) await one.append(one.find(id), { count: 3 })
     await take(one)
@@ -84,7 +84,7 @@ test('a partition whose files are restored is served again, with all acknowledge
 })
 
 test('a sole replica whose files are missing at startup continues with an empty log, and the broker reports it', async () => {
-  for (const take of [LOSSES['its directory']!, LOSSES['its segment']!]) {
+  for (const take of [LOSSES['directory is deleted']!, LOSSES['segment file is deleted']!]) {
     const one = await open([{ id: 'T' }])
     await one.append(one.find('T'), { count: 3 })
     await one.until(one.partitions.health.checkpoint())
@@ -149,7 +149,7 @@ test('a replica that has lost fsynced records stays offline after a restart whil
   }
 })
 
-test('a log truncated by corruption goes online immediately if no other replica has more records', async () => {
+test('a log that recovery truncated because of corruption comes online immediately if no other replica has more records', async () => {
   const one = await open([{ id: 'T' }])
   for (let i = 0; i < 2; i++) await one.append(one.find('T'), { count: 2 })
   await one.until(one.partitions.health.checkpoint())
@@ -187,7 +187,7 @@ test('a broker stops within seconds after all its log directories were emptied',
   }
 })
 
-test('the check for missing files covers a limited number of partitions per second, and eventually all of them', async () => {
+test('the check for missing files scans a limited number of partitions per second, and eventually covers all partitions', async () => {
   const one = await open([{ id: 'T', partitions: 1200 }])
   const stat = one.disk.stat.bind(one.disk)
   let checks = 0

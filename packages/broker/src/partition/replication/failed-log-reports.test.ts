@@ -78,7 +78,7 @@ test('resends a log failure report until the metadata image shows that the repli
   w.reports[Symbol.dispose]()
 })
 
-test('keeps reporting lost log files while the replica is eligible for leadership, and otherwise reports them once', async () => {
+test('repeats the report of lost log files while the replica is eligible for leadership, and otherwise sends the report only once', async () => {
   const w = fixture()
   const outside = { leader: 2, isr: [2, 3], leaderEpoch: 5 }
   w.state.image = clusterImage([outside])

@@ -8,7 +8,7 @@ const DELETE_DELAY_MS = 60_000
 const T = { id: 'T', partitions: 6 }
 const U = { id: 'U', name: 'u' }
 
-test('a directory that cannot be renamed does not stop the removal of others, and is removed later', async () => {
+test('a directory that cannot be renamed does not block the removal of other directories, and is removed later', async () => {
   const one = new PartitionsFixture({ paths: ['/bad', '/good'] })
   await one.open([T])
   one.disk.failNext({ operation: 'rename', path: '/bad/t-0', code: 'EIO' })
@@ -27,7 +27,7 @@ test('a directory that cannot be renamed does not stop the removal of others, an
   assert.equal(one.time.pendingTimers, 0)
 })
 
-test('a directory that was removed manually is not an error, and does not stop the removal of others', async () => {
+test('a directory that was removed manually is not an error, and does not block the removal of other directories', async () => {
   const one = new PartitionsFixture()
   await one.open([T])
   await one.disk.removeTree('/data/t-0')

@@ -51,7 +51,7 @@ test('records of a deleted topic do not reappear in a topic of the same name in 
   }
 })
 
-test('a disk failure does not lose records in the failed disk’s journal or on other disks', async () => {
+test('a disk failure loses no records, either in the failed disk’s journal or on other disks', async () => {
   for (const operation of ['write', 'sync'] as const) {
     const one = new PartitionsFixture({ paths: PATHS, seed: operation })
     const topics = [{ id: 'T', partitions: 4 }]

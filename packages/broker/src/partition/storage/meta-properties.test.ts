@@ -88,7 +88,7 @@ test('starting with the journal disabled replays the existing journal and allows
 })
 
 for (const how of ['crash', 'clean shutdown']) {
-  test(`renames the journal instead of replaying it if an older release has used the logs until its ${how}`, async () => {
+  test(`renames the journal instead of replaying it if an older release has since used the logs and ended with a ${how}`, async () => {
     const fixture = new Fixture()
     await fixture.append(await fixture.start())
     fixture.disk.crash()

@@ -31,7 +31,7 @@ test('running the same seed twice produces an identical run', async () => {
 })
 
 for (const lie of ['files', 'names'] as const) {
-  test(`detects a disk that skips the fsync of ${lie}, and reports the seed and a transcript`, async () => {
+  test(`detects a disk that skips the fsync of ${lie === 'files' ? 'files' : 'directories'}, and reports the seed and a transcript`, async () => {
     let found: Error | null = null
     for (let seed = 0; seed < LIE_SEEDS_MAX && found === null; seed++) {
       found = await runSeed(`lie ${seed}`, { lie }).then(

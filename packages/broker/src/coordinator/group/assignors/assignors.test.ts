@@ -79,7 +79,7 @@ for (const [name, assign] of [
     fc.assert(fc.property(anyCase, (each) => checkComplete(each, assign(inputOf(each)))))
   })
 
-  test(`${name} returns the same assignment when it is run on its own result`, () => {
+  test(`${name} returns the same assignment when its previous result is the input`, () => {
     fc.assert(
       fc.property(anyCase, (each) => {
         const first = assign(inputOf(each))

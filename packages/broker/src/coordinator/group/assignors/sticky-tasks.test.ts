@@ -30,7 +30,7 @@ test('keeps a task on its previous member unless a member would exceed its even 
   )
 })
 
-test('an unassigned task goes to the member whose local state is most caught up', () => {
+test('an unassigned task is assigned to the member whose state store is most caught up', () => {
   const state = (offset: number) => new Map([['0', new Map([[0, offset]])]])
   const subtopologies = new Map([['0', { taskCount: 1, isStateful: true }]])
   const members = new Map([

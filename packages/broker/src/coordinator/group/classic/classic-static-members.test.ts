@@ -59,7 +59,7 @@ test('a rejoining static follower receives the leader id but no member list', ()
   assert.deepEqual([reply.leader, reply.members, reply.skipAssignment], [leader, [], false])
 })
 
-test('before version 9, a rejoining static leader receives its old member id as the leader id, and so skips the assignment', () => {
+test('before version 9, a rejoining static leader receives its old member id as the leader id, and so does not compute an assignment', () => {
   const fixture = new ClassicFixture()
   const [old] = fixture.stable(STATIC, {})
   const { reply } = fixture.join({ ...STATIC, apiVersion: 8 })

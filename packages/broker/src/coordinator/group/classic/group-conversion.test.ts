@@ -31,7 +31,7 @@ test('exports the members of a classic group, whether or not it has a generation
   )
 })
 
-test('converting a group makes members with pending requests rejoin, unless appending the conversion record fails', () => {
+test('converting a group forces members with pending requests to rejoin, unless appending the conversion record fails', () => {
   const fixture = new ClassicFixture()
   const [leader, follower] = fixture.stable({}, {})
   const joining = fixture.join({ memberId: leader! })

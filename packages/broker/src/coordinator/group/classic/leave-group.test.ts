@@ -57,7 +57,7 @@ test('removing a pending member id can complete a join phase, and does not rebal
   assert.equal(joined.reply.generationId, 2)
 })
 
-test('the join phase completes when the only member that it is waiting for leaves the group', () => {
+test('the join phase completes when the only member that has not rejoined leaves the group', () => {
   const fixture = new ClassicFixture()
   const [leader, follower] = fixture.stable({}, {})
   const joined = fixture.join({ memberId: leader! })

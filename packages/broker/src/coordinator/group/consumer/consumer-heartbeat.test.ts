@@ -37,7 +37,7 @@ test('the assignment is resent in response to a heartbeat that includes all fiel
   assert.deepEqual(scene.exchange('m1', full).assignment, { t: [0, 1] })
 })
 
-test('a joining member receives an empty assignment if no partitions are available for it', () => {
+test('a joining member receives an empty assignment if no partitions are available', () => {
   const scene = new Scene()
   assert.deepEqual(scene.join('m1', ['nowhere']), { memberId: 'm1', epoch: 2, assignment: {} })
 })
@@ -195,7 +195,7 @@ test('removes a member that does not revoke its partitions in time, even if it s
   assert.deepEqual(scene.exchange('m2', { epoch: 3, owned: {} }).assignment, { t: [0, 1] })
 })
 
-test('the revocation timeout starts when the member is asked to revoke partitions', () => {
+test('the revocation timeout starts when the member is instructed to revoke partitions', () => {
   const scene = new Scene({ t: 4 })
   scene.join('m1', ['t'])
   scene.join('m2', ['t'])
@@ -302,7 +302,7 @@ test('the group is unchanged if appending the records of a heartbeat fails', () 
   assert.equal(scene.exchange('m1', { epoch: 2 }).epoch, 3)
 })
 
-test('a member that keeps sending heartbeats stays in the group, even if appending their records fails', () => {
+test('a member that keeps sending heartbeats stays in the group, even if the resulting log appends fail', () => {
   const scene = new Scene({ t: 2 })
   scene.join('m1', ['t'])
   scene.setTopics({ t: 3 })

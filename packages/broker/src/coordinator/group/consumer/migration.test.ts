@@ -88,7 +88,7 @@ test('during a group upgrade, a member keeps its partitions if it may not have r
   takesTwoFrom(scene, c)
 })
 
-test('a member keeps its partitions if the group is upgraded after consecutive rebalances that sent it no assignment', () => {
+test('a member keeps its partitions if the group is upgraded after consecutive rebalances in which it received no assignment', () => {
   const { scene, c, d } = sharing()
   scene.join11(d, ['t', 'u'])
   assert.equal(scene.classic.state(), 'PreparingRebalance')
@@ -141,7 +141,7 @@ test('a classic group is unchanged if appending the records of its upgrade fails
   assert.equal(scene.join('n', ['t']).epoch, 2)
 })
 
-test('members with a pending classic request are asked to rejoin when the group is upgraded', () => {
+test('members with a pending classic request are instructed to rejoin when the group is upgraded', () => {
   const { scene, memberId } = classicScene()
   const waiting = scene.join11('', ['t'], { apiVersion: 3 })
   assert.equal(waiting.isCompleted, false)
@@ -338,7 +338,7 @@ test('a static member can rejoin a full group with the classic protocol', () => 
   assert.equal(errorName(scene.join11('', ['t'], { instanceId: 'i' }).reply.errorCode), 'NONE')
 })
 
-test('a classic member is asked to rejoin once the previous owners have released its target partitions', () => {
+test('a classic member is instructed to rejoin once the previous owners have released its target partitions', () => {
   const { scene, memberId: c } = classicScene(4)
   scene.join('n', ['t'])
   scene.join11(c, ['t'], { owned: { t: [0, 1] } })

@@ -190,7 +190,7 @@ test('initializes the share state of new partitions and topics, and then assigns
   )
 })
 
-test('partitions and topics that are newer than the group are consumed from the beginning', () => {
+test('partitions and topics created after the group are consumed from the beginning', () => {
   const scene = new Scene({ t: 2 })
   const younger = () => scene.text(toList(scene.asked.at(-1)!.younger))
   scene.send('A', 0, ['t', 'u'])

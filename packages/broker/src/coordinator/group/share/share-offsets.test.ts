@@ -38,7 +38,7 @@ test('retries completing an offset change after a coordinator error if the broke
   assert.equal(attempts, 3)
 })
 
-test('partitions newer than the group start at the log start offset, and older partitions use share.auto.offset.reset', async () => {
+test('partitions created after the group start at the log start offset, and older partitions use share.auto.offset.reset', async () => {
   const time = new FakeTime()
   const starts: [number, number][] = []
   const groups = { submit: async () => null }

@@ -91,7 +91,7 @@ test('a static member that rejoins receives its tasks again, without a rebalance
   assert.equal(scene.group.state(), 'Empty')
 })
 
-test('promotes a standby task to active on the same member, preserving its local state', () => {
+test('promotes a standby task to active on the same member, preserving its state store', () => {
   const scene = new StreamsScene({ in: 1, hop: 1, log: 1 }, { standbyReplicas: 1 })
   scene.exchange('A', joining())
   scene.exchange('B', joining({ processId: 'q' }))

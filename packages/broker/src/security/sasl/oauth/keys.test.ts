@@ -76,7 +76,7 @@ test('refreshes the keys before it rejects a token with an unknown key', async (
   assert.equal(provider.asked, 2)
 })
 
-test('keeps the cached keys while the provider is unavailable, and logs the failure once', async () => {
+test('retains the cached keys while the provider is unavailable, and logs the failure once', async () => {
   const { time, provider, keys, logged } = endpoint()
   using _ = keys
   await time.settle()
@@ -100,7 +100,7 @@ test('stops refreshing after disposal', async () => {
   assert.equal(provider.asked, 1)
 })
 
-test('keeps the cached keys while the key file is inaccessible', () => {
+test('retains the cached keys while the key file is inaccessible', () => {
   const logger = new MemoryLogger()
   let isInReach = true
   const reach = <T>(found: T): T => {
@@ -117,7 +117,7 @@ test('keeps the cached keys while the key file is inaccessible', () => {
   assert.equal(logger.lines.length, 1)
 })
 
-test('reloads a changed key file at the next authentication, and ignores an invalid one', () => {
+test('reloads a changed key file at the next authentication, and ignores an invalid key file', () => {
   const time = new FakeTime()
   const files = new MemoryDisk({ clock: time })
   const logger = new MemoryLogger()

@@ -64,15 +64,15 @@ test('limits the number of extensions in a message', () => {
 
 const good = `auth=Bearer ${provider.token(CLAIMS)}`
 for (const [name, text] of [
-  ['nothing', ''],
+  ['no content', ''],
   ['an acknowledgement without a preceding failure', '\x01'],
-  ['no end', `n,,\x01${good}\x01`],
+  ['no terminator', `n,,\x01${good}\x01`],
   ['no token', 'n,,\x01\x01'],
-  ['another scheme', `n,,\x01${good.replace('Bearer', 'Basic')}\x01\x01`],
+  ['a scheme other than Bearer', `n,,\x01${good.replace('Bearer', 'Basic')}\x01\x01`],
   ['channel binding', `y,,\x01${good}\x01\x01`],
-  ['a wrong extension', `n,,\x01${good}\x01a1=b\x01\x01`],
-  ['an empty extension', `n,,\x01${good}\x01a=\x01\x01`],
-  ['the name of another user', `n,a=bob,\x01${good}\x01\x01`],
+  ['an invalid extension name', `n,,\x01${good}\x01a1=b\x01\x01`],
+  ['an empty extension value', `n,,\x01${good}\x01a=\x01\x01`],
+  ['an authorization id that differs from the token’s subject', `n,a=bob,\x01${good}\x01\x01`],
 ] as const) {
   test(`rejects a message with ${name}`, () => assert.throws(() => begin()(text), SaslError))
 }
