@@ -3,8 +3,13 @@ import { FormatError } from '../byte-reader.ts'
 import { ByteWriter } from '../byte-writer.ts'
 import type { AvroField, AvroType } from './avro-schema.ts'
 
+/** Java accepts a string as the default of a float or double, because JSON has no number for NaN or infinity. */
+const FLOATING_TEXT = /^[+-]?(NaN|Infinity|\d+(\.\d*)?([eE][+-]?\d+)?)$/
+
 /** Throws FormatError if the default does not match the field's type. */
-export function defaultBytes({ name, type, default: value }: AvroField): Buffer {
+export function defaultBytes({ name, type, default: given }: AvroField): Buffer {
+  const isFloating = type.kind === 'float' || type.kind === 'double'
+  const value = isFloating && typeof given === 'string' && FLOATING_TEXT.test(given) ? Number(given) : given
   const to = new ByteWriter()
   if (!write(to, type, value)) throw new FormatError(`the default of the field "${name}" does not match its type`)
   return to.take()

@@ -149,9 +149,10 @@ class Parser {
       aliases: textsOf(aliases, 'aliases').map((alias) => fullName(alias, namespace)),
     }
     const type = {} as AvroType
-    // Redeclarations may differ in aliases and enum defaults. The first one applies, as in the registry's compatibility check.
-    if (!this.#named.has(named.name)) this.#named.set(named.name, type)
-    return Object.assign(type, named, this.#definition(schema, namespace))
+    const earlier = this.#named.get(named.name)
+    this.#named.set(named.name, type)
+    Object.assign(type, named, this.#definition(schema, namespace))
+    return earlier === undefined ? type : Object.assign(type, inherited(type, earlier))
   }
 
   #definition(schema: Json, namespace: string): object {
@@ -180,6 +181,22 @@ class Parser {
       default: value,
     }
   }
+}
+
+/**
+ * Java allows redeclarations that differ in aliases and enum defaults, and the registry's compatibility check uses the first. The later
+ * declaration replaces the earlier one here, so it inherits these properties.
+ */
+function inherited(type: AvroType, earlier: AvroType): object {
+  if (!('aliases' in type && 'aliases' in earlier)) return {}
+  const aliases = [...new Set([...type.aliases, ...earlier.aliases])]
+  if (type.kind === 'enum' && earlier.kind === 'enum') return { aliases, default: type.default ?? earlier.default }
+  if (type.kind !== 'record' || earlier.kind !== 'record') return { aliases }
+  const earlierAliases = new Map(earlier.fields.map((field) => [field.name, field.aliases]))
+  const fields = type.fields.map((field) => {
+    return { ...field, aliases: [...new Set([...field.aliases, ...(earlierAliases.get(field.name) ?? [])])] }
+  })
+  return { aliases, fields }
 }
 
 /** Values are wrapped in their type name only if more than one branch is represented as a JavaScript object. */

@@ -350,8 +350,30 @@ test('encodes a number with the decimal branch of a union if the float branch wo
   assert.deepEqual([moved(1234567.89, schema, schema), moved(0.5, schema, schema)], ['1234567.89', 0.5])
 })
 
-test('a name refers to the first declaration of a type that several references declare', () => {
+test('an enum keeps its default if a later reference declares it without one', () => {
   const kind = { type: 'enum', name: 'Kind', symbols: ['A'] }
   const type = parseAvro('"Kind"', [JSON.stringify({ ...kind, default: 'A' }), JSON.stringify(kind)])
   assert.equal(type.kind === 'enum' && type.default, 'A')
+})
+
+test('a redeclared type has the aliases and the enum default of all its declarations', () => {
+  const kind = { type: 'enum', name: 'Kind', symbols: ['A'] }
+  const line = (field: object) => record([{ name: 'count', type: 'int', default: 0, ...field }])
+  const cases = [
+    ['B', { ...kind, name: 'Old', symbols: ['B'] }, [kind, { ...kind, aliases: ['Old'], default: 'A' }], 'A'],
+    [{ n: 7 }, line({ name: 'n' }), [line({}), line({ aliases: ['n'] })], { count: 7 }],
+  ] as const
+  for (const [value, written, declarations, expected] of cases) {
+    for (const types of [declarations, declarations.toReversed()]) {
+      const references = types.map((type) => JSON.stringify(type))
+      const read = avroReader(plainValues('number'), typeOf(written), parseAvro(`"${types[0]!.name}"`, references))
+      assert.deepEqual(read(new ByteReader(encode(written, value))), expected)
+    }
+  }
+})
+
+test('the default of a float or double may be a string, as in Java', () => {
+  const fields = ['NaN', '-Infinity', '1.5'].map((text, i) => ({ name: `f${i}`, type: 'double', default: text }))
+  assert.deepEqual(moved({}, record([]), record(fields)), { f0: Number.NaN, f1: Number.NEGATIVE_INFINITY, f2: 1.5 })
+  assert.throws(() => encode(record([{ name: 'f', type: 'float', default: '' }]), {}), /does not match its type/)
 })
