@@ -5,7 +5,7 @@
 import protobuf, { type Field, type Type } from 'protobufjs'
 import { FormatError } from '../byte-reader.ts'
 import type { Properties } from '../exact-values.ts'
-import { entriesOf, isMapEntry } from './protobuf-reader.ts'
+import { decodeMessage, entriesOf, isMapEntry } from './protobuf-reader.ts'
 import { isClosed } from './protobuf-schema.ts'
 
 /** Throws FormatError if the reader schema would read a different value than was written. */
@@ -23,7 +23,7 @@ export function resolutionCheck(written: Type, wanted: Type): Check {
   if (isAlike(written, wanted, new Set())) return () => {}
   return (bytes) => {
     const [before, after] = [written, wanted].map((message) => {
-      return { type: message.name, message, items: [message.decode(bytes)] }
+      return { type: message.name, message, items: [decodeMessage(message, bytes)] }
     })
     compare(before!, after!, wanted.name)
   }
@@ -107,7 +107,11 @@ function mapValues(keyType: string, value: Field, entries: readonly (readonly [s
 }
 
 function fieldValues({ type, resolvedType }: Field, items: readonly unknown[]): Values {
-  return { type, message: resolvedType instanceof protobuf.Type ? resolvedType : null, items }
+  return {
+    type: resolvedType?.name ?? type,
+    message: resolvedType instanceof protobuf.Type ? resolvedType : null,
+    items,
+  }
 }
 
 /** Returns the same text for equal values of different types. A missing value is equal to zero and to the empty string. */

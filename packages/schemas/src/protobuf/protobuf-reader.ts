@@ -13,6 +13,28 @@ type Stored = Readonly<Record<string, unknown>>
 
 const NANOS_PER_SECOND = 1_000_000_000n
 
+export function decodeMessage(type: protobuf.Type, bytes: Buffer): Message {
+  return type.decode(new WireReader(bytes))
+}
+
+class WireReader extends protobuf.BufferReader {
+  /** For proto2, protobufjs would substitute U+FFFD for invalid UTF-8. */
+  override string(): string {
+    return this.stringVerify()
+  }
+}
+
+// protobufjs uses the number 0 for an omitted map key. A written 0 must be a number too, or the map would have two entries for that key.
+for (const type of ['int64', 'uint64', 'sint64', 'fixed64', 'sfixed64'] as const) {
+  const read = protobuf.Reader.prototype[type]
+  Object.assign(WireReader.prototype, {
+    [type](this: WireReader): protobuf.Long | 0 {
+      const value = read.call(this)
+      return value.low === 0 && value.high === 0 ? 0 : value
+    },
+  })
+}
+
 export class MessageReader<T> {
   readonly #make: ValueMaker<T>
   readonly #style: MessageStyle
@@ -24,10 +46,7 @@ export class MessageReader<T> {
   }
 
   read(type: protobuf.Type, body: Buffer): T {
-    const reader = protobuf.Reader.create(body)
-    // For proto2 protobufjs would substitute U+FFFD for invalid UTF-8.
-    reader.string = reader.stringVerify
-    return this.#message(type, type.decode(reader))
+    return this.#message(type, decodeMessage(type, body))
   }
 
   #message(type: protobuf.Type, message: Message): T {
@@ -136,7 +155,7 @@ export function entriesOf({ keyType }: protobuf.MapField, map: object): (readonl
   ])
 }
 
-/** protobufjs represents a 64-bit map key as a string of eight characters, but an omitted key, which is zero, as "0". */
+/** protobufjs represents a 64-bit map key as a string of eight characters, and the key 0 as "0". */
 function keyText(keyType: string, key: string): string {
   if (!keyType.endsWith('64') || key === '0') return key
   return String(protobuf.util.longFromHash(key, /^u|^fixed/.test(keyType)))

@@ -5,6 +5,7 @@
 import protobuf from 'protobufjs'
 import { type ByteReader, FormatError } from '../byte-reader.ts'
 import type { ReferencedSchema } from '../schema-kind.ts'
+import { type FileImports, resolveTypes } from './protobuf-types.ts'
 import { addGoogleTypes } from './well-known-imports.ts'
 import { wellKnownText } from './well-known-texts.ts'
 
@@ -17,7 +18,14 @@ export interface ProtobufSchema {
 export function parseProtobuf(schema: string, references: readonly ReferencedSchema[] = []): ProtobufSchema {
   const root = new protobuf.Root()
   const imported = new Map(references.map(({ name, text }) => [name, text]))
-  const own = protobuf.parse(schema, root, { keepCase: true })
+  const files = new Map<string, FileImports>()
+  const parse = (filename: string, text: string): protobuf.IParserResult => {
+    // protobufjs copies this name to each declaration, and then resets it.
+    const parsed = Object.assign(protobuf.parse, { filename })(text, root, { keepCase: true })
+    files.set(filename, { all: importsOf(parsed), public: publicImportsOf(text) })
+    return parsed
+  }
+  const own = parse('', schema)
   const file = own.package === undefined ? root : root.lookup(own.package)
   // Types from other files of the same package are added after these messages.
   const messages = file instanceof protobuf.Namespace ? messagesOf(file) : []
@@ -28,16 +36,21 @@ export function parseProtobuf(schema: string, references: readonly ReferencedSch
       known.add(name)
       const text = imported.get(name) ?? wellKnownText(name)
       if (text === null) addGoogleTypes(root, name)
-      else add(importsOf(protobuf.parse(text, root, { keepCase: true })))
+      else add(importsOf(parse(name, text)))
     }
   }
   add(importsOf(own))
-  root.resolveAll()
+  resolveTypes(root, files)
   return { messages }
 }
 
 function importsOf({ imports = [], weakImports = [] }: protobuf.IParserResult): string[] {
   return [...imports, ...weakImports]
+}
+
+/** protobufjs does not report which imports are public. */
+function publicImportsOf(text: string): string[] {
+  return Array.from(text.matchAll(/\bimport\s+public\s*["']([^"']*)/g), ([, name]) => name!)
 }
 
 /** Whether the enum is closed, as proto2 enums are. Readers skip a number that a closed enum does not declare. */

@@ -227,3 +227,56 @@ test('a member of a oneof may be named like a property of Object.prototype', () 
   const text = 'syntax = "proto3"; message A { oneof kind { int32 constructor = 1; int32 method = 2; } }'
   assert.deepEqual(moved({ method: 1 }, { text }), { method: 1 })
 })
+
+/** Decodes the first message of a file that may import the other files. */
+function decoded(hex: string, text: string, imports: Record<string, string> = {}): unknown {
+  const proto3 = (body: string): string => `syntax = "proto3"; ${body}`
+  const references = Object.entries(imports).map(([name, body]) => ({ name, text: proto3(body) }))
+  const reader = new MessageReader(plainValues('number'), { names: 'camel', showsEmpty: false })
+  return reader.read(messageAt(parseProtobuf(proto3(text), references), [0]), Buffer.from(hex, 'hex'))
+}
+
+test('a type name does not refer to a type that is nested in another message', () => {
+  const text = `package shop;
+    message Order { message Payment { enum Status { DUE = 0; PAID = 1; } } Status status = 1; }
+    enum Status { OPEN = 0; CANCELLED = 1; }`
+  assert.deepEqual(decoded('0801', text), { status: 'CANCELLED' })
+})
+
+test('a type name refers to the innermost package that has the type', () => {
+  const imports = { a: 'message Money { int32 units = 1; }', b: 'package shop; message Money { int32 cents = 1; }' }
+  const text = 'package shop.v1; import "a"; import "b"; message Order { Money price = 1; }'
+  assert.deepEqual(decoded('0a020807', text, imports), { price: { cents: 7 } })
+  const struct = 'import "google/protobuf/struct.proto"; message Value { google.protobuf.ListValue list = 1; }'
+  assert.deepEqual(decoded('0a040a022001', struct), { list: { values: [{ boolValue: true }] } })
+})
+
+test('a type name refers only to the types of its own file, its imports, and their public imports', () => {
+  const money = {
+    outer: 'message Money { int32 units = 1; }',
+    inner: 'package shop; message Money { int32 cents = 1; }',
+  }
+  const text = 'package shop; import "outer"; import "other"; message Order { Money price = 1; }'
+  assert.deepEqual(decoded('0a020807', text, { ...money, other: 'import "inner";' }), { price: { units: 7 } })
+  assert.deepEqual(decoded('0a020807', text, { ...money, other: 'import public "inner";' }), { price: { cents: 7 } })
+})
+
+test('the last entry for the 64-bit key 0 applies, whether or not it omits the key', () => {
+  for (const type of ['int64', 'uint64', 'sint64', 'fixed64', 'sfixed64']) {
+    const written = type.includes('fixed') ? `0a0b09${'00'.repeat(8)}1001` : '0a0408001001'
+    const text = `message A { map<${type}, int32> m = 1; }`
+    assert.deepEqual(decoded(`${written}0a021002`, text), { m: { 0: 2 } })
+    assert.deepEqual(decoded(`0a021002${written}`, text), { m: { 0: 1 } })
+  }
+})
+
+test('a field that has the type of a group is encoded as a message', () => {
+  const text =
+    'syntax = "proto2"; message A { optional group Part = 1 { optional int32 n = 1; } optional Part other = 2; }'
+  const { encode } = new ProtobufKind({ wanted: null, longs: 'number', message: null }).writer({
+    type: 'PROTOBUF',
+    text,
+    references: [],
+  })
+  assert.equal(Buffer.from(encode({ part: { n: 1 }, other: { n: 2 } })).toString('hex'), '0b08010c12020802')
+})
