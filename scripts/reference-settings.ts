@@ -9,7 +9,7 @@ import {
   TOPIC_KEYS,
 } from '@ottla/config'
 import { descriptionOf, ignoredReason } from '@ottla/config/documentation'
-import { expected, rejectedBecause } from '@ottla/config/testing/reference.ts'
+import { expected, reasonRejected } from '@ottla/config/testing/reference.ts'
 import { code, page, plain, table } from './reference-markdown.ts'
 
 /** Some settings are reported as ignored only when they differ from their default. */
@@ -69,7 +69,7 @@ function byName(left: ConfigKey, right: ConfigKey): number {
 }
 
 function brokerStatus({ name }: ConfigKey): 'effective' | 'ignored' | 'rejected' {
-  if (rejectedBecause(name, NOT_THE_DEFAULT) !== null) return 'rejected'
+  if (reasonRejected(name, NOT_THE_DEFAULT) !== null) return 'rejected'
   return ignoredReason('broker', { name, value: NOT_THE_DEFAULT }) === null ? 'effective' : 'ignored'
 }
 
@@ -99,7 +99,7 @@ function validValues(key: ConfigKey): string {
 
 function description(kind: string, { name, internal }: ConfigKey): string {
   const ignored = ignoredReason(kind, { name, value: NOT_THE_DEFAULT })
-  const rejected = rejectedBecause(name, NOT_THE_DEFAULT)
+  const rejected = reasonRejected(name, NOT_THE_DEFAULT)
   const sentences = [
     internal ? 'Internal.' : '',
     plain(descriptionOf(kind, name) ?? ''),

@@ -6,7 +6,7 @@
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { Broker } from '@ottla/broker'
 import { type Client, openClient } from '@ottla/client'
-import { serveAlone } from '@ottla/server/standalone'
+import { serveStandalone } from '@ottla/server/standalone'
 import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core'
 import { CHROMIUM } from '../support/debian.ts'
 
@@ -32,7 +32,9 @@ export class ConsoleBrowser implements AsyncDisposable {
     const client = stack.use(await openClient({ bootstrap, clientId: '<b>shop</b>' }))
     const cluster = { bootstrap, mechanisms: [], tls: null, shortcuts: [] }
     const place = { host: '127.0.0.1', port: 0 }
-    const http = stack.use(await serveAlone('console', { ...place, cluster, settings: {}, logger: new MemoryLogger() }))
+    const http = stack.use(
+      await serveStandalone('console', { ...place, cluster, settings: {}, logger: new MemoryLogger() }),
+    )
     // Chromium's sandbox does not work for the root user. Only this project's pages are loaded.
     // Without the second flag, Chromium emulates a GPU.
     const browser = await chromium.launch({ executablePath: CHROMIUM, args: ['--no-sandbox', '--disable-gpu'] })

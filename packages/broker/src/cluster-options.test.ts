@@ -6,7 +6,7 @@ import {
   checkClusterOptions,
   optionsOfBroker,
   optionsOnEtcd,
-  withEvenLeaders,
+  withFastLeaderRebalance,
   withListenersOfFiles,
 } from './cluster-options.ts'
 import { configFor, type StartOptions } from './start-options.ts'
@@ -71,7 +71,7 @@ test('assigns consecutive ports to the configured TLS and SASL listeners, unless
 
 test('brokers on one machine use a shorter leader rebalance interval, unless the interval is configured', () => {
   const secondsOf = (options: StartOptions) =>
-    configFor(withEvenLeaders(options)).config.int('leader.imbalance.check.interval.seconds')
+    configFor(withFastLeaderRebalance(options)).config.int('leader.imbalance.check.interval.seconds')
   assert.equal(secondsOf({}), 10)
   assert.equal(secondsOf(file('leader.imbalance.check.interval.seconds=300')), 300)
 })

@@ -6,12 +6,12 @@
  *   <data>/broker-1 …        the log directory of each broker
  */
 import type { Disk } from '@ottla/base/disk'
-import { ConfigError, isEveryAddress, type Listener, metadataStorePlace, problemBetweenBrokers } from '@ottla/config'
+import { ConfigError, isEveryAddress, type Listener, parseMetadataStore, problemBetweenBrokers } from '@ottla/config'
 import type { MetadataStore } from '@ottla/metadata'
 import { portsFor } from './default-ports.ts'
 import {
   directoryOfBroker,
-  isOfSeveral,
+  isMultiBrokerDirectory,
   lockOrExplain,
   rejectSingleBrokerData,
 } from './partition/storage/log-directories.ts'
@@ -30,7 +30,7 @@ const DEFAULT_DIRECTORY = './data'
  * Settings that differ for each broker. `settings` must not contain them. Values in a configuration file are overridden, because the file
  * may have been written for a single broker.
  */
-const OF_ONE_BROKER = ['log.dir', 'log.dirs']
+const PER_BROKER_SETTINGS = ['log.dir', 'log.dirs']
 const IDS = ['node.id', 'broker.id']
 const PORT_MAX = 65_535
 const BALANCE_INTERVAL = 'leader.imbalance.check.interval.seconds'
@@ -46,7 +46,7 @@ export function checkClusterOptions(options: LocalClusterOptions): void {
     const reason = 'a comma separates log directories, and the brokers must share one data directory'
     throw new ConfigError([`Cannot start several brokers in "${dataDirectory}": ${reason}`])
   }
-  for (const name of [...OF_ONE_BROKER, ...(isOnEtcd(options) ? [] : IDS)]) {
+  for (const name of [...PER_BROKER_SETTINGS, ...(isOnEtcd(options) ? [] : IDS)]) {
     if (name in settings) throw new ConfigError([`Cannot set "${name}" when starting multiple brokers together`])
   }
   if (port + brokers - 1 > PORT_MAX)
@@ -58,7 +58,7 @@ export function checkClusterOptions(options: LocalClusterOptions): void {
 /** Whether the brokers share an etcd with the brokers of other machines. Otherwise they have their own metadata store. */
 export function isOnEtcd(options: StartOptions): boolean {
   const { config } = configFor(optionsOfBroker(options, 1))
-  return metadataStorePlace(config.text('metadata.store')!).type === 'etcd'
+  return parseMetadataStore(config.text('metadata.store')!).type === 'etcd'
 }
 
 /** Opens the metadata store that the brokers share, and adds it to `stack` for disposal. */
@@ -84,14 +84,14 @@ export function lockSharedDirectory(options: StartOptions, stack: AsyncDisposabl
 /** Whether the cluster is already formatted, so that no broker has to wait for another to format it. */
 export function isFormatted(options: StartOptions): boolean {
   if (options.storage === 'memory') return false
-  return isOfSeveral(portsFor(options).disk, options.dataDirectory ?? DEFAULT_DIRECTORY)
+  return isMultiBrokerDirectory(portsFor(options).disk, options.dataDirectory ?? DEFAULT_DIRECTORY)
 }
 
 /**
  * Shortens the leader rebalance interval. When brokers shut down together, the last one ends up as the leader of all partitions. With
  * Kafka's default interval, it would remain so for the first five minutes after the next start.
  */
-export function withEvenLeaders<Options extends StartOptions>(options: Options): Options {
+export function withFastLeaderRebalance<Options extends StartOptions>(options: Options): Options {
   if (configFor(options).config.isSet(BALANCE_INTERVAL)) return options
   return { ...options, settings: { ...options.settings, [BALANCE_INTERVAL]: String(BALANCE_SECONDS) } }
 }

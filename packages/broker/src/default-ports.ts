@@ -7,7 +7,7 @@ import { listenAddress, NodeNetwork } from '@ottla/base/network'
 import { bootId, memoryBytesMax, openFilesMax } from '@ottla/base/process'
 import { EventLoopThreads, NodeThreads, nodeBackgroundThreads, type Threads } from '@ottla/base/threads'
 import { systemClock, systemTimers } from '@ottla/base/time'
-import { type EtcdPlace, metadataStorePlace } from '@ottla/config'
+import { type EtcdLocation, parseMetadataStore } from '@ottla/config'
 import { SUPPORTED_FEATURES } from '@ottla/metadata'
 import { StoreThread } from '@ottla/metadata/thread'
 import { TailBudget } from '@ottla/storage'
@@ -26,7 +26,7 @@ export function portsFor(options: StartOptions): BrokerPorts {
     certificateFiles: new NodeDisk(),
     openThreads,
     openStore: (directory, config) => {
-      const place = metadataStorePlace(config.text('metadata.store')!)
+      const place = parseMetadataStore(config.text('metadata.store')!)
       if (place.type === 'etcd') return openEtcd(place, ports)
       return inMemory ? openMemoryStore() : openDiskStore(directory, ports)
     },
@@ -64,7 +64,7 @@ function openDiskStore(directory: string, { clock, timers }: BrokerPorts) {
 }
 
 /** Opens the etcd store. It is imported lazily to avoid loading gRPC on other brokers. Certificates are always read from the real disk. */
-async function openEtcd(place: EtcdPlace, { clock, timers, logger }: BrokerPorts) {
+async function openEtcd(place: EtcdLocation, { clock, timers, logger }: BrokerPorts) {
   const { openConfiguredEtcd } = await import('./cluster/configured-etcd.ts')
   return openConfiguredEtcd(place, {
     disk: new NodeDisk(),

@@ -10,7 +10,7 @@ export {
   openSharedStore,
   optionsOfBroker,
   optionsOnEtcd,
-  withEvenLeaders,
+  withFastLeaderRebalance,
   withListenersOfFiles,
 } from './cluster-options.ts'
 export { portsFor } from './default-ports.ts'

@@ -23,14 +23,14 @@ export function brokerGroup(parent: Command, name: string, description: string):
 /** Also accepts the connection options before the subcommand, and passes them down. Only the subcommands show them in their help. */
 export function addBrokerOptions(command: Command): Command {
   for (const option of brokerOptions()) command.addOption(option.hideHelp())
-  return handingDown(command)
+  return withInheritedOptions(command)
 }
 
 /**
  * Passes the options that precede the name of a subcommand down to the subcommand. Otherwise `ottla cluster -b HOST plan` would connect to
  * the default broker. An option given after the subcommand takes precedence.
  */
-export function handingDown(command: Command): Command {
+export function withInheritedOptions(command: Command): Command {
   // Positional options make the options after a subcommand's name belong to that subcommand. Every command that has both options and
   // subcommands needs this call.
   return command.enablePositionalOptions().hook('preSubcommand', (parent, child) => {

@@ -28,7 +28,7 @@ type Shown = (bytes: Buffer) => Uint8Array
 type PartWriter = (record: PrintableRecord, sink: ByteSink, shown: Shown) => void
 
 /** Matches the control characters with which a record could alter earlier terminal output. Excludes tabs and line breaks. */
-const OBEYED = /(?!\r\n)[^\P{Cc}\t\n]|[\u202a-\u202e\u2066-\u2069]/gu
+const TERMINAL_CONTROLS = /(?!\r\n)[^\P{Cc}\t\n]|[\u202a-\u202e\u2066-\u2069]/gu
 
 /** The help text for the placeholders of a format string. */
 export const FORMAT_HELP = `%t topic  %p partition  %o offset  %T timestamp in ms  %k key  %v or %s value
@@ -95,7 +95,7 @@ function jsonText(record: PrintableRecord): string {
 }
 
 function escaped(bytes: Buffer): Uint8Array {
-  return Buffer.from(bytes.toString('utf8').replace(OBEYED, (character) => printable(character)))
+  return Buffer.from(bytes.toString('utf8').replace(TERMINAL_CONTROLS, (character) => printable(character)))
 }
 
 function writerOf(part: string, format: string): PartWriter {

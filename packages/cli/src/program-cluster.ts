@@ -7,9 +7,9 @@ import {
   brokerCommand,
   brokerGroup,
   collect,
-  handingDown,
   type Runner,
   wholeUpTo,
+  withInheritedOptions,
 } from './command-options.ts'
 import { LISTS } from './top/readings.ts'
 
@@ -22,7 +22,7 @@ export function addTop(program: Command, run: Runner): void {
 }
 
 export function addCluster(program: Command, run: Runner): void {
-  const cluster = handingDown(
+  const cluster = withInheritedOptions(
     brokerCommand(program, 'cluster', 'show the brokers of the cluster, and move replicas and leaders between them'),
   )
     .option('--json', 'print JSON')

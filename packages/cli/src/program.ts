@@ -70,7 +70,7 @@ export function buildProgram(runner: Runner): Command {
     .command('start')
     .description('start a broker (see ottla start --help)')
     .allowUnknownOption()
-    .action(startElsewhere)
+    .action(rejectMisplacedStart)
   addServe(program, run)
   addTop(program, run)
   addTopic(program, run)
@@ -108,7 +108,7 @@ function completeAll(command: Command, commandPath: string): void {
 }
 
 /** Called only if `start` is not the first argument. Otherwise the launcher handles the command itself. */
-function startElsewhere(): never {
+function rejectMisplacedStart(): never {
   throw new UsageError('"start" must be the first argument: ottla start [options]')
 }
 

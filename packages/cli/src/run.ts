@@ -8,7 +8,7 @@ import { buildProgram } from './program.ts'
 /** Resolves with the exit code when all output is written. Writes errors to standard error, and never rejects. */
 export async function runCommand(args: readonly string[], context: CommandContext): Promise<number> {
   const { streams } = context
-  const exitCode = await runToItsEnd(args, context)
+  const exitCode = await runToCompletion(args, context)
   await streams.drained()
   const failure = outputFailure(streams)
   if (failure === null) return exitCode
@@ -16,7 +16,7 @@ export async function runCommand(args: readonly string[], context: CommandContex
   return EXIT_FAILED
 }
 
-async function runToItsEnd(args: readonly string[], context: CommandContext): Promise<number> {
+async function runToCompletion(args: readonly string[], context: CommandContext): Promise<number> {
   const { streams, signal } = context
   try {
     const program = buildProgram(async (act) => await act(context))

@@ -31,7 +31,7 @@ export interface CoordinatorCall<A extends AnyApi> {
   readonly signal?: AbortSignal
 }
 
-interface LastingCall<A extends AnyApi> extends CoordinatorCall<A> {
+interface RetryingCall<A extends AnyApi> extends CoordinatorCall<A> {
   /** The total timeout for all attempts, in ms. */
   readonly retryForMs: number
 }
@@ -89,7 +89,7 @@ export class Coordinator {
   }
 
   /** Like `once`, with retries until `retryForMs` has passed. */
-  async request<A extends AnyApi>(call: LastingCall<A>): Promise<ResponseOf<A>> {
+  async request<A extends AnyApi>(call: RetryingCall<A>): Promise<ResponseOf<A>> {
     return (await this.change(call)).response
   }
 
@@ -100,7 +100,7 @@ export class Coordinator {
    * was committed. If the last response then reports that there is nothing to change, the change is treated as successful, even if there
    * never was anything to change.
    */
-  async change<A extends AnyApi>(call: LastingCall<A>): Promise<{ response: ResponseOf<A>; mayBeDone: boolean }> {
+  async change<A extends AnyApi>(call: RetryingCall<A>): Promise<{ response: ResponseOf<A>; mayBeDone: boolean }> {
     let mayBeDone = false
     const attempt = async (): Promise<ResponseOf<A>> => {
       let wasSent = false

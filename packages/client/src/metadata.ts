@@ -36,7 +36,7 @@ export interface TopicMetadata {
   readonly partitions: readonly PartitionMetadata[]
 }
 
-export interface PartitionPlace {
+export interface PartitionRef {
   readonly topic: string
   /** The topic id in the request, or the zero uuid if the request used the topic name. */
   readonly topicId: string
@@ -64,7 +64,7 @@ const REFRESH_INTERVAL_MS = 100
 /** The polling interval for a topic that is being created, in ms. */
 const TOPIC_POLL_MS = 100
 /** How many brokers are queried to confirm a new topic id. */
-const WITNESSES_MAX = 5
+const CONFIRMING_BROKERS_MAX = 5
 /** If some brokers do not respond, a new topic id is accepted once the others have reported it for this long, in ms. */
 const UNCONFIRMED_MS_MAX = 60_000
 /**
@@ -94,7 +94,7 @@ export class Metadata {
   readonly #timers: Timers
   readonly #ageMsMax: number
   /** Unconfirmed new topic ids, and when they were first reported. */
-  readonly #doubts = new Map<string, { readonly topicId: string; readonly sinceMs: number }>()
+  readonly #unconfirmedIds = new Map<string, { readonly topicId: string; readonly sinceMs: number }>()
   readonly #topics = new Map<string, TopicMetadata>()
   /** When each nonexistent topic was last used. */
   readonly #goneMs = new Map<string, number>()
@@ -156,7 +156,7 @@ export class Metadata {
    * Applies the leader hint of an error response (KIP-951). Returns true if the leader is now known to differ from the broker that rejected
    * the request, which can then be retried immediately.
    */
-  learnLeader(place: PartitionPlace, hint: LeaderHint): boolean {
+  learnLeader(place: PartitionRef, hint: LeaderHint): boolean {
     const { leaderId, leaderEpoch } = hint.leader
     const topic = this.#topics.get(place.topic)
     const known = topic?.partitions[place.partition]
@@ -284,13 +284,13 @@ export class Metadata {
     this.#controllerId = response.controllerId
     this.#connections.setBrokers(new Map(response.brokers.map((broker) => [broker.nodeId, broker satisfies Broker])))
     const reported = response.topics.flatMap((topic) => (topic.name === null ? [] : [toTopic(topic.name, topic)]))
-    const others = reported.filter((topic) => this.#isAnother(topic))
+    const others = reported.filter((topic) => this.#hasNewTopicId(topic))
     for (const topic of reported) if (!others.includes(topic)) this.#learnTopic(topic.name, topic)
     if (others.length === 0) return
     for (const topic of await this.#confirmed(others, signal)) this.#learnTopic(topic.name, topic)
   }
 
-  #isAnother({ name, topicId }: TopicMetadata): boolean {
+  #hasNewTopicId({ name, topicId }: TopicMetadata): boolean {
     const known = this.#topics.get(name)?.topicId ?? ZERO_UUID
     return known !== ZERO_UUID && topicId !== ZERO_UUID && topicId !== known
   }
@@ -300,7 +300,7 @@ export class Metadata {
     topics: readonly TopicMetadata[],
     signal: AbortSignal | undefined,
   ): Promise<readonly TopicMetadata[]> {
-    const witnesses = [...this.#connections.brokers.keys()].slice(0, WITNESSES_MAX)
+    const witnesses = [...this.#connections.brokers.keys()].slice(0, CONFIRMING_BROKERS_MAX)
     if (witnesses.length < 2) return topics
     const names = topics.map(({ name }) => name)
     const abort = signal === undefined ? {} : { signal }
@@ -313,16 +313,16 @@ export class Metadata {
     const countOf = (topicId: string | undefined): number => reported.filter((id) => id === topicId).length
     return topics.filter(({ name, topicId }) => {
       const [newCount, known] = [countOf(topicId), countOf(this.#topics.get(name)?.topicId)]
-      return newCount * 2 > witnesses.length || (newCount >= known && this.#isReportedForLong(name, topicId))
+      return newCount * 2 > witnesses.length || (newCount >= known && this.#hasConfirmationTimedOut(name, topicId))
     })
   }
 
   /** Whether the new topic id has been reported for long enough to be accepted by a client that can reach only some of the brokers. */
-  #isReportedForLong(name: string, topicId: string): boolean {
+  #hasConfirmationTimedOut(name: string, topicId: string): boolean {
     const nowMs = this.#clock.monotonicMs()
-    const unconfirmed = this.#doubts.get(name)
+    const unconfirmed = this.#unconfirmedIds.get(name)
     if (unconfirmed?.topicId === topicId) return nowMs - unconfirmed.sinceMs >= UNCONFIRMED_MS_MAX
-    this.#doubts.set(name, { topicId, sinceMs: nowMs })
+    this.#unconfirmedIds.set(name, { topicId, sinceMs: nowMs })
     return false
   }
 
@@ -331,7 +331,7 @@ export class Metadata {
     if (known === undefined && this.#topics.size >= TOPICS_MAX) {
       throw new OverloadError(`Cannot use topic "${name}": this client already uses ${TOPICS_MAX} topics`)
     }
-    this.#doubts.delete(name)
+    this.#unconfirmedIds.delete(name)
     if (next.error !== GONE) this.#goneMs.delete(name)
     else if (!this.#goneMs.has(name)) this.#goneMs.set(name, this.#clock.monotonicMs())
     const isSame = known !== undefined && known.topicId === next.topicId

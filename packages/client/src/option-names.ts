@@ -141,7 +141,7 @@ const FROM_BEGINNING = "write from: 'beginning'"
 const IDEMPOTENT = "idempotence is always enabled with acks 'all', which is the default"
 
 /** Hints for users who pass another library's option name. The keys are in lower case, without dots. */
-const HABITS: ReadonlyMap<string, string> = new Map([
+const FOREIGN_OPTION_HINTS: ReadonlyMap<string, string> = new Map([
   ['frombeginning', FROM_BEGINNING],
   ['autooffsetreset', FROM_BEGINNING],
   ['groupid', 'use the "group" option'],
@@ -170,7 +170,7 @@ const SYNONYMS: ReadonlyMap<string, readonly unknown[]> = new Map<string, readon
 ])
 
 /** The minimum length of a name that is matched as a prefix of an option. A shorter prefix would match too many options. */
-const BEGINNING_LENGTH_MIN = 3
+const PREFIX_LENGTH_MIN = 3
 
 /**
  * Throws TypeError for an unknown option, even if its value is undefined, and RangeError for a value that is not one of an
@@ -213,10 +213,10 @@ function adviceFor(
     return "specify the bootstrap servers as brokers: ['HOST:PORT', 'HOST:PORT']"
   if (BROKERS.includes(plain) && of === 'openClient')
     return "specify the bootstrap servers as bootstrap: 'HOST:PORT,HOST:PORT'"
-  const habit = HABITS.get(plain)
+  const habit = FOREIGN_OPTION_HINTS.get(plain)
   if (habit !== undefined) return habit
   // Prefixes are matched separately, because the edit distance of a name without its unit suffix is too large for `nearest`.
-  const isBeginning = (of: string): boolean => plain.length >= BEGINNING_LENGTH_MIN && plainName(of).startsWith(plain)
+  const isBeginning = (of: string): boolean => plain.length >= PREFIX_LENGTH_MIN && plainName(of).startsWith(plain)
   const meant = known.find(isBeginning) ?? nearest(name, known)
   return meant === null ? null : `did you mean "${meant}"?`
 }

@@ -46,7 +46,7 @@ export class PendingRequests {
    */
   #lastActivityMs = 0
   /** The broker throttles this client until this time (KIP-219). */
-  #readsAgainMs = Number.NEGATIVE_INFINITY
+  #throttledUntilMs = Number.NEGATIVE_INFINITY
 
   constructor(options: PendingRequestsOptions) {
     this.#options = options
@@ -66,7 +66,7 @@ export class PendingRequests {
   }
 
   get isFull(): boolean {
-    return this.#underWayCount >= this.#options.inFlightMax
+    return this.#outstandingCount >= this.#options.inFlightMax
   }
 
   /** The oldest in-flight request, whose response is expected next. */
@@ -76,14 +76,14 @@ export class PendingRequests {
 
   /** How long pending requests have waited since the broker last showed activity, in ms. 0 if no request is pending. */
   get unresponsiveMs(): number {
-    if (this.#underWayCount === 0) return 0
-    const sinceMs = Math.max(this.#lastActivityMs, this.#readsAgainMs)
+    if (this.#outstandingCount === 0) return 0
+    const sinceMs = Math.max(this.#lastActivityMs, this.#throttledUntilMs)
     return Math.max(0, this.#nowMs - sinceMs - (this.next?.waitMs ?? 0))
   }
 
   /** Registers a request that is being sent. */
   send(pending: Pending): void {
-    if (this.#underWayCount === 0) this.#lastActivityMs = this.#nowMs
+    if (this.#outstandingCount === 0) this.#lastActivityMs = this.#nowMs
     if (pending.expectsResponse)
       assert(this.#inFlight.push(pending), 'A request must not be sent above the in-flight limit')
     else this.#leaving.add(pending)
@@ -118,7 +118,7 @@ export class PendingRequests {
   }
 
   throttled(throttleMs: number): void {
-    this.#readsAgainMs = this.#nowMs + throttleMs
+    this.#throttledUntilMs = this.#nowMs + throttleMs
   }
 
   /** Arms the timer that all requests share. It fires at the earliest deadline, and is restarted if no request has timed out. */
@@ -144,7 +144,7 @@ export class PendingRequests {
     return this.#options.clock.monotonicMs()
   }
 
-  get #underWayCount(): number {
+  get #outstandingCount(): number {
     return this.#inFlight.length + this.#leaving.size
   }
 
@@ -158,7 +158,7 @@ export class PendingRequests {
    */
   #endMs({ expectsResponse, deadlineMs, timeoutMs }: Pending): number {
     const isArriving = expectsResponse && this.#options.isArriving()
-    const sinceMs = isArriving ? Math.max(this.#lastActivityMs, this.#readsAgainMs) : this.#readsAgainMs
+    const sinceMs = isArriving ? Math.max(this.#lastActivityMs, this.#throttledUntilMs) : this.#throttledUntilMs
     return Math.max(deadlineMs, sinceMs + timeoutMs)
   }
 

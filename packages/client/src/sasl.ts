@@ -44,7 +44,7 @@ type SendToken = (token: string) => Promise<string>
 export async function logIn(connection: SaslChannel, sasl: SaslOptions | SaslTokenOptions): Promise<number> {
   const mechanism = sasl.mechanism.toUpperCase()
   const { address } = connection
-  await agree(connection, mechanism)
+  await negotiateMechanism(connection, mechanism)
   let sessionMs = 0
   const sendToken: SendToken = async (token) => {
     const response = await connection.request(SaslAuthenticate, { authBytes: Buffer.from(token) })
@@ -56,8 +56,8 @@ export async function logIn(connection: SaslChannel, sasl: SaslOptions | SaslTok
     )
   }
   try {
-    if ('token' in sasl) await showToken(sasl, sendToken)
-    else if (isScram(mechanism)) await proveByScram(mechanism, sasl, sendToken)
+    if ('token' in sasl) await authenticateOAuthBearer(sasl, sendToken)
+    else if (isScram(mechanism)) await authenticateScram(mechanism, sasl, sendToken)
     else await sendToken(`\0${sasl.username}\0${sasl.password}`)
   } catch (error) {
     if (!(error instanceof ScramError)) throw error
@@ -67,7 +67,7 @@ export async function logIn(connection: SaslChannel, sasl: SaslOptions | SaslTok
   return sessionMs > 0 ? sessionMs * (least + (most - least) * systemRandom.float()) : Number.POSITIVE_INFINITY
 }
 
-async function agree(connection: SaslChannel, mechanism: string): Promise<void> {
+async function negotiateMechanism(connection: SaslChannel, mechanism: string): Promise<void> {
   const { address } = connection
   const { errorCode: code, mechanisms } = await connection.request(SaslHandshake, { mechanism }, { versionMin: 1 })
   // A listener without SASL returns this error. The application has configured authentication, so it has connected to the wrong address.
@@ -82,13 +82,16 @@ async function agree(connection: SaslChannel, mechanism: string): Promise<void> 
 }
 
 /** Performs the SCRAM exchange. Rejects with ScramError. */
-async function proveByScram(mechanism: ScramMechanism, user: SaslOptions, sendToken: SendToken): Promise<void> {
+async function authenticateScram(mechanism: ScramMechanism, user: SaslOptions, sendToken: SendToken): Promise<void> {
   const scram = new ScramClient(mechanism, { ...user, nonce: systemRandom.bytes(NONCE_BYTES).toString('base64url') })
   scram.verify(await sendToken(scram.final(await sendToken(scram.first()))))
 }
 
 /** Performs the OAUTHBEARER exchange. On failure, the broker sends the reason first, and the error once the client acknowledges it. */
-async function showToken({ token, extensions = {} }: SaslTokenOptions, sendToken: SendToken): Promise<void> {
+async function authenticateOAuthBearer(
+  { token, extensions = {} }: SaslTokenOptions,
+  sendToken: SendToken,
+): Promise<void> {
   const fields = Object.entries({ auth: `Bearer ${await token()}`, ...extensions })
   const rejection = await sendToken(`n,,\x01${fields.map(([name, value]) => `${name}=${value}\x01`).join('')}\x01`)
   if (rejection === '') return

@@ -65,7 +65,7 @@ export class Tracing<Context = unknown> {
       const headers = [...others, ...Object.entries(carrier).map(([key, value]) => ({ key, value }))]
       return await this.#within(span, async () => {
         const stored = await to.send(topic, { ...record, headers })
-        span.setAttributes(placeAttributes(stored))
+        span.setAttributes(partitionAttributes(stored))
         return stored
       })
     })
@@ -83,7 +83,7 @@ export class Tracing<Context = unknown> {
       const attributes = {
         ...operation('process', topic),
         ...keyAttribute(key),
-        ...placeAttributes(record),
+        ...partitionAttributes(record),
         'messaging.consumer.group.name': group,
       }
       const options = { kind: SpanKind.CONSUMER, attributes }
@@ -122,7 +122,7 @@ function keyAttribute(key: ProducerRecord['key']): Attributes {
   return key === null || key === undefined ? {} : { 'messaging.kafka.message.key': String(key) }
 }
 
-function placeAttributes({ partition, offset }: Pick<RecordMetadata, 'partition' | 'offset'>): Attributes {
+function partitionAttributes({ partition, offset }: Pick<RecordMetadata, 'partition' | 'offset'>): Attributes {
   const place = { 'messaging.destination.partition.id': String(partition) }
   return offset < 0 ? place : { ...place, 'messaging.kafka.offset': offset }
 }

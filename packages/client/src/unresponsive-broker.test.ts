@@ -57,7 +57,7 @@ for (const bootstrap of ['second:9092', 'broker:9092,second:9092', 'broker:9092'
   test(`a batch sent to a stalled leader is resent to the newly elected leader (bootstrap ${bootstrap})`, async () => {
     const { time, first, log, state, producer } = await fixture(bootstrap)
     await settled(time, producer.send('t', { value: 'before' }))
-    first.standStill()
+    first.hang()
     const sending = producer.send('t', { value: 'in flight' })
     await time.run(2 * NOTICED_MS)
     assert.deepEqual(log.values, ['before', 'in flight'], 'the stalled leader had stored the batch')
@@ -82,7 +82,7 @@ test('with acks 0, a batch that the leader never reads is resent to the next lea
 
 test('a pending connection attempt is aborted when its broker leaves the cluster', async () => {
   const { time, first, log, state, producer } = await fixture('second:9092')
-  first.standStill()
+  first.hang()
   const sending = producer.send('t', { value: 'x' })
   await time.run(NOTICED_MS)
   Object.assign(state, { leaderId: 2, listed: [2] })
@@ -112,7 +112,7 @@ test('waits for a slow broker that is still in the cluster', async () => {
 test('fetches metadata from another broker if the first does not respond', async () => {
   const { time, first, second, client } = await fixture('broker:9092')
   await settled(time, client.metadata.refresh(), 1_000)
-  first.standStill()
+  first.hang()
   const before = second.count(Metadata)
   await settled(time, client.metadata.refresh(), NOTICED_MS)
   assert.ok(second.count(Metadata) > before)
@@ -121,7 +121,7 @@ test('fetches metadata from another broker if the first does not respond', async
 test('an unresponsive broker is not retried if a timer fires slightly early', async () => {
   const { time, first, second, client } = await fixture('broker:9092')
   await settled(time, client.metadata.refresh(), 1_000)
-  first.standStill()
+  first.hang()
   const before = second.count(Metadata)
   const after = time.after.bind(time)
   time.after = (delayMs, callback) => after(Math.max(0, delayMs - 1), callback)
@@ -152,8 +152,8 @@ test('a long-polling fetch does not mark the broker as unresponsive', async () =
 test('does not refresh metadata repeatedly if every broker is unresponsive', async () => {
   const { time, first, second, producer } = await fixture('broker:9092,second:9092')
   await settled(time, producer.send('t', { value: 'before' }))
-  first.standStill()
-  second.standStill()
+  first.hang()
+  second.hang()
   producer.send('t', { value: 'lost' }).catch(() => undefined)
   await time.run(REQUEST_MS / 2)
   const metadataCount = first.count(Metadata) + second.count(Metadata)

@@ -138,7 +138,7 @@ test('a send on a disposed client fails immediately', async () => {
   const { time, open, broker } = await fakeCluster()
   const client = await open()
   const producer = new Producer(client)
-  broker.standStill()
+  broker.hang()
   const sending = producer.send('t', { value: 'x' })
   const failed = assert.rejects(sending, DisposedError)
   await client[Symbol.asyncDispose]()

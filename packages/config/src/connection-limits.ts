@@ -5,7 +5,7 @@ const PER_ADDRESS = 'max.connections.per.ip'
 const OVERRIDES = 'max.connections.per.ip.overrides'
 
 /** Returns the reason why these settings would lock out all clients, or null if clients can connect. */
-export function lockedOutBecause(config: BrokerConfig): string | null {
+export function lockoutReason(config: BrokerConfig): string | null {
   if (config.connectionsMax === 0) {
     return 'Cannot use max.connections=0: no client could connect; remove the setting to disable the limit'
   }
@@ -13,7 +13,7 @@ export function lockedOutBecause(config: BrokerConfig): string | null {
   if (closed !== undefined) {
     return `Cannot use listener.name.${closed.name.toLowerCase()}.max.connections=0: no client could connect to this listener`
   }
-  if (config.connectionsPerIpMax > 0 || (hasAddress(config) && !isListElsewhere(config))) return null
+  if (config.connectionsPerIpMax > 0 || (hasAddress(config) && !mayLackOverridesOnPeers(config))) return null
   return `Cannot use ${PER_ADDRESS}=0 without an address in "${OVERRIDES}", like 10.0.0.1:100: no client could connect`
 }
 
@@ -34,7 +34,7 @@ function hasAddress(config: BrokerConfig): boolean {
  * Whether the address overrides may be missing on other brokers. A cluster-wide change is validated on only one broker, and the other
  * brokers' files may lack this broker's address overrides.
  */
-function isListElsewhere(config: BrokerConfig): boolean {
+function mayLackOverridesOnPeers(config: BrokerConfig): boolean {
   const [limit] = config.settings(PER_ADDRESS)
   const [overrides] = config.settings(OVERRIDES)
   return isDynamic(limit!) && !isDynamic(overrides!)

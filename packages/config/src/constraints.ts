@@ -1,10 +1,10 @@
 /** Startup validation of Kafka's constraints between broker settings, and of Ottla's own restrictions. */
 import { assignorName } from './assignor-names.ts'
 import type { BrokerConfig } from './broker-config.ts'
-import { lockedOutBecause } from './connection-limits.ts'
+import { lockoutReason } from './connection-limits.ts'
 import { problemBetweenBrokers } from './inter-broker-credentials.ts'
-import { MetadataStoreProblem, metadataStorePlace } from './metadata-store.ts'
-import { ObjectStoreProblem, objectStorePlace } from './object-store-place.ts'
+import { MetadataStoreProblem, parseMetadataStore } from './metadata-store.ts'
+import { ObjectStoreProblem, parseObjectStore } from './object-store-place.ts'
 import { items } from './values.ts'
 
 const RACK_AWARE_SELECTOR = 'org.apache.kafka.common.replica.RackAwareReplicaSelector'
@@ -55,7 +55,7 @@ function* roles(config: BrokerConfig): Generator<string> {
 
 function* metadataStore(config: BrokerConfig): Generator<string> {
   try {
-    metadataStorePlace(config.text('metadata.store') ?? '')
+    parseMetadataStore(config.text('metadata.store') ?? '')
   } catch (error) {
     if (!(error instanceof MetadataStoreProblem)) throw error
     yield `Cannot use "metadata.store": ${error.message}`
@@ -112,7 +112,7 @@ function* connections(config: BrokerConfig): Generator<string> {
   if (limits.some((limit) => limit === undefined || Number(limit) > INT_MAX)) {
     yield 'Cannot read "max.connections.per.ip.overrides": expected items like 10.0.0.1:100'
   }
-  const lockedOut = lockedOutBecause(config)
+  const lockedOut = lockoutReason(config)
   if (lockedOut !== null) yield lockedOut
   for (const { name, securityProtocol } of config.listeners) {
     if (!securityProtocol.startsWith('SASL') || config.saslReceiveBytesMax(name) > 0) continue
@@ -182,7 +182,7 @@ function* tieredStorage(config: BrokerConfig): Generator<string> {
   const place = config.text('object.store') ?? ''
   if (place === '') return
   try {
-    objectStorePlace(place)
+    parseObjectStore(place)
   } catch (error) {
     if (!(error instanceof ObjectStoreProblem)) throw error
     yield `Cannot use "object.store": ${error.message}`

@@ -3,7 +3,7 @@ import { BROKER_DESCRIPTIONS } from './documentation-broker.ts'
 import { GROUP_DESCRIPTIONS } from './documentation-group.ts'
 import { TOPIC_DESCRIPTIONS } from './documentation-topic.ts'
 import { GROUP_RESOURCE_KEYS, TOPIC_KEYS } from './tables.ts'
-import { groupSettingIgnoredBecause, ignoredBecause, topicSettingIgnoredBecause } from './unsupported.ts'
+import { reasonGroupSettingIgnored, reasonIgnored, reasonTopicSettingIgnored } from './unsupported.ts'
 
 /**
  * Returns a setting's documentation, or null for an unknown setting. If the setting has no effect with this value, the text states that,
@@ -16,7 +16,7 @@ export function documentationOf(kind: string, { name, value }: { name: string; v
 
 /** Returns why a broker, topic or group setting is ignored with this value, or null if it takes effect. */
 export function ignoredReason(kind: string, { name, value }: { name: string; value: string }): string | null {
-  const reasons = { broker: ignoredBecause, topic: topicSettingIgnoredBecause, group: groupSettingIgnoredBecause }
+  const reasons = { broker: reasonIgnored, topic: reasonTopicSettingIgnored, group: reasonGroupSettingIgnored }
   return reasons[kind as keyof typeof reasons]?.(name, value) ?? null
 }
 

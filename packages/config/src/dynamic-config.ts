@@ -5,7 +5,7 @@ import { dynamicConfig, type MetadataImage } from '@ottla/metadata'
 import { type BrokerConfig, type DynamicOverrides, NO_OVERRIDES } from './broker-config.ts'
 import type { ConfigKey } from './key.ts'
 import { BROKER_DYNAMIC_ONLY_KEYS, BROKER_KEYS } from './tables.ts'
-import { ignoredBecause, isHarmless, isKnownBesides } from './unsupported.ts'
+import { isHarmless, isUnlistedKafkaSetting, reasonIgnored } from './unsupported.ts'
 import { VALUE_LENGTH_MAX, violation } from './values.ts'
 
 export function dynamicOverrides(image: MetadataImage, brokerId: number): DynamicOverrides {
@@ -51,7 +51,7 @@ export function dynamicBrokerProblem(
   if (key.updateMode === 'read-only') return `Cannot update these configs dynamically: ${name}`
   // Kafka accepts dynamic TLS and SASL settings. If they were accepted here without effect, an operator might wrongly believe that clients
   // are authenticated.
-  const ignored = isDynamic(key) ? null : ignoredBecause(name, value ?? '')
+  const ignored = isDynamic(key) ? null : reasonIgnored(name, value ?? '')
   if (ignored !== null) return `Cannot update ${name}: ${ignored}`
   if (key.updateMode === 'per-broker' && cluster) return `Cannot update per-broker configs for the cluster: ${name}`
   if (!isDynamic(key)) {
@@ -66,9 +66,9 @@ export function dynamicBrokerProblem(
 }
 
 function unknownProblem(name: string): string {
-  if (isKnownBesides(name)) {
+  if (isUnlistedKafkaSetting(name)) {
     const reason =
-      ignoredBecause(name, '') ??
+      reasonIgnored(name, '') ??
       "set it in the broker's properties file and restart; changed certificate files are reloaded automatically"
     return `Cannot update ${name}: ${reason}`
   }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { seemsToProtect, settingsFromEnvironment } from './environment.ts'
+import { looksLikeSecuritySetting, settingsFromEnvironment } from './environment.ts'
 
 test('environment variables are mapped to settings as in Apache Kafka’s container image', () => {
   const { settings, others } = settingsFromEnvironment({
@@ -60,5 +60,5 @@ test('an unknown variable that looks security-related causes a warning', () => {
     'KAFKA_SSL_PORT_9093_TCP_ADDR',
     'KAFKA_CONNECT_GROUP',
   ]
-  assert.deepEqual([...protecting, ...others].filter(seemsToProtect), protecting)
+  assert.deepEqual([...protecting, ...others].filter(looksLikeSecuritySetting), protecting)
 })

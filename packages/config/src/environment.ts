@@ -4,7 +4,7 @@
  */
 import { editDistance } from '@ottla/base'
 import { BROKER_KEYS } from './tables.ts'
-import { isKnownBesides } from './unsupported.ts'
+import { isUnlistedKafkaSetting } from './unsupported.ts'
 
 const PREFIX = 'KAFKA_'
 
@@ -30,9 +30,9 @@ export function settingsFromEnvironment(
   for (const [name, text] of Object.entries(environment)) {
     if (text === undefined || !name.startsWith(PREFIX)) continue
     const key = keyOf(name)
-    if (BROKER_KEYS.has(key) || isKnownBesides(key) || foreignSettings.includes(key)) settings[key] = text
+    if (BROKER_KEYS.has(key) || isUnlistedKafkaSetting(key) || foreignSettings.includes(key)) settings[key] = text
     else {
-      const meant = meantBy(key)
+      const meant = similarSetting(key)
       if (meant === undefined) others.push(name)
       else misspelt.set(name, variableOf(meant))
     }
@@ -46,12 +46,12 @@ const OF_PROTECTION =
 const OF_SERVICE = /_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_(TCP|UDP|SCTP)(_\w+)?)?)$/
 
 /** Whether an unrecognized variable looks like a security setting. */
-export function seemsToProtect(variable: string): boolean {
+export function looksLikeSecuritySetting(variable: string): boolean {
   return OF_PROTECTION.test(variable) && !OF_SERVICE.test(variable)
 }
 
 /** Finds a setting whose name differs only in its word separators, or in one letter. */
-function meantBy(key: string): string | undefined {
+function similarSetting(key: string): string | undefined {
   const letters = (text: string): string => text.replaceAll(/[^a-z0-9]/g, '')
   const own = letters(key)
   if (own.length < LONG) return undefined

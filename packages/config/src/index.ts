@@ -13,7 +13,7 @@ export { type ClientPattern, clientPattern } from './client-pattern.ts'
 export { configForConnections } from './connection-limits.ts'
 export { brokenRules } from './constraints.ts'
 export { dynamicBrokerKey, dynamicBrokerProblem, dynamicOverrides, isDynamic } from './dynamic-config.ts'
-export { seemsToProtect, settingsFromEnvironment } from './environment.ts'
+export { looksLikeSecuritySetting, settingsFromEnvironment } from './environment.ts'
 export {
   type BrokerCredentials,
   brokerCredentials,
@@ -22,8 +22,8 @@ export {
 export type { ConfigKey, ConfigType } from './key.ts'
 export { isEveryAddress, isLoopback, type Listener, misleadingAddresses } from './listeners.ts'
 export { ConfigError, type ConfigSources, type LoadedConfig, loadConfig } from './load.ts'
-export { type EtcdPlace, type MetadataStorePlace, metadataStorePlace } from './metadata-store.ts'
-export { ObjectStoreProblem, objectStorePlace } from './object-store-place.ts'
+export { type EtcdLocation, type MetadataStoreLocation, parseMetadataStore } from './metadata-store.ts'
+export { ObjectStoreProblem, parseObjectStore } from './object-store-place.ts'
 export { patternSize } from './pattern-size.ts'
 export {
   clientMetricsConfigProblem,
@@ -50,5 +50,5 @@ export {
   tieringChangeProblem,
 } from './tiered-topics.ts'
 export { TopicConfig, topicConfigProblem } from './topic-config.ts'
-export { type IgnoredKey, ignoredBecause, topicSettingIgnoredBecause } from './unsupported.ts'
+export { type IgnoredKey, reasonIgnored, reasonTopicSettingIgnored } from './unsupported.ts'
 export { canonical, items, VALUE_LENGTH_MAX, violation } from './values.ts'

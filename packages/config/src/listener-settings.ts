@@ -26,7 +26,10 @@ export function listenerNames({ listeners }: BrokerConfig): string[] {
  * Splits a listener-prefixed key into the listener and the setting. The known listener names are needed because a listener name may contain
  * dots.
  */
-export function parted(key: string, names: readonly string[]): { readonly listener: string; readonly setting: string } {
+export function splitListenerKey(
+  key: string,
+  names: readonly string[],
+): { readonly listener: string; readonly setting: string } {
   const rest = key.slice(PREFIX.length)
   const [known] = names.filter((name) => rest.startsWith(`${name}.`)).sort((a, b) => b.length - a.length)
   const length = known?.length ?? rest.indexOf('.')
@@ -35,5 +38,5 @@ export function parted(key: string, names: readonly string[]): { readonly listen
 
 export function settingsOfListeners(written: ReadonlyMap<string, string>, names: readonly string[]) {
   const own = [...written].filter(([key]) => key.startsWith(PREFIX))
-  return own.map(([key, value]) => ({ key, value, ...parted(key, names) }))
+  return own.map(([key, value]) => ({ key, value, ...splitListenerKey(key, names) }))
 }

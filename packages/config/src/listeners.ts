@@ -84,7 +84,7 @@ export function resolveListeners(texts: ListenerTexts, problems: string[]): List
   const listeners: Listener[] = []
   for (const endPoint of bound) {
     if (controllerNames.has(endPoint.name)) continue
-    const unadvertisedHost = endPoint.name === betweenBrokers ? hostOfOthers(advertised, texts) : 'localhost'
+    const unadvertisedHost = endPoint.name === betweenBrokers ? interBrokerHost(advertised, texts) : 'localhost'
     const known = { advertised, protocols, hostName: texts.hostName, unadvertisedHost }
     const listener = resolve(endPoint, known, problems)
     if (listener !== null) listeners.push(listener)
@@ -97,7 +97,7 @@ export function resolveListeners(texts: ListenerTexts, problems: string[]): List
  * Returns the host for an inter-broker listener that is not advertised. Other machines need an address for that listener, so the host that
  * is advertised to clients is used. Kafka fails to start in this case.
  */
-function hostOfOthers(advertised: ReadonlyMap<string, EndPoint> | null, { hostName }: ListenerTexts): string {
+function interBrokerHost(advertised: ReadonlyMap<string, EndPoint> | null, { hostName }: ListenerTexts): string {
   const advertisedEndPoint = advertised?.values().find(({ host }) => !isEveryAddress(host))
   return hostName === null && advertisedEndPoint !== undefined ? advertisedEndPoint.host : 'localhost'
 }

@@ -5,12 +5,12 @@
 import { editDistance, namesProvider, nearest, PropertiesError, parseProperties, variablesIn } from '@ottla/base'
 import { BrokerConfig } from './broker-config.ts'
 import { brokenRules } from './constraints.ts'
-import { listenerNames, MECHANISMS, mechanismsOf, OF_MECHANISM, PREFIX, parted } from './listener-settings.ts'
+import { listenerNames, MECHANISMS, mechanismsOf, OF_MECHANISM, PREFIX, splitListenerKey } from './listener-settings.ts'
 import { namesAnotherMachine, resolveListeners } from './listeners.ts'
 import { isSecret } from './secret-settings.ts'
 import { BROKER_KEYS } from './tables.ts'
 import { unprotected, uselessSuperUsers } from './unprotected.ts'
-import { type IgnoredKey, ignoredBecause, isKnownBesides, rejectedBecause } from './unsupported.ts'
+import { type IgnoredKey, isUnlistedKafkaSetting, reasonIgnored, reasonRejected } from './unsupported.ts'
 import { canonical, items, violation } from './values.ts'
 
 /** Java classes for which Ottla has a built-in equivalent. */
@@ -80,7 +80,7 @@ export function loadConfig(sources: ConfigSources): LoadedConfig {
       controllerListenerNames: textOf(written, 'controller.listener.names') ?? '',
       interBrokerListenerName:
         textOf(written, 'inter.broker.listener.name') ?? textOf(written, 'security.inter.broker.protocol')!,
-      hostName: isOneOfMany(written) ? null : (sources.hostName ?? HOST_NAME_DEFAULT),
+      hostName: isMultiHostCluster(written) ? null : (sources.hostName ?? HOST_NAME_DEFAULT),
     },
     problems,
   )
@@ -152,12 +152,12 @@ function checkValues(texts: Texts, foreign: readonly string[], problems: string[
     const text = untrimmed.trim()
     const key = BROKER_KEYS.get(name)
     if (key === undefined) {
-      if (isKnownBesides(name) || foreign.includes(name)) written.set(name, text)
+      if (isUnlistedKafkaSetting(name) || foreign.includes(name)) written.set(name, text)
       else problems.push(unknownKey(name, where, foreign))
       continue
     }
     const wrong = violation(key, text)
-    const rejection = rejectedBecause(name, text)
+    const rejection = reasonRejected(name, text)
     if (rejection !== null) problems.push(`Cannot start with ${name}=${text}${where}: ${rejection}`)
     else if (wrong === null) written.set(name, canonical(key, text))
     else problems.push(`Cannot use ${name}=${key.sensitive ? '(hidden)' : text}${where}: ${wrong}`)
@@ -198,7 +198,7 @@ function unknownKey(name: string, where: string, foreign: readonly string[]): st
 }
 
 /** Whether brokers on other machines may have to reach this one. */
-function isOneOfMany(written: ReadonlyMap<string, string>): boolean {
+function isMultiHostCluster(written: ReadonlyMap<string, string>): boolean {
   return textOf(written, 'metadata.store')?.startsWith('etcd') === true
 }
 
@@ -230,7 +230,7 @@ function missingObjectStore(config: BrokerConfig): IgnoredKey[] {
 function ignoredOf(written: ReadonlyMap<string, string>): IgnoredKey[] {
   const ignored: IgnoredKey[] = []
   for (const [key, value] of written) {
-    const reason = ignoredBecause(key, value)
+    const reason = reasonIgnored(key, value)
     if (reason !== null) ignored.push({ key, reason })
   }
   return ignored
@@ -246,7 +246,7 @@ function listenerSettingProblems(config: BrokerConfig, written: ReadonlyMap<stri
   return Array.from(written, ([key, value]) => {
     const forbidden = forbiddenClass(config, key, value)
     if (forbidden !== null || !key.startsWith(PREFIX)) return forbidden
-    const { listener, setting } = parted(key, names)
+    const { listener, setting } = splitListenerKey(key, names)
     if (!names.includes(listener)) {
       const meant = names.find((name) => isMisspelt(listener, name))
       return meant === undefined ? null : `Unknown listener in "${key}": did you mean "${PREFIX}${meant}.${setting}"?`
@@ -301,7 +301,7 @@ function settingProblem(prefix: string, setting: string, value: string): string 
     const known = [...BROKER_KEYS.keys()]
     const meant = isKafkas
       ? nearest(name.toLowerCase(), known)
-      : (halfWritten(name) ?? known.find((one) => isMisspelt(name, one)))
+      : (suggestPrefixFix(name) ?? known.find((one) => isMisspelt(name, one)))
     if (meant === undefined) return null
     return `Unknown setting "${prefix}${setting}"${meant === null ? '' : `: did you mean "${prefix}${meant}"?`}`
   }
@@ -314,7 +314,7 @@ function settingProblem(prefix: string, setting: string, value: string): string 
  * `listener.name.ssl.ssl.client.auth`, and one `ssl` is easily omitted. A mechanism has only SASL settings, so `plain.ssl.client.auth` must
  * have been meant for the listener.
  */
-function halfWritten(name: string): string | undefined {
+function suggestPrefixFix(name: string): string | undefined {
   const mechanism = MECHANISMS.find((one) => name.startsWith(`${one}.`))
   const ofListener = mechanism === undefined ? name : name.slice(mechanism.length + 1)
   const forms = [`ssl.${name}`, `sasl.${name}`, `${name}.ms`, ofListener]

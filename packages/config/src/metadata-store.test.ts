@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { MetadataStoreProblem, metadataStorePlace } from './metadata-store.ts'
+import { MetadataStoreProblem, parseMetadataStore } from './metadata-store.ts'
 
 const plain = { type: 'etcd', addresses: ['h1:2379'], prefix: '/ottla', compacts: false, tls: null, account: null }
 
@@ -21,7 +21,7 @@ const PLACES: readonly (readonly [text: string, place: object])[] = [
 ]
 
 for (const [text, place] of PLACES) {
-  test(`"${text}" is a valid metadata.store`, () => assert.deepEqual(metadataStorePlace(text), place))
+  test(`"${text}" is a valid metadata.store`, () => assert.deepEqual(parseMetadataStore(text), place))
 }
 
 const PROBLEMS: readonly (readonly [text: string, told: RegExp])[] = [
@@ -54,6 +54,6 @@ for (const [text, expected] of PROBLEMS) {
   test(`"${text}" is rejected without revealing its secrets`, () => {
     const isExpected = (error: Error) =>
       error instanceof MetadataStoreProblem && expected.test(error.message) && !/secret/.test(error.message)
-    assert.throws(() => metadataStorePlace(text), isExpected)
+    assert.throws(() => parseMetadataStore(text), isExpected)
   })
 }

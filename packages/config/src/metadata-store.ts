@@ -13,9 +13,9 @@
  * | password-file | file whose first line is the password, unless the password follows the user name           |
  * | compact       | true: this cluster may compact etcd's history, which other applications' watches may need  |
  */
-export type MetadataStorePlace = { readonly type: 'embedded' } | EtcdPlace
+export type MetadataStoreLocation = { readonly type: 'embedded' } | EtcdLocation
 
-export interface EtcdPlace {
+export interface EtcdLocation {
   readonly type: 'etcd'
   /** HOST:PORT of each member of the etcd cluster. */
   readonly addresses: readonly string[]
@@ -40,7 +40,7 @@ const URL_FORM = /^(etcds?):\/\/(?:([^/?@]*)@)?([^/?@]+)(\/[^?]*)?(?:\?(.*))?$/
 const OPTIONS = ['ca', 'cert', 'key', 'user', 'password-file', 'compact']
 
 /** Parses a `metadata.store` value. Throws MetadataStoreProblem if it is invalid. */
-export function metadataStorePlace(text: string): MetadataStorePlace {
+export function parseMetadataStore(text: string): MetadataStoreLocation {
   if (text === 'embedded') return { type: 'embedded' }
   const match = URL_FORM.exec(text)
   if (match === null) throw new MetadataStoreProblem(`expected embedded or ${FORM}`)
@@ -113,7 +113,7 @@ function compactsOf(text: string | undefined): boolean {
   return text === 'true'
 }
 
-function tlsOf(isSecure: boolean, options: ReadonlyMap<string, string>): EtcdPlace['tls'] {
+function tlsOf(isSecure: boolean, options: ReadonlyMap<string, string>): EtcdLocation['tls'] {
   const [ca = null, cert = null, key = null] = ['ca', 'cert', 'key'].map((name) => options.get(name))
   if (!isSecure) {
     if (ca === null && cert === null && key === null) return null
@@ -123,7 +123,7 @@ function tlsOf(isSecure: boolean, options: ReadonlyMap<string, string>): EtcdPla
   return { ca, cert, key }
 }
 
-function accountOf(credentials: string | undefined, options: ReadonlyMap<string, string>): EtcdPlace['account'] {
+function accountOf(credentials: string | undefined, options: ReadonlyMap<string, string>): EtcdLocation['account'] {
   const [name = '', ...rest] = (credentials ?? '').split(':')
   const password = rest.length === 0 ? null : decoded(rest.join(':'))
   const [user, file] = [options.get('user') ?? decoded(name), options.get('password-file')]

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ObjectStoreProblem, objectStorePlace } from './object-store-place.ts'
+import { ObjectStoreProblem, parseObjectStore } from './object-store-place.ts'
 
 const plain = {
   type: 's3',
@@ -30,7 +30,7 @@ const PLACES: readonly (readonly [text: string, place: object])[] = [
 ]
 
 for (const [text, place] of PLACES) {
-  test(`"${text}" is a valid object.store`, () => assert.deepEqual(objectStorePlace(text), place))
+  test(`"${text}" is a valid object.store`, () => assert.deepEqual(parseObjectStore(text), place))
 }
 
 const PROBLEMS: readonly (readonly [text: string, told: RegExp])[] = [
@@ -56,7 +56,7 @@ const PROBLEMS: readonly (readonly [text: string, told: RegExp])[] = [
 
 for (const [text, expected] of PROBLEMS) {
   test(`"${text}" is rejected`, () => {
-    assert.throws(() => objectStorePlace(text), { name: 'ObjectStoreProblem', message: expected })
+    assert.throws(() => parseObjectStore(text), { name: 'ObjectStoreProblem', message: expected })
   })
 }
 
@@ -68,7 +68,7 @@ for (const text of [
 ]) {
   test(`the error for "${text}" does not reveal the secret`, () => {
     assert.throws(
-      () => objectStorePlace(text),
+      () => parseObjectStore(text),
       (error) => error instanceof ObjectStoreProblem && !error.message.includes('hidden'),
     )
   })

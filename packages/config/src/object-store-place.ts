@@ -16,11 +16,11 @@
  *
  * Credentials are not part of the URL. As with other AWS tools, they come from the environment, files or IAM roles.
  */
-import type { S3Place } from '@ottla/base/objects/s3'
+import type { S3Location } from '@ottla/base/objects/s3'
 
-export type ObjectStorePlace = { readonly type: 'directory'; readonly path: string } | BucketPlace
+export type ObjectStoreLocation = { readonly type: 'directory'; readonly path: string } | BucketLocation
 
-export interface BucketPlace extends Omit<S3Place, 'authorities'> {
+export interface BucketLocation extends Omit<S3Location, 'authorities'> {
   readonly type: 's3'
   /** The path of the PEM file with the trusted CA certificates. */
   readonly ca: string | null
@@ -39,7 +39,7 @@ const PREFIX_LENGTH_MAX = 200
 const TIMEOUT_MS = { least: 100, most: 600_000, default: 10_000 }
 
 /** Parses an `object.store` value. Throws ObjectStoreProblem if it is invalid. */
-export function objectStorePlace(text: string): ObjectStorePlace {
+export function parseObjectStore(text: string): ObjectStoreLocation {
   if (text.startsWith('file:')) return { type: 'directory', path: pathOf(text) }
   const [, name, path = '', query = ''] = /^s3:\/\/([^/?]+)(\/[^?]*)?(?:\?(.*))?$/.exec(text) ?? []
   if (name === undefined) throw new ObjectStoreProblem(`expected ${FORMS}`)
@@ -107,7 +107,7 @@ function pathStyleOf(text: string | undefined): boolean | null {
   throw new ObjectStoreProblem(`expected path-style=true or path-style=false, found path-style=${text}`)
 }
 
-function encryptionOf(options: ReadonlyMap<string, string>): BucketPlace['encryption'] {
+function encryptionOf(options: ReadonlyMap<string, string>): BucketLocation['encryption'] {
   const [algorithm, key = null] = [options.get('encryption'), options.get('kms-key')]
   if (algorithm === undefined && key === null) return null
   if (algorithm !== 'aws:kms' && key !== null) throw new ObjectStoreProblem('kms-key requires encryption=aws:kms')

@@ -5,11 +5,11 @@ import { DiskError, NodeDisk } from '@ottla/base/disk'
 import type { ObjectStore } from '@ottla/base/objects'
 import { secureContextProblem } from '@ottla/base/tls'
 import { ConfigError } from './load.ts'
-import { objectStorePlace } from './object-store-place.ts'
+import { parseObjectStore } from './object-store-place.ts'
 
 /** Opens the object store at the given URL. Rejects with ConfigError. */
 export async function openConfiguredObjects(text: string): Promise<ObjectStore> {
-  const place = objectStorePlace(text)
+  const place = parseObjectStore(text)
   if (place.type === 'directory') {
     const { DirectoryObjectStore } = await import('@ottla/base/objects/directory')
     return new DirectoryObjectStore(place.path)

@@ -9,7 +9,7 @@ import {
   GROUP_RESOURCE_KEYS,
   TOPIC_KEYS,
 } from './tables.ts'
-import { ignoredBecause, rejectedBecause } from './unsupported.ts'
+import { reasonIgnored, reasonRejected } from './unsupported.ts'
 import { violation } from './values.ts'
 
 test('the default value of every setting passes validation', () => {
@@ -38,7 +38,7 @@ test('every config synonym refers to a defined setting', () => {
 
 test('every known setting is either documented or explicitly rejected', () => {
   const brokerKeys = [...BROKER_KEYS.keys(), ...BROKER_DYNAMIC_ONLY_KEYS.keys()]
-  const accepted = brokerKeys.filter((name) => rejectedBecause(name, 'x') === null)
+  const accepted = brokerKeys.filter((name) => reasonRejected(name, 'x') === null)
   const names = { broker: accepted, topic: TOPIC_KEYS.keys(), group: GROUP_RESOURCE_KEYS.keys() }
   for (const [kind, all] of Object.entries(names)) {
     for (const name of all) assert.ok(documentationOf(kind, { name, value: 'x' }), name)
@@ -64,7 +64,7 @@ test('every broker setting is either read by the code or has a documented reason
     const ofTopics = TOPIC_KEYS.values().some(
       (key) => isRead(key.name) && key.brokerSynonyms.some((one) => one.name === name),
     )
-    return !isRead(name) && !ofTopics && rejectedBecause(name, 'x') === null && ignoredBecause(name, 'x') === null
+    return !isRead(name) && !ofTopics && reasonRejected(name, 'x') === null && reasonIgnored(name, 'x') === null
   })
   assert.deepEqual(unread, [])
 })

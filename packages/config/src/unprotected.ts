@@ -9,8 +9,8 @@ import {
   mechanismsOf,
   OF_MECHANISM,
   PREFIX,
-  parted,
   settingsOfListeners,
+  splitListenerKey,
 } from './listener-settings.ts'
 import { BROKER_KEYS } from './tables.ts'
 import type { IgnoredKey } from './unsupported.ts'
@@ -39,7 +39,7 @@ export function unprotected(
 ): IgnoredKey[] {
   const found = [
     ...absentListeners(config, written),
-    ...lessThanNamed(config),
+    ...misleadingListenerNames(config),
     ...forOtherProtocols(config, written),
     ...forWholeBroker(config, written),
     ...ofHttpEndpoint(config, written, hasHttps),
@@ -49,9 +49,9 @@ export function unprotected(
     ...withoutCertificates(config, written, hasHttps),
     ...forNoListener(config, written, hasHttps),
     ...unusedPrincipalMappings(config, written),
-    ...tokensForOthers(config),
+    ...unverifiedTokenClaims(config),
     ...tokenWithSasl(config),
-    ...ofNoProvider(config, written),
+    ...unusedProviderSettings(config, written),
   ]
   // Keep only the first reason for each setting, because the others follow from it.
   const reasons = new Map(found.toReversed())
@@ -67,7 +67,7 @@ function absentListeners(config: BrokerConfig, written: ReadonlyMap<string, stri
   const elsewhere = config.list('controller.listener.names').map((name) => name.toLowerCase())
   return [...written.keys()]
     .filter((key) => key.startsWith(PREFIX))
-    .map((key) => [key, parted(key, [...names, ...elsewhere]).listener] as const)
+    .map((key) => [key, splitListenerKey(key, [...names, ...elsewhere]).listener] as const)
     .filter(([, listener]) => !names.includes(listener) && !elsewhere.includes(listener))
     .map(([key, listener]) => [key, `this broker has no listener ${listener.toUpperCase()}`])
 }
@@ -76,7 +76,7 @@ function absentListeners(config: BrokerConfig, written: ReadonlyMap<string, stri
  * Finds listeners that are less secure than their names suggest. An operator who reads SASL_SSL://:9093 in `listeners` expects TLS and
  * authentication.
  */
-function lessThanNamed({ listeners }: BrokerConfig): Found[] {
+function misleadingListenerNames({ listeners }: BrokerConfig): Found[] {
   const weaker = listeners.filter(({ name, securityProtocol }) => {
     const isNamed = ['SSL', 'SASL_PLAINTEXT', 'SASL_SSL'].includes(name)
     const lacks = (what: string): boolean => name.includes(what) && !securityProtocol.includes(what)
@@ -265,7 +265,7 @@ const CLAIMS = [
  * Warns about unverified token claims. The reasoning is the same as in Kafka: an identity provider issues tokens to many applications, and
  * a token for another application would also be accepted here.
  */
-function tokensForOthers(config: BrokerConfig): Found[] {
+function unverifiedTokenClaims(config: BrokerConfig): Found[] {
   const listeners = config.listeners.filter(({ name }) => mechanismsOf(config, name).includes('oauthbearer'))
   const textOf = (listener: string, setting: string): string | null =>
     config.mechanismText({ listener, mechanism: 'oauthbearer' }, setting)
@@ -283,7 +283,7 @@ function tokenWithSasl(config: BrokerConfig): Found[] {
 }
 
 /** Finds config provider settings that have no effect. They matter because they may be meant to restrict what a provider can read. */
-function ofNoProvider(config: BrokerConfig, written: ReadonlyMap<string, string>): Found[] {
+function unusedProviderSettings(config: BrokerConfig, written: ReadonlyMap<string, string>): Found[] {
   const providers = config.list('config.providers')
   return [...written.keys()].flatMap((key): Found[] => {
     const [, provider, setting] = OF_PROVIDER.exec(key) ?? []

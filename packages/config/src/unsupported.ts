@@ -115,12 +115,12 @@ const OAUTH_SERVED =
   /^(listener\.name\..+\.)?sasl\.(oauthbearer\.(jwks\.endpoint\..+|(expected|allow\.unverified)\.\w+|clock\.skew\.seconds|\w+\.claim\.name|jwt\.validator\.class))$|^listener\.name\..+\.oauthbearer\.sasl\.server\.callback\.handler\.class$/
 
 /** Returns why the setting is ignored with this value, or null if it takes effect. */
-export function ignoredBecause(key: string, value: string): string | null {
+export function reasonIgnored(key: string, value: string): string | null {
   if (isRemoved(key)) return 'Kafka has removed this setting'
   const [, ofListener] = /^listener\.name\..+?\.(ssl\..+)$/.exec(key) ?? []
   if (SASL_SERVED.test(key) || OAUTH_SERVED.test(key) || CONNECTIONS_SERVED.test(key)) return null
   if (ofListener !== undefined && !BROKER_KEYS.has(ofListener)) return 'there is no such setting'
-  if (ofListener !== undefined) return ignoredBecause(ofListener, value)
+  if (ofListener !== undefined) return reasonIgnored(ofListener, value)
   if (TLS.test(key)) return null
   const isDefault = value === BROKER_KEYS.get(key)?.defaultValue
   const ignored = isDefault ? IGNORED : [...IGNORED, ...IGNORED_UNLESS_DEFAULT]
@@ -135,24 +135,24 @@ export function isHarmless(key: string): boolean {
   return /^sasl\.(kerberos|login\.refresh)\./.test(key)
 }
 
-/** Like `ignoredBecause`, for a topic setting. A topic setting is ignored for the same reason as the matching broker setting. */
-export function topicSettingIgnoredBecause(key: string, value: string): string | null {
+/** Like `reasonIgnored`, for a topic setting. A topic setting is ignored for the same reason as the matching broker setting. */
+export function reasonTopicSettingIgnored(key: string, value: string): string | null {
   const [synonym] = TOPIC_KEYS.get(key)?.brokerSynonyms ?? []
-  return synonym === undefined ? null : ignoredBecause(synonym.name, value)
+  return synonym === undefined ? null : reasonIgnored(synonym.name, value)
 }
 
-/** Like `ignoredBecause`, for a group setting. */
-export function groupSettingIgnoredBecause(key: string, value: string): string | null {
+/** Like `reasonIgnored`, for a group setting. */
+export function reasonGroupSettingIgnored(key: string, value: string): string | null {
   const brokerKey = GROUP_RESOURCE_KEYS.get(key)?.defaultFrom
   // The broker's list of assignor classes is ignored, but the assignor name in a group's settings is validated.
-  return brokerKey === undefined || key === 'streams.assignor.name' ? null : ignoredBecause(brokerKey, value)
+  return brokerKey === undefined || key === 'streams.assignor.name' ? null : reasonIgnored(brokerKey, value)
 }
 
 /**
  * Whether Kafka recognizes a setting that is not in the configuration tables: either its name contains the name of a plug-in or listener,
  * or Kafka has removed it.
  */
-export function isKnownBesides(key: string): boolean {
+export function isUnlistedKafkaSetting(key: string): boolean {
   return isRemoved(key) || /^(listener\.name\.[^.]+|rsm\.config|rlmm\.config|config\.providers)\../.test(key)
 }
 
@@ -166,6 +166,6 @@ const REJECTED: { readonly [key: string]: string } = {
 }
 
 /** Returns why the broker fails to start with this value, or null if the value is accepted. An empty value is always accepted. */
-export function rejectedBecause(key: string, value: string): string | null {
+export function reasonRejected(key: string, value: string): string | null {
   return value === '' ? null : (REJECTED[key] ?? null)
 }

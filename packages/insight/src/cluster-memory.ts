@@ -7,7 +7,7 @@ import { type Client, listOffsets } from '@ottla/client'
 import type { LogDirectory, TopicDescription } from '@ottla/client/admin'
 import { RESPONSE_MS_MAX } from './cluster/log-directories.ts'
 import { CommitHistory } from './groups/commit-history.ts'
-import { groupStats, isJudged, STATS_GROUPS_MAX, withoutStats } from './groups/describe-groups.ts'
+import { groupStats, isHealthKnown, STATS_GROUPS_MAX, withoutStats } from './groups/describe-groups.ts'
 import type { GroupAccess } from './groups/group-lag.ts'
 import { PastEnds } from './groups/past-ends.ts'
 import { RecordTimes } from './groups/record-times.ts'
@@ -21,8 +21,8 @@ const SHARED_MS_MAX = 30_000
 /** Above this partition count, listing all end offsets is too expensive for a single statistic on the Overview page. */
 const COUNTED_PARTITIONS_MAX = 2_000
 
-const FURTHEST_SHOWN = 5
-const FURTHEST_REFRESHED = 20
+const LAGGING_GROUPS_SHOWN = 5
+const LAGGING_GROUPS_REFRESHED = 20
 const UNKNOWN = { members: null, lag: null, lagSeconds: null, verdict: null }
 
 /** The window over which rates are averaged, so that rows sorted by rate are not reordered constantly. */
@@ -197,15 +197,15 @@ class KnownGroups {
     await this.list(access.client)
     const lagging = this.#byLag().filter(({ lag }) => (lag ?? 0) > 0)
     await this.refresh(access, {
-      first: lagging.slice(0, FURTHEST_REFRESHED).map(({ name }) => name),
+      first: lagging.slice(0, LAGGING_GROUPS_REFRESHED).map(({ name }) => name),
       count: STATS_GROUPS_MAX,
     })
-    const counted = this.#byLag().filter(isJudged)
+    const counted = this.#byLag().filter(isHealthKnown)
     return {
       total: this.#groups.size,
       counted: counted.length,
       behind: counted.filter(({ verdict }) => verdict !== null && verdict !== 'fine').length,
-      furthest: counted.slice(0, FURTHEST_SHOWN),
+      furthest: counted.slice(0, LAGGING_GROUPS_SHOWN),
     }
   }
 

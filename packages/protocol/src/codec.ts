@@ -272,7 +272,7 @@ return { read: ${read}, write(w, v) { try { ${write}(w, v) } catch (error) { thr
       case 'string':
       case 'bytes':
       case 'records':
-        return `r.${this.#lengthed(type.kind, nullable)}()`
+        return `r.${this.#lengthPrefixedMethod(type.kind, nullable)}()`
       default:
         return `r.${type.kind}()`
     }
@@ -351,7 +351,7 @@ return { read: ${read}, write(w, v) { try { ${write}(w, v) } catch (error) { thr
       case 'string':
       case 'bytes':
       case 'records':
-        return `w.${this.#lengthed(type.kind, nullable)}(${e})`
+        return `w.${this.#lengthPrefixedMethod(type.kind, nullable)}(${e})`
       default:
         return `w.${type.kind}(${e})`
     }
@@ -414,7 +414,7 @@ return { read: ${read}, write(w, v) { try { ${write}(w, v) } catch (error) { thr
 
   // ---- shared by reading and writing
 
-  #lengthed(kind: 'string' | 'bytes' | 'records', nullable: boolean): string {
+  #lengthPrefixedMethod(kind: 'string' | 'bytes' | 'records', nullable: boolean): string {
     return `${this.#family}${nullable ? 'Nullable' : ''}${kind === 'string' ? 'String' : 'Bytes'}`
   }
 

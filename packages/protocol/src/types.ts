@@ -27,10 +27,10 @@ export type Primitive =
   | 'bigint64'
   | 'float64'
   | 'uuid'
-export type Lengthed = 'string' | 'bytes' | 'records'
+export type LengthPrefixed = 'string' | 'bytes' | 'records'
 
 export type FieldType =
-  | { readonly kind: Primitive | Lengthed }
+  | { readonly kind: Primitive | LengthPrefixed }
   | { readonly kind: 'array'; readonly element: FieldType }
   | { readonly kind: 'struct'; readonly table: Table }
 

@@ -26,7 +26,7 @@ export async function announceConsole(
   const local = isWanted ? await listenLocally(host, localPort) : null
   const { config } = configFor(options)
   const url = consoleUrl(options, clientPort)
-  const place = url === null ? onlyHere(local === null ? null : localPort) : `The web console is at ${url}`
+  const place = url === null ? localOnlyMessage(local === null ? null : localPort) : `The web console is at ${url}`
   const logger = options.ports?.logger
   if (lacksPasswords(config, listenerForUsers(config)))
     logger?.info(CLOSED, { event: 'console.authentication-unsupported' })
@@ -52,7 +52,7 @@ async function listenLocally(host: HttpServices, port: number): Promise<Disposab
   }
 }
 
-function onlyHere(port: number | null): string {
+function localOnlyMessage(port: number | null): string {
   const place = port === null ? 'serves' : `is at http://${LOOPBACK}:${port}, for`
   return `The web console ${place} this machine only: set console.token to allow remote access`
 }
@@ -76,13 +76,13 @@ function urlAt(listener: Listener, config: BrokerConfig, firstPort: number): str
   if (lacksPasswords(config, listener)) return null
   const { bindHost } = listener
   const host = isEveryAddress(bindHost) ? '127.0.0.1' : bindHost
-  if (!knowsPeople(config, listener) && (hasTls(listener) || !isLoopback(host))) return null
+  if (!authenticatesUsers(config, listener) && (hasTls(listener) || !isLoopback(host))) return null
   // A server certificate is issued for the advertised host name.
   if (hasTls(listener)) return `https://${bracketed(listener.advertisedHost)}:${listener.advertisedPort || port}`
   return `http://${bracketed(host)}:${port}`
 }
 
-function knowsPeople(config: BrokerConfig, listener: Listener): boolean {
+function authenticatesUsers(config: BrokerConfig, listener: Listener): boolean {
   const namesPeople = hasTls(listener) && config.clientAuth(listener.name, { hasSasl: false }) !== 'none'
   return hasSasl(listener) || namesPeople || config.text('console.token') !== null
 }

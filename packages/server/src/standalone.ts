@@ -30,7 +30,7 @@ export class ServiceError extends Error {
 }
 
 /** Resolves when the service is loaded and listening. Rejects with ServiceError or NetworkError, leaving nothing running. */
-export async function serveAlone(
+export async function serveStandalone(
   name: string,
   { host, port, cluster, sasl, settings, logger }: StandaloneOptions,
 ): Promise<AsyncDisposable & { readonly port: number }> {

@@ -5,7 +5,7 @@ import { NodeDisk } from '@ottla/base/disk'
 import { type LogLevel, NodeLogger } from '@ottla/base/logging'
 import { systemClock } from '@ottla/base/time'
 import type { StartOptions } from '@ottla/broker/options'
-import { isSecret, seemsToProtect, settingsFromEnvironment } from '@ottla/config'
+import { isSecret, looksLikeSecuritySetting, settingsFromEnvironment } from '@ottla/config'
 import { SERVICES, type ServiceEntry, settingNames } from './services.ts'
 import type { LogSettings } from './supervisor/ipc-messages.ts'
 
@@ -182,7 +182,7 @@ function environmentSettings(foreignSettings: readonly string[], logger: NodeLog
   )
   if (problems.length > 0) throw new UsageError(problems.join('\n'))
   for (const name of others) {
-    if (seemsToProtect(name))
+    if (looksLikeSecuritySetting(name))
       logger.warn(
         `The variable ${name} matches no setting and is ignored, although it looks like a security setting. Check its name`,
         { event: 'config.security-variable-ignored' },

@@ -19,7 +19,7 @@ import {
   type StartOptions,
   withListenersOfFiles,
 } from '@ottla/broker/options'
-import { metadataStorePlace } from '@ottla/config'
+import { parseMetadataStore } from '@ottla/config'
 import type { StoreThread } from '@ottla/metadata/thread'
 import { announceConsole } from './console-address.ts'
 import type { ServingBrokers } from './host/hosted-services.ts'
@@ -157,7 +157,7 @@ async function startBrokers(options: StartOptions, { values, stopping, storeThre
 
 /** Adds the store thread to the options, or terminates the thread if the metadata store is etcd. */
 async function withStoreThread(options: StartOptions, thread: StoreThread): Promise<StartOptions> {
-  if (metadataStorePlace(configFor(options).config.text('metadata.store')!).type === 'etcd') {
+  if (parseMetadataStore(configFor(options).config.text('metadata.store')!).type === 'etcd') {
     await thread.discard()
     return options
   }

@@ -153,7 +153,7 @@ export class CallerClients implements AsyncDisposable {
 
   /** Verifies the credentials again. Rejects with the same errors as `of`. */
   async #check(key: string, entry: Entry): Promise<void> {
-    entry.checking ??= this.#logInAgain(entry).finally(() => {
+    entry.checking ??= this.#reauthenticate(entry).finally(() => {
       entry.checking = null
     })
     try {
@@ -165,7 +165,7 @@ export class CallerClients implements AsyncDisposable {
   }
 
   /** Authenticates on a new connection, because the brokers do not re-authenticate an open connection. */
-  async #logInAgain(entry: Entry): Promise<void> {
+  async #reauthenticate(entry: Entry): Promise<void> {
     await using _ = await this.#open(entry)
     entry.needsReauth = false
   }

@@ -116,7 +116,7 @@ export class ServiceRuntime implements AsyncDisposable {
     if (request.isLoginOnly === true) return { status: 204, contentType: 'text/plain', body: '' }
     const name = user.login?.user ?? user.caller?.principal?.replace('User:', '') ?? null
     try {
-      const callService = this.#call === undefined ? null : callingAs(request, this.#call)
+      const callService = this.#call === undefined ? null : clientForCaller(request, this.#call)
       const retainClient = (durationMs: number): void => clients.retain(user, durationMs)
       const { body, isHttp10 = false } = request
       const caller = { client, retainClient, user: name, callService, isHttp10, body, signal }
@@ -135,7 +135,7 @@ export class ServiceRuntime implements AsyncDisposable {
 }
 
 /** Returns a client that calls other services as the request's caller. The client does not retain the body of the request. */
-function callingAs(
+function clientForCaller(
   { headers: { authorization }, isLocal, listener, caller }: ServiceRequest,
   call: NonNullable<RuntimePorts['call']>,
 ): HttpClient {

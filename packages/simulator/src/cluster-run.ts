@@ -4,7 +4,7 @@
  */
 
 import { createTopics } from '@ottla/client/admin'
-import type { Lie } from '@ottla/storage/testing/process-disk.ts'
+import type { IgnoredSync } from '@ottla/storage/testing/process-disk.ts'
 import { type Cast, castOf, type Repertoire } from './cast.ts'
 import { RECOVERY_MS_MAX } from './checkers/liveness.ts'
 import { ClusterWatch } from './checkers/watch.ts'
@@ -41,7 +41,7 @@ export interface ClusterRunOptions extends Repertoire, Pick<FaultScheduleOptions
   /** The names of the fault kinds that a run may choose. Default: all. */
   readonly faults?: readonly string[]
   /** Makes the disks skip fsyncs, to test that the checkers detect it. */
-  readonly lie?: Lie
+  readonly lie?: IgnoredSync
   /** For tests of the checkers: topic settings that deliberately break a guarantee. They apply to all topics. */
   readonly topicConfigs?: { readonly [name: string]: string }
 }

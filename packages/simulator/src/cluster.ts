@@ -16,7 +16,7 @@ import type { Client } from '@ottla/client'
 import { imageOf, type MetadataImage } from '@ottla/metadata'
 import { MemoryStore, memoryContent } from '@ottla/metadata/memory'
 import type { JournalLimits } from '@ottla/storage/journal'
-import type { Lie } from '@ottla/storage/testing/process-disk.ts'
+import type { IgnoredSync } from '@ottla/storage/testing/process-disk.ts'
 import { ClientHosts } from './client-hosts.ts'
 import { ClusterProbes } from './cluster-probes.ts'
 import { copyOf, restore } from './disk-copy.ts'
@@ -48,7 +48,7 @@ export interface ClusterOptions {
   /** Brokers with two log directories. Default: none. */
   readonly twoDirectories?: readonly number[]
   /** Makes every disk acknowledge fsyncs without performing them, to test that the checkers detect it. */
-  readonly lie?: Lie
+  readonly lie?: IgnoredSync
   /** The initial version of all brokers. Default: the current version. */
   readonly version?: Version
   /** The baseline latencies. Default: no latency. */

@@ -17,7 +17,7 @@ import type { Clock } from '@ottla/base/time'
 import type { Broker } from '@ottla/broker'
 import { METADATA_FEATURE, type MetadataStore, SUPPORTED_FEATURES, type SupportedFeature } from '@ottla/metadata'
 import { TailBudget } from '@ottla/storage'
-import { type Lie, ProcessDisk } from '@ottla/storage/testing/process-disk.ts'
+import { type IgnoredSync, ProcessDisk } from '@ottla/storage/testing/process-disk.ts'
 import { ProcessTimers } from '@ottla/storage/testing/process-timers.ts'
 import { copyOf, type DiskCopy, restore } from './disk-copy.ts'
 import type { Pace } from './pace.ts'
@@ -71,7 +71,7 @@ export interface IncarnationOptions {
   readonly objects: ObjectStore
   readonly storeFaults: StoreFaultState
   readonly isShared: boolean
-  readonly lie?: Lie
+  readonly lie?: IgnoredSync
 }
 
 export interface MachineOptions {

@@ -95,7 +95,7 @@ export class LogChanges {
     if (!this.canShrink) state.assertUsable()
     try {
       return await this.#changeSegments(async () =>
-        (await this.#isOldestNeedless(offset)) ? await this.#removeOldest() : null,
+        (await this.#canDeleteOldest(offset)) ? await this.#removeOldest() : null,
       )
     } catch (error) {
       if (state.stage === 'closed') return null
@@ -107,7 +107,7 @@ export class LogChanges {
    * Whether the oldest segment can be deleted. The next segment must be durable, including its name and its producer snapshot, because that
    * snapshot will then be the only copy of the producer state.
    */
-  async #isOldestNeedless(offset: number): Promise<boolean> {
+  async #canDeleteOldest(offset: number): Promise<boolean> {
     const { state, writer, segments } = this.#parts
     if (!this.canShrink || !segments.isOldestBelow(offset)) return false
     if (segments.all[1]!.baseOffset < writer.syncedOffset) return true

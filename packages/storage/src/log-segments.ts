@@ -214,7 +214,7 @@ export class LogSegments {
     const { logFiles } = this.#options
     const first = this.#segments.findIndex(({ baseOffset }) => baseOffset === cleaned.baseOffset)
     const old = this.#segments.slice(first, first + cleaned.sources.length)
-    const isThere = !this.isTruncatedSince(sources) && first >= 0 && this.#areStill(old, cleaned.sources)
+    const isThere = !this.isTruncatedSince(sources) && first >= 0 && this.#areUnchanged(old, cleaned.sources)
     if (!isThere || !hasCleanedFiles(logFiles.disk, logFiles.directory, cleaned.baseOffset)) return false
     await renameCleanedToSwap(logFiles, cleaned.baseOffset)
     assert(this.#segments[first] === old[0], 'Only the end of the log may change during a segment swap')
@@ -232,7 +232,7 @@ export class LogSegments {
     return true
   }
 
-  #areStill(segments: readonly Segment[], sources: readonly SourceSegment[]): boolean {
+  #areUnchanged(segments: readonly Segment[], sources: readonly SourceSegment[]): boolean {
     if (segments.length !== sources.length || segments.includes(this.active)) return false
     return segments.every(({ baseOffset, bytes }, index) => {
       const source = sources[index]!

@@ -30,7 +30,7 @@ export async function truncateLog(parts: TruncatedParts, offset: number, logStar
   await leaderEpochs.save()
   producers.snapshots.removeBeyond(logEndOffset)
   await logFiles.syncNames()
-  const snapshotOffset = producers.goBackTo(logEndOffset)
+  const snapshotOffset = producers.restoreSnapshotAt(logEndOffset)
   const range = { offset: snapshotOffset, endOffset: logEndOffset, nowMs: clock.wallMs() }
   for (const segment of segments.from(Math.max(snapshotOffset, logStartOffset))) {
     await segments.using(segment, () => replayProducers(segment, range, producers.states))

@@ -115,7 +115,7 @@ export function datedByClosing(segments: readonly OwnSegment[], nowMs: number): 
 function startOffsetBreach(log: RetainedLog): Breach {
   const { segments, logStartOffset } = log
   let to = 0
-  while (to < segments.length - 1 && mayGo(log, to) && endOffsetOf(log, to) <= logStartOffset) to++
+  while (to < segments.length - 1 && isDeletable(log, to) && endOffsetOf(log, to) <= logStartOffset) to++
   return { reason: 'start offset', from: 0, to }
 }
 
@@ -124,7 +124,7 @@ function sizeBreach(log: RetainedLog, { retentionBytes }: RetentionRules, from: 
   if (retentionBytes >= 0) {
     let excessBytes = -retentionBytes
     for (let i = from; i < log.segments.length; i++) excessBytes += log.segments[i]!.bytes
-    while (mayGo(log, to) && excessBytes - log.segments[to]!.bytes >= 0) excessBytes -= log.segments[to++]!.bytes
+    while (isDeletable(log, to) && excessBytes - log.segments[to]!.bytes >= 0) excessBytes -= log.segments[to++]!.bytes
   }
   return { reason: 'size', from, to }
 }
@@ -133,7 +133,7 @@ function sizeBreach(log: RetainedLog, { retentionBytes }: RetentionRules, from: 
 function timeBreach(log: RetainedLog, from: number, cutoffMs: number): Breach & { readonly unknown: boolean } {
   let to = from
   let unknown = false
-  while (cutoffMs !== Infinity && mayGo(log, to)) {
+  while (cutoffMs !== Infinity && isDeletable(log, to)) {
     const timeMs = log.segments[to]!.retentionTimeMs
     unknown = timeMs === null
     if (timeMs === null || timeMs >= cutoffMs) break
@@ -146,7 +146,7 @@ function timeBreach(log: RetainedLog, from: number, cutoffMs: number): Breach & 
  * Whether the segment may be deleted. Records beyond the high watermark are not committed, so the log start offset must not exceed the high
  * watermark.
  */
-function mayGo(log: RetainedLog, index: number): boolean {
+function isDeletable(log: RetainedLog, index: number): boolean {
   const segment = log.segments[index]
   if (segment === undefined || endOffsetOf(log, index) > log.highWatermark) return false
   return index < log.segments.length - 1 || (segment.bytes > 0 && log.canRoll)

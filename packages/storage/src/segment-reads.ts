@@ -92,16 +92,16 @@ export class SegmentReads {
   }
 
   offsetForTimestamp(target: TimestampTarget): Promise<TimestampOffset | null> {
-    return this.#undisturbed(() => this.#findTimestamp(target))
+    return this.#retryIfSegmentsChanged(() => this.#findTimestamp(target))
   }
 
   maxTimestampOffset(target: Omit<TimestampTarget, 'timestamp'>): Promise<TimestampOffset | null> {
-    return this.#undisturbed(() => this.#findMaxTimestamp(target))
+    return this.#retryIfSegmentsChanged(() => this.#findMaxTimestamp(target))
   }
 
   /** Returns the timestamps of the segment that begins at `baseOffset`. They are −1 if there is no such segment, or if it is empty. */
   timestampsOf(baseOffset: number): Promise<SegmentTimestamps> {
-    return this.#undisturbed(async () => {
+    return this.#retryIfSegmentsChanged(async () => {
       const segment = this.#segments.holding(baseOffset)
       if (segment.baseOffset !== baseOffset || segment.writtenBytes === 0 || segment.isRetired)
         return { firstMs: -1, largestMs: -1 }
@@ -142,7 +142,7 @@ export class SegmentReads {
   }
 
   /** Retries `run` if a truncation or a replacement intervened, because it may have read deleted files. */
-  async #undisturbed<T>(run: () => Promise<T>): Promise<T> {
+  async #retryIfSegmentsChanged<T>(run: () => Promise<T>): Promise<T> {
     for (;;) {
       const { changes } = this.#segments
       try {

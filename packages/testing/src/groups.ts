@@ -17,7 +17,7 @@ import { ShareGroupDescribe } from '@ottla/protocol/apis/77-share-group-describe
 import { poll } from './poll.ts'
 
 /** The member epoch of a heartbeat that leaves a share group. */
-const LEAVE_EPOCH = -1
+const LEAVE_GROUP_MEMBER_EPOCH = -1
 
 interface Progress {
   /** Why the group has not caught up. */
@@ -132,7 +132,7 @@ export async function removeAllMembers(client: Client, groupId: string): Promise
 async function leaveShareGroup(coordinator: Coordinator, memberId: string): Promise<void> {
   await coordinator.request({
     api: ShareGroupHeartbeat,
-    request: { groupId: coordinator.key, memberId, memberEpoch: LEAVE_EPOCH },
+    request: { groupId: coordinator.key, memberId, memberEpoch: LEAVE_GROUP_MEMBER_EPOCH },
     codes: ({ errorCode }) => [errorCode],
     ...groupBounds({}),
   })

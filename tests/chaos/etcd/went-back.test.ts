@@ -26,7 +26,7 @@ async function withStaleResponses(
     etcd: EtcdMember
     older: EtcdMember
     proxy: TcpProxy
-    isDoubted: () => Promise<boolean>
+    isRollbackSuspected: () => Promise<boolean>
   }) => Promise<void>,
 ): Promise<void> {
   await using etcd = await EtcdMember.start()
@@ -38,19 +38,19 @@ async function withStaleResponses(
   for (const value of ['2', '3']) while ((await store.commit(put('a', value))).type !== 'committed');
   assert.equal((await store.read('a')).entries[0]?.value, '3')
   proxy.redirect(older.port)
-  const isDoubted = () =>
+  const isRollbackSuspected = () =>
     waitUntil('the store to detect a stale response', async () =>
       logger.lines.some(({ message }) => /returned a stale revision/.test(message))
         ? { found: true }
         : { missing: 'nothing has been reported' },
     )
-  await run({ store, etcd, older, proxy, isDoubted })
+  await run({ store, etcd, older, proxy, isRollbackSuspected })
 }
 
 test('ignores a single stale response from etcd', options, async () => {
-  await withStaleResponses(systemClock, async ({ store, etcd, proxy, isDoubted }) => {
+  await withStaleResponses(systemClock, async ({ store, etcd, proxy, isRollbackSuspected }) => {
     const reading = store.read('a')
-    await isDoubted()
+    await isRollbackSuspected()
     const committing = store.commit(put('b', '1'))
     proxy.redirect(etcd.port)
     assert.equal((await reading).entries[0]?.value, '3')

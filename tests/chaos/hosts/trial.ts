@@ -68,7 +68,7 @@ class Trial {
     await this.#flowing(participants)
     await this.#reading(participants)
     const struckMs = systemClock.wallMs()
-    await this.#strike(scene, participants)
+    await this.#injectAndHeal(scene, participants)
     const untilMs = systemClock.wallMs()
     await Promise.all(participants.map(({ steady }) => steady.finish()))
     const clients: ClientResult[] = []
@@ -80,7 +80,7 @@ class Trial {
   }
 
   /** Injects the fault and heals it. Producers must resume after each step. */
-  async #strike(scene: Scene, participants: readonly Participant[]): Promise<void> {
+  async #injectAndHeal(scene: Scene, participants: readonly Participant[]): Promise<void> {
     const { strike, mend, leftMs, isUnresponsive, isMendedUnresumed } = this.#scenario
     await strike(scene)
     await systemTimers.sleep(leftMs)

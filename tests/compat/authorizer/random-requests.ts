@@ -63,7 +63,7 @@ export function rounds(): Round[] {
 export function ottlaDecisions({ acls, superUsers, allowsUnlisted, questions }: Round): string {
   const rules = new AclRules(acls, { superUsers: new Set(superUsers), allowsUnlisted })
   const decisions = questions.map(({ client, type, name, operation }) => {
-    if (name === null) return rules.allowsSomewhere(client, operation, type)
+    if (name === null) return rules.allowsByResourceType(client, operation, type)
     return (rules.allowed(client, type, name) & operationBit(operation)) !== 0
   })
   return decisions.map(Number).join('')

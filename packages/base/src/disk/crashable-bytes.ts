@@ -86,7 +86,7 @@ export class CrashableBytes {
   /** Simulates a crash by randomly choosing which unsynced changes survive. */
   crash(): void {
     const outcome = this.#random.below(4)
-    if (outcome === 0) this.#goBackTo(0)
+    if (outcome === 0) this.#revertTo(0)
     else if (outcome === 1) this.#tearAt(this.#random.below(this.#sectorsMax() + 1))
     else if (outcome === 2) this.#scatter()
     this.#loseFailedSectors()
@@ -133,7 +133,7 @@ export class CrashableBytes {
     return this.#currentSector(sector)
   }
 
-  #goBackTo(generation: number): void {
+  #revertTo(generation: number): void {
     this.#rewrite(this.#sizes()[generation]!, () => generation)
   }
 

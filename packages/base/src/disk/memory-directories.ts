@@ -26,7 +26,7 @@ interface PendingChange<File> {
   readonly apply: () => void
 }
 
-interface Place<File> {
+interface ParentAndName<File> {
   readonly directory: NameDirectory<File>
   readonly name: string
 }
@@ -65,7 +65,7 @@ export class MemoryDirectories<File extends object> {
   }
 
   addFile(path: string, file: File): void {
-    this.#set(this.#place(path, 'open'), file)
+    this.#set(this.#resolveParent(path, 'open'), file)
   }
 
   makeDirectory(path: string): void {
@@ -83,8 +83,8 @@ export class MemoryDirectories<File extends object> {
 
   /** Renames an entry, and returns the file that it replaced, if any. */
   rename(from: string, to: string): File | undefined {
-    const source = this.#place(from, 'rename')
-    const target = this.#place(to, 'rename')
+    const source = this.#resolveParent(from, 'rename')
+    const target = this.#resolveParent(to, 'rename')
     const node = source.directory.entries.get(source.name)
     if (node === undefined) throw missing('rename', from)
     const replaced = target.directory.entries.get(target.name)
@@ -101,7 +101,7 @@ export class MemoryDirectories<File extends object> {
 
   /** Removes a file or an empty directory, and returns it. */
   remove(path: string): NameNode<File> {
-    const { directory, name } = this.#place(path, 'remove')
+    const { directory, name } = this.#resolveParent(path, 'remove')
     const node = directory.entries.get(name)
     if (node === undefined) throw missing('remove', path)
     directory.entries.delete(name)
@@ -145,7 +145,7 @@ export class MemoryDirectories<File extends object> {
     yield* filesBelow(this.#root)
   }
 
-  #set(place: Place<File>, node: NameNode<File>): void {
+  #set(place: ParentAndName<File>, node: NameNode<File>): void {
     const { directory, name } = place
     directory.entries.set(name, node)
     this.#changed([directory], () => directory.durable.set(name, node))
@@ -160,7 +160,7 @@ export class MemoryDirectories<File extends object> {
     if (this.#random !== null) this.#pending.push({ directories, apply })
   }
 
-  #place(path: string, operation: string): Place<File> {
+  #resolveParent(path: string, operation: string): ParentAndName<File> {
     const names = namesOf(path)
     const name = names.pop()
     if (name === undefined) throw failed(operation, path, 'EBUSY', 'it is the root')

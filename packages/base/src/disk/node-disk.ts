@@ -21,7 +21,7 @@ import {
 const PRIVATE = 0o600
 
 /** Windows cannot fsync a directory. Its file system journals directory changes instead. */
-function keepsNamesItself(): boolean {
+function journalsDirectoryChanges(): boolean {
   return process.platform === 'win32'
 }
 
@@ -87,12 +87,12 @@ export class NodeDisk implements BlockingDisk {
   }
 
   syncDirectory(path: string): void {
-    if (keepsNamesItself()) return
+    if (journalsDirectoryChanges()) return
     attempt('sync directory', path, () => withDescriptor(path, fs.constants.O_RDONLY, (fd) => fs.fsyncSync(fd)))
   }
 
   async syncNames(path: string): Promise<void> {
-    if (keepsNamesItself()) return
+    if (journalsDirectoryChanges()) return
     const fd = attempt('sync directory', path, () => fs.openSync(path, fs.constants.O_RDONLY))
     try {
       await syncMetadataOnce(fd)

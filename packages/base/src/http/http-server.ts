@@ -122,7 +122,7 @@ export class HttpServer implements AsyncDisposable {
   }
 
   async #take(socket: Socket): Promise<void> {
-    if (this.#descriptors.hasTakenLast(socket) || !this.#hasCapacity()) return void socket.destroy()
+    if (this.#descriptors.usesReservedDescriptor(socket) || !this.#hasCapacity()) return void socket.destroy()
     this.#clients.add(socket)
     this.#http ??= this.#open()
     const http = await this.#http
@@ -174,7 +174,7 @@ async function newNodeServer(options: NodeHttpOptions): Promise<Server> {
     maxHeaderSize: HEADER_BYTES_MAX,
     noDelay: true,
   }
-  const turns = new RequestTurns()
+  const turns = new RequestSerializer()
   const listener = (request: IncomingMessage, response: ServerResponse) =>
     turns.take(request.socket, response, () => void serve(options, request, response))
   if (tls === undefined) return (await import('node:http')).createServer(limits, listener)
@@ -228,7 +228,7 @@ function textsOf(headers: IncomingHttpHeaders): Record<string, string> {
  * Limits each connection to one request in progress. A client can pipeline many requests in a few kilobytes, and Node would dispatch them
  * all at once. Browsers do not pipeline.
  */
-class RequestTurns {
+class RequestSerializer {
   /** The queued requests of each connection that has a request in progress. */
   readonly #waiting = new WeakMap<Socket, (() => void)[]>()
 
@@ -267,7 +267,7 @@ class ResponseSender {
     this.#isHead = isHead
     response.on('drain', () => this.#changes.notifyAll())
     response.on('close', () => this.#changes.notifyAll())
-    closeAtStandstill(response, time)
+    closeWhenStalled(response, time)
   }
 
   async send({ status, contentType, headers = {}, body }: HttpResponse): Promise<void> {
@@ -293,7 +293,7 @@ class ResponseSender {
   }
 }
 
-function closeAtStandstill(response: ServerResponse, { timers }: BodyTime): void {
+function closeWhenStalled(response: ServerResponse, { timers }: BodyTime): void {
   const { socket } = response
   if (socket === null) return
   /** The number of bytes that had been sent at the previous check, or null if no data was pending then. */

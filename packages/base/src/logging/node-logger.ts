@@ -63,7 +63,7 @@ export class NodeLogger implements Logger {
     const all = { ...this.#fields, ...fields }
     // Omit stack traces at info level, because they would make a routine entry look like a failure.
     const isBrief = level === 'info' && this.#options.level === 'info'
-    if (format === 'json') write(jsonLine(time, level, message, isBrief ? withBriefErrors(all, briefly) : all))
+    if (format === 'json') write(jsonLine(time, level, message, isBrief ? withBriefErrors(all, errorSummary) : all))
     else write(humanLine(time, level, message, isBrief ? withBriefErrors(all, (error) => error.message) : all))
   }
 }
@@ -74,7 +74,7 @@ function withBriefErrors(fields: LogFields, brief: (error: Error) => unknown): L
   return Object.fromEntries(entries.map(([name, value]) => [name, value instanceof Error ? brief(value) : value]))
 }
 
-function briefly({ name, message }: Error): { name: string; message: string } {
+function errorSummary({ name, message }: Error): { name: string; message: string } {
   return { name, message }
 }
 

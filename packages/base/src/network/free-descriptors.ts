@@ -25,7 +25,7 @@ export class FreeDescriptors {
   }
 
   /** Whether the accepted connection has taken one of the reserved file descriptors, and must be closed. */
-  hasTakenLast(socket: Socket): boolean {
+  usesReservedDescriptor(socket: Socket): boolean {
     const number = descriptorOf(socket) ?? 0
     if (number < this.#filesMax - DESCRIPTORS_LEFT) return false
     this.#filesMax = this.#readMax() ?? this.#filesMax

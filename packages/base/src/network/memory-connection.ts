@@ -27,10 +27,10 @@ export interface ConnectionPair {
 }
 
 /** A batch of writes in transit. It is delivered once its network delay has elapsed and all earlier writes have been delivered. */
-interface Journey {
+interface InTransitBatch {
   /** The index of the last write in this group, counted from the start of the connection. */
   writes: number
-  /** Whether the group has an extra delay, so that later writes need a separate `Journey`. */
+  /** Whether the group has an extra delay, so that later writes need a separate `InTransitBatch`. */
   readonly isLong: boolean
   isOver: boolean
 }
@@ -59,7 +59,7 @@ export class MemoryConnection implements Connection {
   /** The total number of writes, and the number of writes whose network delay has elapsed. */
   #writesMade = 0
   #writesDue = 0
-  readonly #journeys: Journey[] = []
+  readonly #inTransit: InTransitBatch[] = []
   #isPaused = false
   /** Whether this end has stopped sending. The peer sees EOF after the last byte. */
   #isEnded = false
@@ -122,7 +122,7 @@ export class MemoryConnection implements Connection {
   /** Closes this end. Bytes in flight still arrive, but writes that are waiting for buffer space are lost. */
   destroy(): void {
     if (this.#isClosed) return
-    if (this.#journeys.some(({ isLong }) => isLong)) this.#sendWhatFits()
+    if (this.#inTransit.some(({ isLong }) => isLong)) this.#sendWhatFits()
     this.#isEnded = true
     this.#close(null)
     this.schedule()
@@ -168,15 +168,15 @@ export class MemoryConnection implements Connection {
 
   /** Delivers bytes to the peer in order, at the end of the event loop iteration or after the network delay. */
   schedule(): void {
-    const last = this.#journeys.at(-1)
+    const last = this.#inTransit.at(-1)
     if (last !== undefined && (!last.isLong || last.writes === this.#writesMade)) {
       last.writes = this.#writesMade
       return
     }
     const { timers, delayMs } = this.#pair
     const latencyMs = this.#distanceMs + delayMs(this.localHost, this.remoteAddress)
-    const journey: Journey = { writes: this.#writesMade, isLong: latencyMs > 0, isOver: false }
-    this.#journeys.push(journey)
+    const journey: InTransitBatch = { writes: this.#writesMade, isLong: latencyMs > 0, isOver: false }
+    this.#inTransit.push(journey)
     const arrive = (): void => {
       journey.isOver = true
       this.#run()
@@ -186,7 +186,7 @@ export class MemoryConnection implements Connection {
   }
 
   #run(): void {
-    while (this.#journeys[0]?.isOver) this.#writesDue = this.#journeys.shift()!.writes
+    while (this.#inTransit[0]?.isOver) this.#writesDue = this.#inTransit.shift()!.writes
     if (this.#hasReset) return
     if (this.#peer.#hasReset) {
       // The peer sends the reset, so it cannot arrive while traffic from the peer is blocked by a network partition.

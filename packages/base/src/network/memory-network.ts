@@ -72,7 +72,7 @@ export class MemoryNetwork {
 
   /** Blocks traffic from `from` to `to`, but not in the other direction. New connections time out. */
   cutOneWay(from: string, to: string): void {
-    this.#cuts.add(wayName(from, to))
+    this.#cuts.add(directionKey(from, to))
   }
 
   /** Delays bytes from `from` to `to` by up to `delayMsMax` until `heal`. Bytes stay in order within each connection. */
@@ -83,7 +83,7 @@ export class MemoryNetwork {
 
   /** Like `slow`, with the delay that `delayMs` returns when the bytes are sent. */
   delay(from: string, to: string, delayMs: () => number): void {
-    this.#delays.set(wayName(from, to), delayMs)
+    this.#delays.set(directionKey(from, to), delayMs)
   }
 
   /** Breaks the connections between two hosts for both sides. Bytes that have not arrived are lost. */
@@ -101,8 +101,9 @@ export class MemoryNetwork {
   }
 
   heal(host: string, other = '*'): void {
-    for (const name of [wayName(host, other), wayName(other, host)]) this.#delays.delete(name)
-    for (const name of [pairName(host, other), wayName(host, other), wayName(other, host)]) this.#cuts.delete(name)
+    for (const name of [directionKey(host, other), directionKey(other, host)]) this.#delays.delete(name)
+    for (const name of [pairName(host, other), directionKey(host, other), directionKey(other, host)])
+      this.#cuts.delete(name)
     for (const connection of this.#connections) connection.scheduleBoth()
     for (const attempt of [...this.#attempts]) attempt()
   }
@@ -204,12 +205,12 @@ export class MemoryNetwork {
 
   /** The extra delay injected by `slow`. */
   #delayMs(from: string, to: string): number {
-    return this.#delays.size === 0 ? 0 : (this.#delays.get(wayName(from, to))?.() ?? 0)
+    return this.#delays.size === 0 ? 0 : (this.#delays.get(directionKey(from, to))?.() ?? 0)
   }
 
   #isPartitioned(from: string, to: string): boolean {
     if (from === to || this.#cuts.size === 0) return false
-    const names = [pairName(from, to), pairName(from, '*'), pairName(to, '*'), wayName(from, to)]
+    const names = [pairName(from, to), pairName(from, '*'), pairName(to, '*'), directionKey(from, to)]
     return names.some((name) => this.#cuts.has(name))
   }
 }
@@ -224,6 +225,6 @@ function pairName(host: string, other: string): string {
   return host < other ? `${host} ${other}` : `${other} ${host}`
 }
 
-function wayName(from: string, to: string): string {
+function directionKey(from: string, to: string): string {
   return `${from} > ${to}`
 }

@@ -74,7 +74,7 @@ export class NodeNetwork implements Network {
     const wanted = { pauseOnConnect: true, noDelay: true, keepAlive: true, allowHalfOpen: true }
     const descriptors = new FreeDescriptors(this.#filesMax)
     const server = net.createServer(wanted, (socket) => {
-      if (descriptors.hasTakenLast(socket)) {
+      if (descriptors.usesReservedDescriptor(socket)) {
         const why = `too many open files: the limit of this process is ${descriptors.filesMax}`
         failed?.(new NetworkError(`Cannot accept on ${host}:${socket.localPort ?? port}: ${why}`, 'EMFILE'))
         socket.destroy()

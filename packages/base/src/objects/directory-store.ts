@@ -92,7 +92,7 @@ export class DirectoryObjectStore implements ObjectStore {
     if (ifMatch !== undefined) {
       const replacement = { locked: join(this.#root, UPLOADS), path, version: ifMatch, by: upload }
       if (await this.#replacement.replace(replacement)) return
-      throw unfit(object.key, 'it has changed')
+      throw preconditionFailed(object.key, 'it has changed')
     }
     for (let attempt = 1; ; attempt++) {
       await mkdir(dirname(path), { recursive: true, mode: 0o700 })
@@ -102,7 +102,7 @@ export class DirectoryObjectStore implements ObjectStore {
         // If an NFS response was lost, the retransmitted request fails because the name exists or the upload is missing. So check whether
         // the object is in fact this upload.
         if ((await statIfPresent(path))?.ino === stats.ino) return
-        if (codeOf(error) === 'EEXIST') throw unfit(object.key, 'it exists')
+        if (codeOf(error) === 'EEXIST') throw preconditionFailed(object.key, 'it exists')
         if (codeOf(error) !== 'ENOENT' || attempt === ATTEMPTS_MAX) throw error
       }
     }
@@ -221,7 +221,7 @@ function failureOf(code: string): ObjectFailure {
   return ['EACCES', 'EPERM', 'EROFS', 'ENOTSUP', 'ENOSYS'].includes(code) ? 'denied' : 'unavailable'
 }
 
-function unfit(key: string, why: string): ObjectStoreError {
+function preconditionFailed(key: string, why: string): ObjectStoreError {
   return new ObjectStoreError(`Cannot store object "${key}": ${why}`, 'precondition-failed')
 }
 

@@ -33,7 +33,7 @@ export interface Stdio {
 }
 
 /** The error codes that indicate that the reader has closed the pipe or socket. */
-const READER_GONE: ReadonlySet<string | undefined> = new Set(['EPIPE', 'ECONNRESET'])
+const BROKEN_PIPE_CODES: ReadonlySet<string | undefined> = new Set(['EPIPE', 'ECONNRESET'])
 /** The chunk size for reading a file. */
 const FILE_CHUNK_BYTES = 1 << 20
 /** The longest interval that `setInterval` accepts, in ms. The callback does nothing. */
@@ -70,7 +70,7 @@ async function* fileChunks(path: string): AsyncGenerator<Buffer> {
 export function outputFailure({ outputClosed }: Pick<Stdio, 'outputClosed'>): Error | null {
   if (!outputClosed.aborted) return null
   const error: NodeJS.ErrnoException = outputClosed.reason
-  return READER_GONE.has(error.code) ? null : error
+  return BROKEN_PIPE_CODES.has(error.code) ? null : error
 }
 
 /**

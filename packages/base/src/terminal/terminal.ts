@@ -25,8 +25,8 @@ export interface Terminal extends Disposable {
 }
 
 /** Switches to the alternate screen, which preserves the shell's output, hides the cursor, and disables line wrapping. */
-const TAKE = '\x1b[?1049h\x1b[?25l\x1b[?7l'
-const GIVE_BACK = '\x1b[0m\x1b[?7h\x1b[?25h\x1b[?1049l'
+const ENTER_FULL_SCREEN = '\x1b[?1049h\x1b[?25l\x1b[?7l'
+const RESTORE_SCREEN = '\x1b[0m\x1b[?7h\x1b[?25h\x1b[?1049l'
 /** The timeout that distinguishes the Escape key from an arrow key's escape sequence, whose remaining bytes follow immediately. */
 const ESCAPE_MS = 50
 const SIZE_UNKNOWN: TerminalSize = { columns: 80, rows: 24 }
@@ -42,11 +42,11 @@ export function openTerminal({ onKey, onLost }: TerminalListener): Terminal {
   let isTaken = false
   const take = (): void => {
     stdin.setRawMode(true)
-    if (!isTaken) stdout.write(TAKE)
+    if (!isTaken) stdout.write(ENTER_FULL_SCREEN)
     isTaken = true
   }
   const giveBack = (): void => {
-    if (isTaken) stdout.write(GIVE_BACK)
+    if (isTaken) stdout.write(RESTORE_SCREEN)
     isTaken = false
     stdin.setRawMode(false)
   }

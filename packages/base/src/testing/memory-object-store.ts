@@ -35,8 +35,9 @@ export class MemoryObjectStore implements ObjectStore {
     assertKey(key)
     const content = await readWhole(source, options.signal)
     const current = this.#objects.get(key)
-    if (options.onlyIfAbsent && current !== undefined) throw unfit(key, 'it exists')
-    if (options.ifMatch !== undefined && options.ifMatch !== current?.version) throw unfit(key, 'it has changed')
+    if (options.onlyIfAbsent && current !== undefined) throw preconditionFailed(key, 'it exists')
+    if (options.ifMatch !== undefined && options.ifMatch !== current?.version)
+      throw preconditionFailed(key, 'it has changed')
     const version = String(++this.#changes)
     this.#objects.set(key, { content, version, modifiedMs: this.#clock.wallMs() })
     return version
@@ -77,6 +78,6 @@ export class MemoryObjectStore implements ObjectStore {
   async [Symbol.asyncDispose](): Promise<void> {}
 }
 
-function unfit(key: string, why: string): ObjectStoreError {
+function preconditionFailed(key: string, why: string): ObjectStoreError {
   return new ObjectStoreError(`Cannot store object "${key}": ${why}`, 'precondition-failed')
 }

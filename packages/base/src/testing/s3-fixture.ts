@@ -1,5 +1,5 @@
 /** Settings for tests of S3ObjectStore. */
-import type { S3Place } from '../objects/s3/s3-client.ts'
+import type { S3Location } from '../objects/s3/s3-client.ts'
 import { BUCKET, type S3Server } from './s3-server.ts'
 
 /** A local endpoint on which no server listens. */
@@ -22,7 +22,7 @@ export function useKeys(): void {
   useVariables({ AWS_ACCESS_KEY_ID: 'key', AWS_SECRET_ACCESS_KEY: 'secret' })
 }
 
-export function placeOf({ endpoint }: S3Server, options: Partial<S3Place> = {}): S3Place {
+export function placeOf({ endpoint }: S3Server, options: Partial<S3Location> = {}): S3Location {
   return {
     bucket: BUCKET,
     prefix: 'cluster-1/',

@@ -2,19 +2,19 @@
 
 import { decodeText } from '@ottla/base'
 import type { Disk } from '@ottla/base/disk'
-import type { EtcdPlace } from '@ottla/config'
+import type { EtcdLocation } from '@ottla/config'
 import { type EtcdStore, type EtcdStoreOptions, openEtcdStore } from '@ottla/metadata/etcd'
 
 type Ports = Pick<EtcdStoreOptions, 'clock' | 'timers' | 'backgroundThreads' | 'logger'> & { readonly disk: Disk }
 
 /** Rejects with DiskError if a file cannot be read, and with StoreUnavailable or StoreBroken if the store cannot be opened. */
-export async function openConfiguredEtcd(place: EtcdPlace, { disk, ...ports }: Ports): Promise<EtcdStore> {
+export async function openConfiguredEtcd(place: EtcdLocation, { disk, ...ports }: Ports): Promise<EtcdStore> {
   const { addresses, prefix, compacts, tls } = place
   return openEtcdStore({ ...ports, addresses, prefix, compacts, tls, account: accountOf(place, disk) })
 }
 
 /** Returns the etcd credentials. The password file may have any text encoding. Throws DiskError if the file cannot be read. */
-export function accountOf({ account }: Pick<EtcdPlace, 'account'>, disk: Disk): EtcdStoreOptions['account'] {
+export function accountOf({ account }: Pick<EtcdLocation, 'account'>, disk: Disk): EtcdStoreOptions['account'] {
   return account && { user: account.user, password: passwordOf(account.password, disk) }
 }
 

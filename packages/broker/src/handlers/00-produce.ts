@@ -21,7 +21,7 @@ import { sequenceOf } from '../partition/leader/rejected-batches.ts'
 import type { Partition } from '../partition/partition.ts'
 import { findPartition } from './partitions/partition-errors.ts'
 import { missingTopic, resolveTopic } from './partitions/topics.ts'
-import { ComingPartitions, type RequestedPartition } from './produce/coming-partitions.ts'
+import { PendingPartitions, type RequestedPartition } from './produce/coming-partitions.ts'
 import {
   closedOnError,
   failedRow,
@@ -48,7 +48,7 @@ import { type Failure, type ServedApi, serve } from './request/served-api.ts'
 /** The only client id that may write to internal topics, as in Kafka. */
 const ADMIN_CLIENT_ID = '__admin_client'
 
-type Parts = ConstructorParameters<typeof ComingPartitions>[0] & Pick<BrokerParts, 'leaderTransactions' | 'inspector'>
+type Parts = ConstructorParameters<typeof PendingPartitions>[0] & Pick<BrokerParts, 'leaderTransactions' | 'inspector'>
 type Request = RequestOf<typeof Produce>
 type Response = ResponseInputOf<typeof Produce>
 
@@ -62,7 +62,7 @@ const TIMEOUT_MS_MIN = 1000
 interface Producing {
   readonly parts: Pick<BrokerParts, 'image' | 'partitions' | 'leaderTransactions'>
   /** Defers a batch until its partition is open. Null on the second attempt, so that a batch is deferred only once. */
-  readonly coming: ComingPartitions | null
+  readonly coming: PendingPartitions | null
   readonly context: RequestContext
   readonly request: Request
   readonly rejection: ReturnType<typeof rejectionOfAll>
@@ -89,7 +89,7 @@ interface Postponed {
 }
 
 export function produce(parts: Parts): ServedApi<typeof Produce> {
-  const coming = new ComingPartitions(parts)
+  const coming = new PendingPartitions(parts)
   const handle: Handler<Request, Response> = (context, request) => {
     const rejection = rejectionOfAll(context, request)
     const inspections = parts.inspector.begin(context)

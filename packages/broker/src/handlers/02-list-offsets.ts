@@ -52,7 +52,7 @@ const KNOWN_FROM: ReadonlyMap<number, number> = new Map([
   [EARLIEST_PENDING_UPLOAD, 11],
 ])
 /** Timestamps that return no offset on a broker without tiered storage. */
-const FOUND_NOWHERE: ReadonlySet<number> = new Set([LATEST_TIERED, EARLIEST_PENDING_UPLOAD])
+const TIERED_ONLY_TIMESTAMPS: ReadonlySet<number> = new Set([LATEST_TIERED, EARLIEST_PENDING_UPLOAD])
 const LEADER_EPOCH_FROM = 4
 const NOT_AVAILABLE_FROM = 5
 /** The replica id that debugging tools use to query any replica, not only the leader. */
@@ -175,7 +175,7 @@ async function listOne(
     request.replicaId === CONSUMER && (partition.leaderRole?.lagsBehindElection === true || partition.isEndUnknown)
   try {
     const found = isLagging && timestamp === LATEST ? NOT_FOUND : await find(partition, timestamp, bound)
-    if (found !== NOT_FOUND || !isLagging || FOUND_NOWHERE.has(timestamp)) return found
+    if (found !== NOT_FOUND || !isLagging || TIERED_ONLY_TIMESTAMPS.has(timestamp)) return found
     return context.apiVersion >= NOT_AVAILABLE_FROM ? 'OFFSET_NOT_AVAILABLE' : 'LEADER_NOT_AVAILABLE'
   } catch (error) {
     return readError(partition, error)
@@ -198,15 +198,15 @@ async function find(partition: Partition, timestamp: number, bound: number): Pro
       return { offset: bound, timestamp: -1, leaderEpoch }
     }
     case EARLIEST:
-      return placeAt(partition, partition.logStartOffset)
+      return resultAtOffset(partition, partition.logStartOffset)
     case EARLIEST_LOCAL:
-      return placeAt(partition, log.logStartOffset)
+      return resultAtOffset(partition, log.logStartOffset)
     case LATEST_TIERED:
     case EARLIEST_PENDING_UPLOAD: {
       if (!partition.isTiered || partition.remote === null) return NOT_FOUND
       const copiedEnd = await partition.remote.copiedEndOffset()
-      if (timestamp === EARLIEST_PENDING_UPLOAD) return placeAt(partition, copiedEnd)
-      return copiedEnd > partition.logStartOffset ? placeAt(partition, copiedEnd - 1) : NOT_FOUND
+      if (timestamp === EARLIEST_PENDING_UPLOAD) return resultAtOffset(partition, copiedEnd)
+      return copiedEnd > partition.logStartOffset ? resultAtOffset(partition, copiedEnd - 1) : NOT_FOUND
     }
     default: {
       const isLargest = timestamp === MAX_TIMESTAMP
@@ -219,6 +219,6 @@ async function find(partition: Partition, timestamp: number, bound: number): Pro
   }
 }
 
-function placeAt({ log }: Partition, offset: number): Found {
+function resultAtOffset({ log }: Partition, offset: number): Found {
   return { offset, timestamp: -1, leaderEpoch: log.leaderEpochs.epochAt(offset) }
 }

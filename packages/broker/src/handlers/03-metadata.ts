@@ -33,9 +33,9 @@ import {
   controllerFor,
   isOnline,
   leaderState,
+  localPartitionView,
   offlineReplicas,
   type SeenPartition,
-  seenHere,
 } from './partitions/topic-partitions.ts'
 import { authorizedOperations, OPERATIONS_OMITTED } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
@@ -245,7 +245,7 @@ function describe(
     topicId: topic.id,
     isInternal: topic.internal,
     partitions: topic.partitions.map((partition) =>
-      describePartition(parts.image(), context, seenHere(parts, topic.id, partition)),
+      describePartition(parts.image(), context, localPartitionView(parts, topic.id, partition)),
     ),
     ...topicOperations(context, request, topic.name),
   }

@@ -71,10 +71,10 @@ async function find(
   { keyType, key }: { keyType: number; key: string },
 ): Promise<Found> {
   const error = rejection(context, keyType, key)
-  if (error !== null) return nowhere(error)
+  if (error !== null) return noCoordinator(error)
   const coordinator = { [GROUP]: parts.groups, [TRANSACTION]: parts.transactions, [SHARE]: parts.shares }[keyType]!
   const partition = await coordinator.topic.coordinatingPartitionOf(key)
-  return placeOf(parts.image(), partition, context.listener)
+  return leaderEndpointOf(parts.image(), partition, context.listener)
 }
 
 function rejection(context: RequestContext, keyType: number, key: string): ErrorName | null {
@@ -105,14 +105,14 @@ function hasPermanentError(reply: Response): boolean {
 }
 
 /** Returns the partition leader's address on the client's listener. */
-function placeOf(image: MetadataImage, partition: PartitionImage | undefined, listener: string): Found {
+function leaderEndpointOf(image: MetadataImage, partition: PartitionImage | undefined, listener: string): Found {
   if (partition === undefined || leaderState(image, partition, listener) !== 'reachable') {
-    return nowhere('COORDINATOR_NOT_AVAILABLE')
+    return noCoordinator('COORDINATOR_NOT_AVAILABLE')
   }
   const { host, port } = endpointOf(image.brokers.get(partition.leader)!, listener)!
   return { nodeId: partition.leader, host, port, error: 'NONE' }
 }
 
-function nowhere(error: ErrorName): Found {
+function noCoordinator(error: ErrorName): Found {
   return { nodeId: -1, host: '', port: -1, error }
 }

@@ -22,14 +22,14 @@ export function heartbeat({ groups }: Pick<BrokerParts, 'groups'>): ServedApi<ty
       const reply = groups.submit<Response>(groupId, (machine, ticket, nowMs) =>
         machine.heartbeat({ request, caller, ticket }, nowMs),
       )
-      return reply.catch(wellWhileLoading)
+      return reply.catch(succeedWhileLoading)
     },
     (_, { code }) => ({ errorCode: code }),
     neverLogged,
   )
 }
 
-function wellWhileLoading(error: unknown): Response {
+function succeedWhileLoading(error: unknown): Response {
   if (error instanceof ProtocolError && error.error === 'COORDINATOR_LOAD_IN_PROGRESS') {
     return { errorCode: errorCode('NONE') }
   }

@@ -49,7 +49,7 @@ export function apiVersions(
     if (mismatch !== null) return { errorCode: errorCode(mismatch), apiKeys: [] }
     const { forwardedPrincipal } = request
     const caller = forwardedPrincipal.length === 0 ? null : verifyPrincipal(parts.image(), forwardedPrincipal)
-    if (caller !== null) context.speakFor(caller)
+    if (caller !== null) context.impersonate(caller)
     const { features } = parts.image()
     return {
       errorCode: 0,

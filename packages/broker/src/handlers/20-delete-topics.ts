@@ -47,7 +47,7 @@ async function remove(parts: Parts, context: RequestContext, request: Request): 
   const targets =
     context.apiVersion >= 6 ? request.topics : request.topicNames.map((name) => ({ name, topicId: ZERO_UUID }))
   const decisions = parts.config().deleteTopics
-    ? await judgeOnNewest(parts, context, targets)
+    ? await validateOnLatestImage(parts, context, targets)
     : targets.map((shown) => ({ shown, outcome: deletionDisabled(context) }))
   const doomed = decisions
     .map(({ outcome }) => outcome)
@@ -74,9 +74,13 @@ function deletionDisabled({ apiVersion }: RequestContext): ProtocolError {
 }
 
 /** Looks up unknown topics again in the latest image, because they may just have been created through another broker. */
-async function judgeOnNewest(parts: Parts, context: RequestContext, targets: readonly Target[]): Promise<Decision[]> {
-  const decisions = judge(parts.image(), context, targets)
-  return decisions.some(isUnknown) ? judge(await parts.newestImage(), context, targets) : decisions
+async function validateOnLatestImage(
+  parts: Parts,
+  context: RequestContext,
+  targets: readonly Target[],
+): Promise<Decision[]> {
+  const decisions = validateTopics(parts.image(), context, targets)
+  return decisions.some(isUnknown) ? validateTopics(await parts.newestImage(), context, targets) : decisions
 }
 
 function isUnknown({ outcome }: Decision): boolean {
@@ -85,13 +89,13 @@ function isUnknown({ outcome }: Decision): boolean {
 }
 
 /** Returns one result per topic, even if the request lists the topic more than once. */
-function judge(image: MetadataImage, context: RequestContext, targets: readonly Target[]): Decision[] {
+function validateTopics(image: MetadataImage, context: RequestContext, targets: readonly Target[]): Decision[] {
   const groups = Map.groupBy(targets, (target) => identity(image, target))
   return [...groups.values()].flatMap((same): Decision[] => {
     const malformed = same.filter(isMalformed)
     if (malformed.length > 0) return malformed.map((shown) => ({ shown, outcome: malformedError(shown) }))
     if (same.length === 1 || mustHideName(image, context, same))
-      return same.map((target) => judgeOne(image, context, target))
+      return same.map((target) => validateTopic(image, context, target))
     const shown = {
       name: same.find(({ name }) => name !== null)?.name ?? null,
       topicId: same.find(({ topicId }) => topicId !== ZERO_UUID)?.topicId ?? ZERO_UUID,
@@ -124,13 +128,13 @@ function malformedError({ name }: Target): ProtocolError {
   return new ProtocolError('INVALID_REQUEST', message)
 }
 
-function judgeOne(image: MetadataImage, context: RequestContext, target: Target): Decision {
+function validateTopic(image: MetadataImage, context: RequestContext, target: Target): Decision {
   return target.name === null
-    ? judgeId(image, context, target)
-    : judgeName(image, context, { ...target, name: target.name })
+    ? validateById(image, context, target)
+    : validateByName(image, context, { ...target, name: target.name })
 }
 
-function judgeId(image: MetadataImage, context: RequestContext, shown: Target): Decision {
+function validateById(image: MetadataImage, context: RequestContext, shown: Target): Decision {
   const topic = image.topicsById.get(shown.topicId)
   if (topic === undefined) return { shown, outcome: new ProtocolError('UNKNOWN_TOPIC_ID') }
   // A client that specified the topic by id receives its name only if it may describe the topic.
@@ -139,7 +143,7 @@ function judgeId(image: MetadataImage, context: RequestContext, shown: Target): 
   return { shown: named, outcome: DENIED }
 }
 
-function judgeName(image: MetadataImage, context: RequestContext, shown: Target & { name: string }): Decision {
+function validateByName(image: MetadataImage, context: RequestContext, shown: Target & { name: string }): Decision {
   if (!isAllowed(context, 'describe', shown.name)) return { shown, outcome: DENIED }
   const topic = image.topicsByName.get(shown.name)
   if (topic === undefined) return { shown, outcome: MISSING }

@@ -17,7 +17,7 @@ import type { RequestContext } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
 /** How often the low watermark is polled. Polling is needed because waiters are not notified when an out-of-sync replica fails. */
-const CHECK_AGAIN_MS = 500
+const RECHECK_MS = 500
 
 type Request = RequestOf<typeof DeleteRecords>
 type Response = ResponseInputOf<typeof DeleteRecords>
@@ -104,10 +104,10 @@ export async function deletedEverywhere(
   partition.waiters.add(waiter)
   const timeout = timers.after(timeoutMs, () => done.reject(new ProtocolError('REQUEST_TIMED_OUT')))
   const checkAgain = (): void => {
-    again = timers.after(CHECK_AGAIN_MS, checkAgain)
+    again = timers.after(RECHECK_MS, checkAgain)
     check()
   }
-  let again = timers.after(CHECK_AGAIN_MS, checkAgain)
+  let again = timers.after(RECHECK_MS, checkAgain)
   try {
     check()
     await done.promise

@@ -67,7 +67,7 @@ function check(parts: Parts, context: RequestContext, request: Request): ErrorNa
   ) {
     return 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED'
   }
-  if (transactionalId === null && !mayWriteSomewhere(context)) return 'CLUSTER_AUTHORIZATION_FAILED'
+  if (transactionalId === null && !mayWriteAnyTopic(context)) return 'CLUSTER_AUTHORIZATION_FAILED'
   if ((producerId === -1) !== (producerEpoch === -1)) return 'INVALID_REQUEST'
   if (transactionalId === null) return null
   return transactionalId === '' ? 'INVALID_REQUEST' : checkTransaction(parts.config(), request)
@@ -84,10 +84,10 @@ function checkTransaction(config: BrokerConfig, request: Request): ErrorName | n
 }
 
 /** Whether the client has IdempotentWrite on the cluster, or Write on any topic. */
-function mayWriteSomewhere(context: RequestContext): boolean {
+function mayWriteAnyTopic(context: RequestContext): boolean {
   return (
     context.authorize('idempotentWrite', 'cluster', CLUSTER_RESOURCE_NAME) ||
-    context.authorizeSomewhere('write', 'topic')
+    context.authorizeByResourceType('write', 'topic')
   )
 }
 

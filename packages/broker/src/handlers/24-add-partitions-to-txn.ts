@@ -6,7 +6,7 @@
 import { isInternalTopic } from '@ottla/metadata'
 import { type ErrorName, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { AddPartitionsToTxn } from '@ottla/protocol/apis/24-add-partitions-to-txn.ts'
-import { eachPartition, enlist, partitionsOf } from '../coordinator/transaction/add-partitions.ts'
+import { addPartitionsToTransactions, eachPartition, partitionsOf } from '../coordinator/transaction/add-partitions.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { Handler, RequestContext } from './request/context.ts'
@@ -27,7 +27,7 @@ export function addPartitionsToTxn(parts: Parts): ServedApi<typeof AddPartitions
     if (!context.authorize('clusterAction', 'cluster', CLUSTER_RESOURCE_NAME)) {
       throw new ProtocolError('CLUSTER_AUTHORIZATION_FAILED')
     }
-    return enlist(parts, request)
+    return addPartitionsToTransactions(parts, request)
   }
   const bytesQuota = ({ transactions }: Request) => (transactions.length > 0 ? null : undefined)
   return { ...serve(AddPartitionsToTxn, handle, failedReply), bytesQuota }

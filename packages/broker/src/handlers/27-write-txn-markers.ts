@@ -5,7 +5,7 @@
 
 import { ProtocolError } from '@ottla/protocol'
 import { WriteTxnMarkers } from '@ottla/protocol/apis/27-write-txn-markers.ts'
-import { markPartitions } from '../coordinator/transaction/write-markers.ts'
+import { appendMarkers } from '../coordinator/transaction/write-markers.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
@@ -20,7 +20,7 @@ export function writeTxnMarkers(parts: Parts): ServedApi<typeof WriteTxnMarkers>
       if (!mayAlter && !context.authorize('clusterAction', 'cluster', CLUSTER_RESOURCE_NAME)) {
         throw new ProtocolError('CLUSTER_AUTHORIZATION_FAILED')
       }
-      return markPartitions(parts, request)
+      return appendMarkers(parts, request)
     },
     ({ markers }, { code }) => ({
       markers: markers.map(({ producerId, topics }) => ({

@@ -57,7 +57,7 @@ async function commit(
     const { transactionalId, producerId, producerEpoch: epoch } = request
     const guard = partition.transactions.isOpen(producerId, epoch)
       ? undefined
-      : await leaderTransactions.enlist(partition, {
+      : await leaderTransactions.addOrVerify(partition, {
           transactionalId,
           producerId,
           epoch,

@@ -25,7 +25,7 @@ export function alterReplicaLogDirs(parts: Parts): ServedApi<typeof AlterReplica
       if (!context.authorize('alter', 'cluster', CLUSTER_RESOURCE_NAME)) {
         throw new ProtocolError('CLUSTER_AUTHORIZATION_FAILED')
       }
-      const check = new PlaceCheck(parts)
+      const check = new LogDirCheck(parts)
       return resultsOf(request, (placement) => errorCode(check.errorOf(placement)))
     },
     (request, { code }) => resultsOf(request, () => code),
@@ -46,7 +46,7 @@ function resultsOf({ dirs }: Request, codeOf: ErrorCodeOf) {
 }
 
 /** Checks whether the replicas in one request are in the requested log directories. */
-class PlaceCheck {
+class LogDirCheck {
   readonly #parts: Parts
   readonly #held = new Map<LogDirectory, ReadonlySet<Partition>>()
 

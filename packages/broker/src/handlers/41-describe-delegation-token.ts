@@ -43,13 +43,13 @@ function* visibleRows(
   for (const token of tokens.values()) {
     if (context.closed.aborted) return []
     const isWanted = wanted === null || [token.owner, ...token.renewers].some((principal) => wanted.has(principal))
-    if (isWanted && maySee(context, token)) rows.push(rowOf(token, context, hmacOf(token)))
+    if (isWanted && mayDescribe(context, token)) rows.push(rowOf(token, context, hmacOf(token)))
     yield
   }
   return rows
 }
 
-function maySee(context: RequestContext, token: TokenImage): boolean {
+function mayDescribe(context: RequestContext, token: TokenImage): boolean {
   return (
     token.owner === context.principal ||
     token.renewers.includes(context.principal) ||

@@ -19,14 +19,14 @@ import { Envelope } from '@ottla/protocol/apis/58-envelope.ts'
 import { type ControllerClient, notController } from '../cluster/commands/controller-client.ts'
 import {
   type ControllerMethod,
-  carryOutAllowed,
   decodeCall,
   encodeResult,
   type ForwardedCall,
   failAll,
+  invokeAuthorized,
   type Result,
 } from '../cluster/commands/forwarded-call.ts'
-import { introducedBroker } from '../cluster/commands/introduction.ts'
+import { authenticatedBrokerId } from '../cluster/commands/introduction.ts'
 import { type AclOperation, CLUSTER_RESOURCE_NAME, operationBit } from '../security/authorizer.ts'
 import { unauthorized } from './config/config-resources.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
@@ -86,7 +86,7 @@ export function envelope(parts: Parts): ServedApi<typeof Envelope> {
 }
 
 function introduced({ image, brokerId }: Parts, context: RequestContext, proof: Buffer): Response {
-  const sender = introducedBroker(image(), brokerId, proof)
+  const sender = authenticatedBrokerId(image(), brokerId, proof)
   if (sender !== null) context.acceptBroker(sender)
   return { responseData: null, errorCode: sender === null ? errorCode('CLUSTER_AUTHORIZATION_FAILED') : 0 }
 }
@@ -105,7 +105,7 @@ async function outcomeOf(parts: Parts, call: ForwardedCall, sender: number | nul
   // Only the controller authorizes commands, because another broker may have newer ACLs.
   if (image.controllerId !== parts.brokerId) return failAll(call, notController())
   const access = { image, authorize: authorizerFor(parts, call, sender) }
-  return await carryOutAllowed(parts.localController, call, (command) => rejectionOf(call.method, command, access))
+  return await invokeAuthorized(parts.localController, call, (command) => rejectionOf(call.method, command, access))
 }
 
 /** `sender` is the broker that forwarded the command, or null if it has not proven its identity. */

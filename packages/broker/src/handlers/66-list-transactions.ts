@@ -34,7 +34,7 @@ async function list(
   try {
     const fits = filterOf(request, parts.clock.wallMs())
     const transactions = await parts.transactions.list()
-    const shown = await parts.jobs.finish(fitting(transactions, context, fits))
+    const shown = await parts.jobs.finish(matchingTransactions(transactions, context, fits))
     return { errorCode: 0, unknownStateFilters, transactionStates: shown.map(row) }
   } catch (error) {
     if (!(error instanceof ProtocolError)) throw error
@@ -42,7 +42,7 @@ async function list(
   }
 }
 
-function* fitting(
+function* matchingTransactions(
   transactions: readonly Transaction[],
   context: RequestContext,
   fits: (transaction: Transaction) => boolean,

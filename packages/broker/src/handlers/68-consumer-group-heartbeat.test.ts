@@ -75,7 +75,7 @@ test('the broker’s features advertise support for the consumer group protocol'
 })
 
 test('a request for an unauthorized group or topic name does not reach the coordinator', async () => {
-  const parts = { groups: { speaksConsumerProtocol: true } } as never
+  const parts = { groups: { supportsConsumerProtocol: true } } as never
   const send = (denied: Denied) =>
     call(consumerGroupHeartbeat(parts), { version: 1, request: { ...JOIN, ...TOPICS }, denied })
   await assert.rejects(send([['read', 'group', 'g']]), { error: 'GROUP_AUTHORIZATION_FAILED' })
@@ -102,7 +102,7 @@ test('describing a group omits its members if the client may not describe one of
     assignorName: 'uniform',
     members: [member],
   }
-  const parts = { groups: { speaksConsumerProtocol: true, read: async () => group } } as never
+  const parts = { groups: { supportsConsumerProtocol: true, read: async () => group } } as never
   const send = async (denied: Denied) => {
     const request = { groupIds: ['g'], includeAuthorizedOperations: true }
     const { groups } = await call(consumerGroupDescribe(parts), { version: 1, request, denied })

@@ -2,7 +2,10 @@
 
 import { type ErrorName, ProtocolError, type RequestOf } from '@ottla/protocol'
 import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
-import { LEAVE_EPOCH, STATIC_LEAVE_EPOCH } from '../coordinator/group/consumer/consumer-member.ts'
+import {
+  LEAVE_GROUP_MEMBER_EPOCH,
+  LEAVE_GROUP_STATIC_MEMBER_EPOCH,
+} from '../coordinator/group/consumer/consumer-member.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { RequestContext } from './request/context.ts'
 import { callerOf, rejectWith } from './request/group-requests.ts'
@@ -37,7 +40,7 @@ function rejection(
   request: Request,
 ): ErrorName | ProtocolError | null {
   const { groupId, subscribedTopicNames } = request
-  if (!groups.speaksConsumerProtocol) return 'UNSUPPORTED_VERSION'
+  if (!groups.supportsConsumerProtocol) return 'UNSUPPORTED_VERSION'
   if (!context.authorize('read', 'group', groupId)) return 'GROUP_AUTHORIZATION_FAILED'
   const mayDescribeAll = subscribedTopicNames?.every((name) => context.authorize('describe', 'topic', name)) ?? true
   if (!mayDescribeAll) return 'TOPIC_AUTHORIZATION_FAILED'
@@ -50,7 +53,7 @@ export function heartbeatProblem(
   request: Request,
   { apiVersion, assignors }: { readonly apiVersion: number; readonly assignors: readonly string[] },
 ): ProtocolError | null {
-  const message = blankField(request, apiVersion) ?? contradiction(request)
+  const message = blankField(request, apiVersion) ?? invalidRequestReason(request)
   if (message !== null) return new ProtocolError('INVALID_REQUEST', message)
   const { serverAssignor } = request
   if (serverAssignor === null || assignors.includes(serverAssignor)) return null
@@ -60,7 +63,7 @@ export function heartbeatProblem(
 
 function blankField(request: Request, apiVersion: number): string | null {
   const { memberId, memberEpoch, groupId, instanceId, rackId } = request
-  const mayOmitId = apiVersion < OWN_MEMBER_ID_VERSION && memberEpoch !== LEAVE_EPOCH && memberEpoch <= 0
+  const mayOmitId = apiVersion < OWN_MEMBER_ID_VERSION && memberEpoch !== LEAVE_GROUP_MEMBER_EPOCH && memberEpoch <= 0
   if (!mayOmitId && isBlank(memberId)) return "MemberId can't be empty."
   if (isBlank(groupId)) return "GroupId can't be empty."
   if (isBlank(instanceId)) return "InstanceId can't be empty."
@@ -71,10 +74,11 @@ function isBlank(text: string | null): boolean {
   return text !== null && text.trim() === ''
 }
 
-function contradiction(request: Request): string | null {
+function invalidRequestReason(request: Request): string | null {
   if (request.memberEpoch === 0) return incompleteJoin(request)
-  if (request.memberEpoch === STATIC_LEAVE_EPOCH && request.instanceId === null) return "InstanceId can't be null."
-  return request.memberEpoch < STATIC_LEAVE_EPOCH ? 'MemberEpoch is invalid.' : null
+  if (request.memberEpoch === LEAVE_GROUP_STATIC_MEMBER_EPOCH && request.instanceId === null)
+    return "InstanceId can't be null."
+  return request.memberEpoch < LEAVE_GROUP_STATIC_MEMBER_EPOCH ? 'MemberEpoch is invalid.' : null
 }
 
 function incompleteJoin(request: Request): string | null {

@@ -12,7 +12,7 @@ export function consumerGroupDescribe({
   return serve(
     ConsumerGroupDescribe,
     (context, request) => {
-      if (!groups.speaksConsumerProtocol) return rejectWith('UNSUPPORTED_VERSION')
+      if (!groups.supportsConsumerProtocol) return rejectWith('UNSUPPORTED_VERSION')
       const described = describedGroups(context, request, {
         describe: (groupId) => groups.read(groupId, (machine) => machine.describeConsumer(groupId)),
         topicsOf: ({ members }) =>

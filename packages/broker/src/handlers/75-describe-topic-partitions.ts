@@ -7,7 +7,7 @@ import { isInternalTopic, type MetadataImage, NO_LEADER, topicNameProblem, ZERO_
 import { type ErrorName, errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { DescribeTopicPartitions } from '@ottla/protocol/apis/75-describe-topic-partitions.ts'
 import type { Partitions } from '../partition/partitions.ts'
-import { leaderState, offlineReplicas, type SeenPartition, seenHere } from './partitions/topic-partitions.ts'
+import { leaderState, localPartitionView, offlineReplicas, type SeenPartition } from './partitions/topic-partitions.ts'
 import { authorizedOperations } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { Handler, RequestContext } from './request/context.ts'
@@ -98,7 +98,7 @@ function describe(
     isInternal: topic.internal,
     partitions: topic.partitions
       .slice(from, to)
-      .map((partition) => describePartition(parts.image(), context, seenHere(parts, topic.id, partition))),
+      .map((partition) => describePartition(parts.image(), context, localPartitionView(parts, topic.id, partition))),
     topicAuthorizedOperations: authorizedOperations(context, 'topic', name),
   }
 }

@@ -2,7 +2,7 @@
 
 import { type ErrorName, ProtocolError, type RequestOf } from '@ottla/protocol'
 import { ShareGroupHeartbeat } from '@ottla/protocol/apis/76-share-group-heartbeat.ts'
-import { LEAVE_EPOCH } from '../coordinator/group/share/share-member.ts'
+import { LEAVE_GROUP_MEMBER_EPOCH } from '../coordinator/group/share/share-member.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { RequestContext } from './request/context.ts'
 import { callerOf, rejectWith } from './request/group-requests.ts'
@@ -56,5 +56,5 @@ function heartbeatProblem(request: Request): ProtocolError | null {
   if (memberEpoch === 0 && (subscribedTopicNames === null || subscribedTopicNames.length === 0)) {
     return new ProtocolError('INVALID_REQUEST', 'SubscribedTopicNames must be set in first request.')
   }
-  return memberEpoch < LEAVE_EPOCH ? new ProtocolError('INVALID_REQUEST', 'MemberEpoch is invalid.') : null
+  return memberEpoch < LEAVE_GROUP_MEMBER_EPOCH ? new ProtocolError('INVALID_REQUEST', 'MemberEpoch is invalid.') : null
 }

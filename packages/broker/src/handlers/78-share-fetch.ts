@@ -214,7 +214,7 @@ function failedLater(
   maxWaitMs: number,
 ): Handled<Response> {
   const free = new AbortController()
-  const endWait = shareDelivery.sessions.waitForPlace(() => free.abort())
+  const endWait = shareDelivery.sessions.waitForSlot(() => free.abort())
   const waiting = pause(maxWaitMs, { timers, signal: AbortSignal.any([closed, free.signal]) })
   return waiting.finally(endWait).then(() => failed('SHARE_SESSION_LIMIT_REACHED'))
 }

@@ -35,7 +35,7 @@ export function streamsGroupHeartbeat(parts: Parts): ServedApi<typeof StreamsGro
     StreamsGroupHeartbeat,
     (context, request) => {
       const error = rejection(parts, context, request)
-      return error === null ? beat(parts, internalTopics, { context, request }) : rejectWith(error)
+      return error === null ? processHeartbeat(parts, internalTopics, { context, request }) : rejectWith(error)
     },
     (_, { code, message }) => ({
       errorCode: code,
@@ -51,7 +51,7 @@ export function streamsGroupHeartbeat(parts: Parts): ServedApi<typeof StreamsGro
   )
 }
 
-async function beat(
+async function processHeartbeat(
   { groups }: Parts,
   internalTopics: InternalTopics,
   { context, request }: { readonly context: RequestContext; readonly request: StreamsRequest },

@@ -88,8 +88,8 @@ test('authorization decisions after incremental image updates match those of a f
         for (const name of ['a', 'ab', 'abc', 'b']) {
           assert.equal(known.rules.allowed(client, type, name), rebuilt.rules.allowed(client, type, name))
         }
-        const isAllowed = known.rules.allowsSomewhere(client, 'write', type)
-        assert.equal(isAllowed, rebuilt.rules.allowsSomewhere(client, 'write', type))
+        const isAllowed = known.rules.allowsByResourceType(client, 'write', type)
+        assert.equal(isAllowed, rebuilt.rules.allowsByResourceType(client, 'write', type))
       }
     }
   })
@@ -119,7 +119,7 @@ test('quotas after incremental image updates match those of a freshly started br
     nowMs += 1_000_000
     for (const address of ['10.0.0.1', '10.0.0.2', '10.0.0.3']) {
       const waits = (some: ConnectionRates): number[] =>
-        Array.from({ length: 40 }, () => some.tooFastMs(address, { listener: 'PLAINTEXT', config, nowMs }))
+        Array.from({ length: 40 }, () => some.recordAndGetThrottleMs(address, { listener: 'PLAINTEXT', config, nowMs }))
       assert.deepEqual(waits(knownRates), waits(rates))
     }
   })

@@ -55,7 +55,7 @@ const OPEN_FILES_SHARE = 1 / 2
 const OBJECTS_SHARE = 1 / 3
 
 /** The dependencies that any component may need. */
-interface Basis {
+interface CommonParts {
   readonly schemaIds: HttpServices['schemaIds']
   readonly ports: BrokerPorts
   readonly lifetime: BrokerLifetime
@@ -96,7 +96,7 @@ interface Logs {
 }
 
 /** All components of a broker. */
-export interface Assembly extends Basis, Handling, Logs {
+export interface Assembly extends CommonParts, Handling, Logs {
   readonly listeners: BrokerListeners
   readonly limits: ConnectionLimits
   readonly session: LeasedSession
@@ -118,7 +118,7 @@ export interface Assembly extends Basis, Handling, Logs {
 /** Creates the broker's components. Rejects with StoreUnavailable, StoreBroken, DocumentError or UnsupportedFeatureError. */
 export async function assemble(
   storage: BrokerStorage,
-  { ports, lifetime, schemaIds }: Pick<Basis, 'ports' | 'lifetime' | 'schemaIds'>,
+  { ports, lifetime, schemaIds }: Pick<CommonParts, 'ports' | 'lifetime' | 'schemaIds'>,
 ): Promise<Assembly> {
   const { store } = storage
   const { clock, timers, logger } = ports
@@ -126,7 +126,7 @@ export async function assemble(
   const [config, image] = [() => current.config, () => current.image]
   const { nodeId: brokerId } = storage.config
   const incarnation = randomUuid(ports.random)
-  const basis: Basis = { ports, lifetime, schemaIds, storage, current, brokerId, incarnation, config, image }
+  const basis: CommonParts = { ports, lifetime, schemaIds, storage, current, brokerId, incarnation, config, image }
   const limits = new ConnectionLimits()
   const quotas = new ClientQuotas({ windows: () => current.config.clientQuotaWindows })
   const acls = AclAuthorizer.for(storage.config, logger)
@@ -136,7 +136,7 @@ export async function assemble(
     ...ports,
     image,
     brokerId: () => brokerId,
-    tls: (listener) => listeners.tlsTowards(listener),
+    tls: (listener) => listeners.peerTlsFor(listener),
     login: (listener) => listeners.credentialsFor(listener),
   })
   const onExpired = (): void => {
@@ -225,7 +225,7 @@ export async function assemble(
 }
 
 function makeLogs(
-  { ports, lifetime, storage, brokerId, incarnation, config, image }: Basis,
+  { ports, lifetime, storage, brokerId, incarnation, config, image }: CommonParts,
   {
     makeRemoteStorage,
     previousIncarnation,
@@ -302,7 +302,7 @@ function makeLogs(
   return { partitions, remoteStorage, cleaner, tail, replyBytes }
 }
 
-function openWatcher({ lifetime, storage, current }: Basis): Promise<MetadataWatcher> {
+function openWatcher({ lifetime, storage, current }: CommonParts): Promise<MetadataWatcher> {
   return MetadataWatcher.open({
     store: storage.store,
     onImage: (image) => current.publish(image),
@@ -315,7 +315,7 @@ function openWatcher({ lifetime, storage, current }: Basis): Promise<MetadataWat
 }
 
 function makeController(
-  { ports, lifetime, storage, brokerId, config, image }: Basis,
+  { ports, lifetime, storage, brokerId, config, image }: CommonParts,
   { watcher, quotas, network, partitions }: Pick<Assembly, 'watcher' | 'partitions'> & Peers & { quotas: ClientQuotas },
 ): Controller {
   const mutations = new MutationQuotas({ quotas, windows: () => config().mutationQuotaWindows, clock: ports.clock })
@@ -326,7 +326,7 @@ function makeController(
     brokerId,
     config,
     ignoresCase: storage.directories.some(({ ignoresCase }) => ignoresCase),
-    billOf: (quotaEntity) => mutations.billOf(quotaEntity),
+    usageOf: (quotaEntity) => mutations.usageOf(quotaEntity),
     replicaLogs: new ReplicaLogQueries({
       ...ports,
       brokerId,
@@ -349,7 +349,7 @@ interface Peers {
 }
 
 function makeForwarding(
-  { ports, storage, brokerId, config }: Basis,
+  { ports, storage, brokerId, config }: CommonParts,
   { watcher, controller, network }: Pick<Assembly, 'watcher' | 'controller'> & Peers,
 ): ForwardingClient {
   return new ForwardingClient({
@@ -365,7 +365,7 @@ function makeForwarding(
 }
 
 function makeHandling(
-  { ports, lifetime, schemaIds, brokerId, config, image }: Basis,
+  { ports, lifetime, schemaIds, brokerId, config, image }: CommonParts,
   parts: Logs &
     Pick<Assembly, 'listeners' | 'controller'> &
     Peers & { forwarding: ForwardingClient; quotas: ClientQuotas; authorizer: Authorizer },
@@ -384,7 +384,7 @@ function makeHandling(
     partitions,
     isController: () => localController.isActive,
     peers: network,
-    serveOwn: (connection) => parts.listeners.serveOwn(connection),
+    serveLoopback: (connection) => parts.listeners.serveLoopback(connection),
     ownAddress: () => {
       const { host, port } = endpointOf(image().brokers.get(brokerId)!, config().interBrokerListenerName)!
       return `${bracketed(host)}:${port}`

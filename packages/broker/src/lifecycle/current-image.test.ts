@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import type { MetadataImage } from '@ottla/metadata'
 import { clusterImage } from '../testing/plan-image.ts'
-import { logBrokerChanges, UnequalProtection } from './current-image.ts'
+import { logBrokerChanges, SecurityMismatchLog } from './current-image.ts'
 
 function levelsAfter(before: MetadataImage, image: MetadataImage): string[] {
   const logger = new MemoryLogger()
@@ -35,7 +35,7 @@ function imageOf(published: readonly Published[], options: { fenced?: number[] }
 
 function loggedAfter(...images: readonly MetadataImage[]): unknown[] {
   const logger = new MemoryLogger()
-  const watch = new UnequalProtection(logger)
+  const watch = new SecurityMismatchLog(logger)
   for (const image of images) watch.publish(image, 1)
   return logger.lines.map(({ fields: { event: _, ...fields } }) => fields)
 }

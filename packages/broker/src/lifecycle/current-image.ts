@@ -35,7 +35,7 @@ export class CurrentImage {
   readonly #options: CurrentImageOptions
   /** The static settings. */
   #written: BrokerConfig
-  readonly #unequalProtection: UnequalProtection
+  readonly #securityMismatchLog: SecurityMismatchLog
   #image: MetadataImage = emptyImage
   #config: BrokerConfig
   /** The dynamic overrides that are currently applied to `#config`. */
@@ -46,7 +46,7 @@ export class CurrentImage {
     this.#options = options
     this.#written = options.config
     this.#config = options.config
-    this.#unequalProtection = new UnequalProtection(options.logger)
+    this.#securityMismatchLog = new SecurityMismatchLog(options.logger)
   }
 
   get image(): MetadataImage {
@@ -64,9 +64,9 @@ export class CurrentImage {
   }
 
   /** Sets the components that receive images, in order from lower to higher layers. They receive the current image immediately. */
-  giveTo(receivers: readonly ImageReceiver[]): void {
+  setReceivers(receivers: readonly ImageReceiver[]): void {
     this.#receivers = receivers
-    this.#hand()
+    this.#publishToReceivers()
   }
 
   /**
@@ -80,7 +80,7 @@ export class CurrentImage {
     assert(image.revision >= before.revision, 'The image revision must never decrease')
     if (image.features !== before.features) checkFinalized(image.features, features)
     logBrokerChanges({ before, image, ownId: nodeId }, logger)
-    this.#unequalProtection.publish(image, nodeId)
+    this.#securityMismatchLog.publish(image, nodeId)
     this.#image = image
     // Replace `#config` only if the overrides have changed. Most images leave them unchanged, and every partition has to apply a new
     // `#config`.
@@ -89,10 +89,10 @@ export class CurrentImage {
       this.#overrides = overrides
       this.#config = this.#written.withDynamic(overrides)
     }
-    this.#hand()
+    this.#publishToReceivers()
   }
 
-  #hand(): void {
+  #publishToReceivers(): void {
     for (const receiver of this.#receivers) receiver.publish(this.#image, this.#config)
   }
 }
@@ -127,7 +127,7 @@ export function logBrokerChanges(
  * without an authorizer, or with an extra listener, may expose what the others protect. Both brokers log the difference once, and again
  * when the settings of either broker change.
  */
-export class UnequalProtection {
+export class SecurityMismatchLog {
   readonly #logger: Pick<Logger, 'warn'>
   /** The difference that was last logged for each broker. Entries are retained while a broker is offline. */
   readonly #logged = new Map<number, string>()

@@ -5,7 +5,7 @@
 import type { Disk } from '@ottla/base/disk'
 import type { Logger } from '@ottla/base/logging'
 import { BROKER_KEYS, type BrokerConfig, items } from '@ottla/config'
-import { knowsJournals, newUuid } from '@ottla/metadata'
+import { newUuid, supportsJournal } from '@ottla/metadata'
 import type { RegisterBroker } from '../cluster/commands/controller-client.ts'
 import { INTACT_LOGS_MAX, missingDirectories, outdatedDirectories } from '../cluster/controller/broker-plans.ts'
 import { DataGenerations } from '../cluster/membership/data-generations.ts'
@@ -122,7 +122,7 @@ export async function openLogs({
   const { epoch: brokerEpoch } = session
   for (const directory of directories) directory.identify({ clusterId, nodeId: brokerId })
   // If the feature level is raised later, this default changes at the next startup.
-  current.setDefault('log.journal', `${knowsJournals(current.image.features)}`)
+  current.setDefault('log.journal', `${supportsJournal(current.image.features)}`)
   const journal = { ...ports, ...ports.journalLimits, isOn: current.config.boolean('log.journal'), directories }
   ports.probes?.reach('broker.opening-logs')
   await Promise.all(directories.map((directory) => directory.openJournal(journal)))
@@ -130,9 +130,9 @@ export async function openLogs({
   for (const directory of directories) directory.beginUse(run)
   afterLogs.defer(async () => {
     const areEmpty = await Promise.all(directories.map((directory) => directory.closeJournal()))
-    if (partitions.closedWhole && !areEmpty.includes(false)) endUse(directories, brokerEpoch, ports.logger)
+    if (partitions.closedCleanly && !areEmpty.includes(false)) endUse(directories, brokerEpoch, ports.logger)
   })
-  current.giveTo(withLogs)
+  current.setReceivers(withLogs)
   await lifetime.step(partitions.opened())
   ports.probes?.reach('broker.logs-opened')
   await partitions.renameStrays()

@@ -93,7 +93,7 @@ export class BrokerListeners implements AsyncDisposable {
         timers,
         logger,
         config,
-        othersServe: () => this.#othersServe(),
+        othersServe: () => this.#isAnotherBrokerServing(),
         enforceConnectionLimit: () => this.#closeExcess(),
         authorizer,
       })
@@ -106,9 +106,9 @@ export class BrokerListeners implements AsyncDisposable {
   }
 
   /** Serves a loopback connection from this broker, and treats it as an inter-broker connection. */
-  serveOwn(connection: Connection): void {
+  serveLoopback(connection: Connection): void {
     const { nodeId, interBrokerListenerName } = this.#options.config()
-    this.#listeners.find(({ name }) => name === interBrokerListenerName)!.serveOwn(connection, nodeId)
+    this.#listeners.find(({ name }) => name === interBrokerListenerName)!.serveLoopback(connection, nodeId)
   }
 
   /** Called with each new metadata image. */
@@ -122,13 +122,13 @@ export class BrokerListeners implements AsyncDisposable {
    * Returns the TLS settings for connecting to the given listener of a peer. During a rolling change of `inter.broker.listener.name`, the
    * controller may use a different listener than this broker.
    */
-  tlsTowards(listener: string): ClientTls | null {
+  peerTlsFor(listener: string): ClientTls | null {
     const own = this.#options.config().interBrokerListenerName
     return (this.#certificates.get(listener) ?? this.#certificates.get(own))?.peer ?? null
   }
 
   /**
-   * Returns the credentials for connecting to the given listener of a peer. As with `tlsTowards`, this broker may not have the listener
+   * Returns the credentials for connecting to the given listener of a peer. As with `peerTlsFor`, this broker may not have the listener
    * that the controller uses.
    */
   credentialsFor(listener: string): ReturnType<typeof brokerCredentials> {
@@ -203,7 +203,7 @@ export class BrokerListeners implements AsyncDisposable {
    * Whether another broker is serving. This checks the sessions, because a broker that failed at the same time as this broker may not be
    * fenced yet.
    */
-  #othersServe(): boolean {
+  #isAnotherBrokerServing(): boolean {
     const { brokers, sessions } = this.#options.image()
     const { nodeId } = this.#options.config()
     return brokers.values().some(({ id, fenced }) => id !== nodeId && !fenced && sessions.has(id))

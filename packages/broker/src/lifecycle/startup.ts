@@ -53,7 +53,7 @@ export async function startServing(
   await beginGeneration(parts)
   // The broker joins the controller election only now, because a controller that is still recovering its logs would block every other
   // broker.
-  parts.controller.stand()
+  parts.controller.joinElection()
   await lifetime.step(registration.serve())
   // This runs first at shutdown, so that other brokers take over the partitions while this broker still serves them.
   lifetime.parts.defer(() => registration.leave(LEAVE_TIMEOUT_MS))
@@ -74,7 +74,7 @@ async function usersToAdd({ addScram = [] }: StartOptions, { random }: BrokerPor
 /** Binds the listeners early, so that startup fails immediately if an address is in use. */
 async function listen(parts: Assembly, { services }: StartOptions): Promise<void> {
   const { ports, lifetime, current, listeners, requests, frames, replyBytes } = parts
-  current.giveTo(parts.withoutLogs)
+  current.setReceivers(parts.withoutLogs)
   lifetime.parts.use(listeners)
   await listeners.open(requests, { frames, replyBytes, ...(services && { services }) })
   const bytesMax = ports.memoryBytesMax()

@@ -4,7 +4,7 @@ import type { Client } from '@ottla/client'
 import { listOffsets, type MirrorDescription } from '@ottla/client/admin'
 import { batchBaseOffset, batchLastOffset, batchLeaderEpoch, batchRecordCount } from '@ottla/protocol/records'
 import { type ComparedClusters, compareEach, type Finding, NO_ACTION, WAIT } from './compared-clusters.ts'
-import { type BatchPosition, type Bounds, contradict, endOfEpoch, fetchBatches } from './stored-batches.ts'
+import { type BatchPosition, type Bounds, batchesConflict, endOfEpoch, fetchBatches } from './stored-batches.ts'
 
 /** A topic that exists in both clusters. */
 export interface SharedTopic {
@@ -153,7 +153,7 @@ async function haveDiverged({ source, own, bounds }: ComparedClusters, log: Comp
   if (there === undefined || here === undefined) return false
   // A fetch skips the control record that ends mirroring. A source record at that offset was written after the promotion.
   const isSkipped = batchBaseOffset(here, 0) > offset && batchBaseOffset(there, 0) <= offset
-  if (!isSkipped || batchRecordCount(there, 0) === 0) return contradict(there, here)
+  if (!isSkipped || batchRecordCount(there, 0) === 0) return batchesConflict(there, here)
   const leaderEpoch = batchLeaderEpoch(there, 0)
   // Compaction may have removed the batch in this cluster. If the batch was copied, its offsets lie within the range of its leader epoch in
   // this log.
@@ -199,7 +199,7 @@ async function compareFetch(clusters: ComparedClusters, position: BatchPosition,
   })
   const wrong = [...there!.keys(), ...here!.keys()].find((offset) => {
     const [one, other] = [there!.get(offset), here!.get(offset)]
-    return one === undefined || other === undefined ? !isCompacted : contradict(one, other)
+    return one === undefined || other === undefined ? !isCompacted : batchesConflict(one, other)
   })
   if (wrong === undefined) return end > position.offset ? end : null
   const reason = `The batch at offset ${wrong} of ${position.topic}-${position.partition} differs from that of the source`

@@ -25,7 +25,7 @@ import { COPY_AGAIN, type ComparedLog, compareBatches, compareLogs } from './com
 import { type ComparedClusters, compareEach, Differences, type Finding, NO_ACTION, WAIT } from './compared-clusters.ts'
 import { type LinkSettings, linkSettings, OwnGroups } from './link-settings.ts'
 import { isSameTopic, mirrorSettings, newMirror, settingChanges } from './mirror-settings.ts'
-import { committedIn, placeOf } from './mirrored-offsets.ts'
+import { committedIn, partitionKey } from './mirrored-offsets.ts'
 import type { BatchPosition } from './stored-batches.ts'
 
 const SET_OFFSETS = 'set the offsets in this cluster (ottla group reset-offsets)'
@@ -257,25 +257,27 @@ interface ComparedGroups {
  */
 async function compareGroups(clusters: ComparedClusters, compared: ComparedGroups): Promise<number> {
   const { source, own, bounds, differences } = clusters
-  const logs = new Map(compared.logs.map((log) => [placeOf(log), log]))
+  const logs = new Map(compared.logs.map((log) => [partitionKey(log), log]))
   if (logs.size === 0) return 0
   let count = 0
   const compare = async ({ groupId, type }: GroupListing): Promise<void> => {
     const name = `group:${groupId}`
     if (type === 'share') {
       const offsets = await listShareOffsets(new Coordinator(source, groupId), bounds)
-      if (offsets?.every((row) => !logs.has(placeOf(row)))) return
+      if (offsets?.every((row) => !logs.has(partitionKey(row)))) return
       const reason = 'A link does not copy the offsets of share groups'
       const remedy = `Let the group consume its remaining records in the source, and ${SET_OFFSETS} after the promotion`
       return differences.add(name, { status: 'different', reason, remedy })
     }
-    const theirs = (await committedIn(new Coordinator(source, groupId), bounds)).filter((row) => logs.has(placeOf(row)))
+    const theirs = (await committedIn(new Coordinator(source, groupId), bounds)).filter((row) =>
+      logs.has(partitionKey(row)),
+    )
     if (theirs.length === 0) return
     count++
-    const rows = (await committedIn(new Coordinator(own, groupId), bounds)).filter((row) => logs.has(placeOf(row)))
-    const ours = new Map(rows.map((row) => [placeOf(row), row]))
+    const rows = (await committedIn(new Coordinator(own, groupId), bounds)).filter((row) => logs.has(partitionKey(row)))
+    const ours = new Map(rows.map((row) => [partitionKey(row), row]))
     for (const row of theirs) {
-      const place = placeOf(row)
+      const place = partitionKey(row)
       const offsets = { there: row.offset, here: ours.get(place)?.offset }
       const finding = findingOf(compared, { groupId, log: logs.get(place)!, ...offsets })
       if (finding !== null) differences.add(name, finding)

@@ -6,7 +6,7 @@
 import type { Client } from '@ottla/client'
 import type { Fetcher, PartitionPosition } from '@ottla/client/consumer'
 
-export interface GatheredPositionsOptions {
+export interface BatchedPositionsOptions {
   readonly fetcher: Fetcher
   /** A client of the source cluster. */
   readonly client: Client
@@ -14,17 +14,17 @@ export interface GatheredPositionsOptions {
   readonly onBug: (error: unknown) => void
 }
 
-const GATHER_MS = 10
+const LINGER_MS = 10
 /** Interval between attempts to reach the source. */
 const REACH_MS = 1000
 
-export class GatheredPositions {
-  readonly #options: GatheredPositionsOptions
+export class BatchedPositions {
+  readonly #options: BatchedPositionsOptions
   readonly #joining = new Set<PartitionPosition>()
   readonly #leaving = new Set<PartitionPosition>()
   #isChanging = false
 
-  constructor(options: GatheredPositionsOptions) {
+  constructor(options: BatchedPositionsOptions) {
     this.#options = options
   }
 
@@ -64,7 +64,7 @@ export class GatheredPositions {
     const { client, signal } = this.#options
     const { timers } = client.ports
     try {
-      await timers.sleep(GATHER_MS, { signal })
+      await timers.sleep(LINGER_MS, { signal })
       const topics = new Set([...this.#joining].map(({ topic }) => topic))
       await client.metadata.findAll([...topics], { signal })
       return true

@@ -18,12 +18,12 @@ import {
 } from '@ottla/protocol/records'
 import { type BatchRejection, rejectBatch } from '../partition/leader/batch-validation.ts'
 import type { Partition } from '../partition/partition.ts'
-import { unlessFailing } from '../partition/storage/unless-failing.ts'
-import { GatheredPositions } from './gathered-positions.ts'
+import { nullOnStorageFailure } from '../partition/storage/unless-failing.ts'
+import { BatchedPositions } from './gathered-positions.ts'
 import { LinkFailures, textOf } from './link-failures.ts'
 import { Mirror, type Promotion } from './mirror.ts'
-import { placeOf } from './mirrored-offsets.ts'
-import { contradict, fetchBatches, fetchesById } from './stored-batches.ts'
+import { partitionKey } from './mirrored-offsets.ts'
+import { batchesConflict, fetchBatches, fetchesById } from './stored-batches.ts'
 
 export interface MirroredPartition {
   readonly partition: Partition
@@ -61,7 +61,7 @@ export class LinkReader implements AsyncDisposable {
   readonly #mirrors = new Map<Partition, Mirror>()
   /** The mirrors being fetched, by topic and partition. */
   readonly #copied = new Map<string, Mirror>()
-  readonly #positions: GatheredPositions
+  readonly #positions: BatchedPositions
   readonly #failures: LinkFailures
   #isFetchingEnds = false
   readonly #stop = new AbortController()
@@ -82,7 +82,7 @@ export class LinkReader implements AsyncDisposable {
     })
     const { client } = options
     const onBug = (error: unknown) => this.#fail(error)
-    this.#positions = new GatheredPositions({ fetcher: this.#fetcher, client, signal: this.#stop.signal, onBug })
+    this.#positions = new BatchedPositions({ fetcher: this.#fetcher, client, signal: this.#stop.signal, onBug })
     this.#running = this.#run()
     this.#scheduleCheck()
   }
@@ -134,7 +134,7 @@ export class LinkReader implements AsyncDisposable {
 
   #copy(mirror: Mirror, offset?: number): void {
     const position = mirror.begin(offset)
-    this.#copied.set(placeOf(position), mirror)
+    this.#copied.set(partitionKey(position), mirror)
     this.#positions.add(position)
   }
 
@@ -147,7 +147,7 @@ export class LinkReader implements AsyncDisposable {
     const { position } = mirror
     if (position === null) return
     mirror.position = null
-    this.#copied.delete(placeOf(position))
+    this.#copied.delete(partitionKey(position))
     this.#positions.remove(position)
   }
 
@@ -181,7 +181,7 @@ export class LinkReader implements AsyncDisposable {
    * added again at another offset since.
    */
   #mirrorOf(batch: FetchedBatch): Mirror | null {
-    const mirror = this.#copied.get(placeOf(batch))
+    const mirror = this.#copied.get(partitionKey(batch))
     return mirror?.position === batch.position && !this.#stop.signal.aborted ? mirror : null
   }
 
@@ -195,7 +195,7 @@ export class LinkReader implements AsyncDisposable {
     }
     const isAppended = mirror !== null && this.#append(mirror, batch.bytes)
     this.#fetcher.release(batch)
-    return isAppended ? this.#keepPace(mirror.partition, batch.bytes.length) : null
+    return isAppended ? this.#applyBackpressure(mirror.partition, batch.bytes.length) : null
   }
 
   /**
@@ -228,7 +228,7 @@ export class LinkReader implements AsyncDisposable {
     const theirs = (await fetchBatches(client, { ...place, offset: batchLastOffset(ours, 0) }, bounds))?.[0]
     // If the source has already deleted the mirror's last batch, assume that the logs have not diverged. The mirror will delete that batch
     // too.
-    return theirs !== undefined && contradict(theirs, withoutMirrorEnds(ours)) ? 'diverged' : 'continues'
+    return theirs !== undefined && batchesConflict(theirs, withoutMirrorEnds(ours)) ? 'diverged' : 'continues'
   }
 
   /** Returns whether the batch was appended. */
@@ -258,7 +258,7 @@ export class LinkReader implements AsyncDisposable {
     else mirror.fail('The log of this mirror has failed', RETRY_MS)
   }
 
-  #keepPace({ log }: Partition, bytes: number): Promise<void> | null {
+  #applyBackpressure({ log }: Partition, bytes: number): Promise<void> | null {
     this.#unsyncedBytes += bytes
     if (this.#unsyncedBytes < UNSYNCED_BYTES_MAX) return null
     this.#unsyncedBytes = 0
@@ -268,9 +268,9 @@ export class LinkReader implements AsyncDisposable {
 
   /** Handles a partition whose fetch has stopped, because its offset is out of range, the topic is gone, or the source denied access. */
   async #stopped(position: PartitionPosition, error: Error): Promise<void> {
-    const mirror = this.#copied.get(placeOf(position))
+    const mirror = this.#copied.get(partitionKey(position))
     if (mirror?.position !== position) return
-    this.#copied.delete(placeOf(position))
+    this.#copied.delete(partitionKey(position))
     mirror.position = null
     const isOutOfRange = error instanceof ProtocolError && error.error === 'OFFSET_OUT_OF_RANGE'
     if (!isOutOfRange) return mirror.fail(error.message, RETRY_MS)
@@ -400,7 +400,7 @@ function appendMirrored(partition: Partition, batch: Buffer): BatchRejection | n
   const baseOffset = batchBaseOffset(batch, 0)
   const isAfterLogEnd = baseOffset >= log.logEndOffset && batchLastOffset(batch, 0) >= baseOffset
   if (!isAfterLogEnd) return rejectBatch('CORRUPT_MESSAGE')
-  unlessFailing(() => log.appendAsFollower(batch, 0))
+  nullOnStorageFailure(() => log.appendAsFollower(batch, 0))
   return replicate(partition, baseOffset)
 }
 
@@ -408,13 +408,13 @@ function appendMirrored(partition: Partition, batch: Buffer): BatchRejection | n
 function endMirror(partition: Partition, timestampMs: number): BatchRejection | null {
   const { log, appendError, rules, topicId, leaderEpoch } = partition
   if (appendError !== null || !rules.isMirror) return rejectBatch(appendError ?? 'NOT_LEADER_OR_FOLLOWER')
-  const open = unlessFailing(() => log.producers.described().filter((one) => one.currentTxnFirstOffset >= 0))
+  const open = nullOnStorageFailure(() => log.producers.described().filter((one) => one.currentTxnFirstOffset >= 0))
   if (open === null) return rejectBatch('KAFKA_STORAGE_ERROR')
   const markers = open.map(({ producerId, producerEpoch, coordinatorEpoch }) =>
     buildEndTransactionBatch({ commit: false, producerId, producerEpoch, coordinatorEpoch, timestampMs }),
   )
   for (const batch of [...markers, buildMirrorEndBatch({ topicId, timestampMs })]) {
-    const baseOffset = unlessFailing(() => log.append(batch, 0, { leaderEpoch, appendTimeMs: timestampMs }))
+    const baseOffset = nullOnStorageFailure(() => log.append(batch, 0, { leaderEpoch, appendTimeMs: timestampMs }))
     const failure = baseOffset === null ? rejectBatch('KAFKA_STORAGE_ERROR') : replicate(partition, baseOffset)
     if (failure !== null) return failure
   }

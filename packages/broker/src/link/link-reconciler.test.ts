@@ -71,14 +71,14 @@ test('a former controller does not treat offsets synced by the new controller as
     const isController = () => controller === id
     return new MirroredOffsets({ ...ALL_GROUPS, source: there, own: here, isController })
   })
-  const bring = async (offset: number, offsets: MirroredOffsets) => {
+  const syncOffsets = async (offset: number, offsets: MirroredOffsets) => {
     await clusters.until(alterGroupOffsets(there, 'bills', { offsets: [{ ...PLACE, offset }] }))
-    await clusters.until(offsets.bring([MIRROR]))
+    await clusters.until(offsets.syncOffsets([MIRROR]))
   }
-  await bring(1, first!)
+  await syncOffsets(1, first!)
   controller = 2
-  await bring(2, second!)
-  await bring(3, first!)
+  await syncOffsets(2, second!)
+  await syncOffsets(3, first!)
   const [described] = await clusters.until(describeConfigs(here, [LINK]))
   assert.equal(described!.entries.find(({ name }) => name === 'own.groups')?.value, undefined)
 })
@@ -118,7 +118,7 @@ test('looks up each group’s coordinator only once, and lists the local groups 
   }
   const clusters = { source: client, own: client, isController: () => true }
   const offsets = new MirroredOffsets({ ...ALL_GROUPS, ...clusters, ownGroups })
-  for (let rounds = 0; rounds < 3; rounds++) await settled(time, offsets.bring([MIRROR]), 1000)
+  for (let rounds = 0; rounds < 3; rounds++) await settled(time, offsets.syncOffsets([MIRROR]), 1000)
   assert.deepEqual([broker.count(OffsetFetch), broker.count(FindCoordinator), lookups], [12, 4, 3])
 })
 

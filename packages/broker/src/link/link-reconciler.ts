@@ -145,7 +145,7 @@ export class LinkReconciler implements AsyncDisposable {
 
   async #followGroups(): Promise<void> {
     const { own, link } = this.#options
-    const rejected = await this.#offsets.bring(await describeMirrors(own, { link, signal: this.#stop.signal }))
+    const rejected = await this.#offsets.syncOffsets(await describeMirrors(own, { link, signal: this.#stop.signal }))
     this.#failures.retain((subject) => !subject.startsWith('group:') || rejected.has(subject.slice('group:'.length)))
     for (const [groupId, error] of rejected) {
       this.#failures.failed(`group:${groupId}`, `Cannot copy the offsets of group "${groupId}"`, error)
@@ -223,7 +223,7 @@ export class LinkReconciler implements AsyncDisposable {
     // The source may be unavailable, so a forced promotion does not contact it.
     await this.#release(forced!)
     // Copy the offsets once more, because groups may have committed since the last sync round.
-    await this.#offsets.bring(caughtUp!.flatMap(({ name }) => byTopic.get(name)!))
+    await this.#offsets.syncOffsets(caughtUp!.flatMap(({ name }) => byTopic.get(name)!))
     await this.#release(caughtUp!)
   }
 

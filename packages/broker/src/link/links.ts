@@ -240,7 +240,7 @@ interface OwnNetworkOptions {
   /** This broker's inter-broker address, as HOST:PORT. */
   readonly ownAddress: () => string
   /** Serves a connection from this broker to itself. */
-  readonly serveOwn: (connection: Connection) => void
+  readonly serveLoopback: (connection: Connection) => void
 }
 
 /**
@@ -262,10 +262,10 @@ class OwnNetwork implements Network {
   }
 
   async connect(options: ConnectOptions): Promise<Connection> {
-    const { peers, ownAddress, serveOwn } = this.#options
+    const { peers, ownAddress, serveLoopback } = this.#options
     const host = options.host.includes(':') ? `[${options.host}]` : options.host
     if (`${host}:${options.port}` !== ownAddress()) return await peers.connect(options)
-    this.#listening ??= this.#inside.listen({ ...INSIDE, accept: serveOwn })
+    this.#listening ??= this.#inside.listen({ ...INSIDE, accept: serveLoopback })
     await this.#listening
     return await this.#inside.connect({ ...options, ...INSIDE })
   }

@@ -63,15 +63,15 @@ export class MirroredOffsets {
    * Copies the offsets of all groups. Resolves with the errors of the groups that a cluster rejects permanently. Rejects if a cluster is
    * unavailable, or if a group is temporarily unreadable; in the second case, the offsets of all other groups have been copied.
    */
-  async bring(mirrors: readonly MirrorDescription[]): Promise<ReadonlyMap<string, Error>> {
-    const round = this.#round.then(async () => await this.#bring(mirrors))
+  async syncOffsets(mirrors: readonly MirrorDescription[]): Promise<ReadonlyMap<string, Error>> {
+    const round = this.#round.then(async () => await this.#syncGroup(mirrors))
     this.#round = round.catch(() => undefined)
     return await round
   }
 
-  async #bring(mirrors: readonly MirrorDescription[]): Promise<ReadonlyMap<string, Error>> {
+  async #syncGroup(mirrors: readonly MirrorDescription[]): Promise<ReadonlyMap<string, Error>> {
     const { source, isWanted, ownGroups, signal } = this.#options
-    const ends = new Map(mirrors.map((mirror) => [placeOf(mirror), mirror.endOffset]))
+    const ends = new Map(mirrors.map((mirror) => [partitionKey(mirror), mirror.endOffset]))
     const rejected = new Map<string, Error>()
     if (ends.size === 0) return rejected
     // Share groups have no committed offsets.
@@ -107,10 +107,10 @@ export class MirroredOffsets {
   async #follow(group: FollowedGroup, { ends, marks }: { ends: Offsets; marks: OwnGroups }): Promise<void> {
     const { groupId, there, here, committed } = group
     const bounds = { timeoutMs: TIMEOUT_MS, signal: this.#options.signal }
-    const theirs = (await committedIn(there, bounds)).filter((row) => ends.has(placeOf(row)))
+    const theirs = (await committedIn(there, bounds)).filter((row) => ends.has(partitionKey(row)))
     if (theirs.length === 0) return
     const rows = await committedIn(here, bounds)
-    const ours = new Map(rows.map((row) => [placeOf(row), row.offset]))
+    const ours = new Map(rows.map((row) => [partitionKey(row), row.offset]))
     if (marks.has(groupId, null)) {
       // The group was deleted in this cluster, so the link resumes copying its offsets from the source.
       if (rows.length === 0) await this.#mark('subtract', OwnGroups.item(groupId, null))
@@ -119,11 +119,11 @@ export class MirroredOffsets {
     let failure: unknown = null
     for (const [topic, some] of Map.groupBy(theirs, (row) => row.topic)) {
       if (marks.has(groupId, topic)) {
-        for (const row of some) committed.delete(placeOf(row))
+        for (const row of some) committed.delete(partitionKey(row))
         if (rows.some((row) => row.topic === topic)) continue
         await this.#mark('subtract', OwnGroups.item(groupId, topic))
       }
-      const wanted = some.map((row) => ({ ...row, offset: Math.min(row.offset, ends.get(placeOf(row))!) }))
+      const wanted = some.map((row) => ({ ...row, offset: Math.min(row.offset, ends.get(partitionKey(row))!) }))
       await this.#followTopic(group, { topic, wanted, ours }).catch((error: unknown) => {
         failure ??= error
       })
@@ -134,25 +134,26 @@ export class MirroredOffsets {
   async #followTopic(group: FollowedGroup, { topic, wanted, ours }: FollowedTopic): Promise<void> {
     const { groupId, committed } = group
     const isForeign = (row: CommittedOffset): boolean => {
-      const [present, own] = [ours.get(placeOf(row)), committed.get(placeOf(row))]
+      const [present, own] = [ours.get(partitionKey(row)), committed.get(partitionKey(row))]
       return present !== undefined && own !== undefined && present !== own && present !== row.offset
     }
     if (wanted.some(isForeign)) return await this.#mark('append', OwnGroups.item(groupId, topic))
     // Treat an offset that equals the source's as committed by the link, so that a new controller can recognize previously synced offsets.
-    for (const row of wanted) if (ours.get(placeOf(row)) === row.offset) committed.set(placeOf(row), row.offset)
+    for (const row of wanted)
+      if (ours.get(partitionKey(row)) === row.offset) committed.set(partitionKey(row), row.offset)
     const offsets = wanted.filter((row) => {
-      const present = ours.get(placeOf(row)) ?? -1
-      return present < row.offset || (present > row.offset && committed.has(placeOf(row)))
+      const present = ours.get(partitionKey(row)) ?? -1
+      return present < row.offset || (present > row.offset && committed.has(partitionKey(row)))
     })
     if (offsets.length === 0 || (await this.#commit(group, offsets))) return
-    const hasOffsets = wanted.some((row) => ours.has(placeOf(row)))
+    const hasOffsets = wanted.some((row) => ours.has(partitionKey(row)))
     if (hasOffsets) await this.#mark('append', OwnGroups.item(groupId, topic))
   }
 
   /** Commits the group's offsets in this cluster. Returns false if a local member subscribes to the topic. */
   async #commit({ groupId, here, committed }: FollowedGroup, rows: readonly CommittedOffset[]): Promise<boolean> {
     // Forget the previous offsets first, because the outcome of the commit is unknown if the response is lost.
-    for (const row of rows) committed.delete(placeOf(row))
+    for (const row of rows) committed.delete(partitionKey(row))
     const offsets = rows.map(({ topic, partition, offset, metadata }) => ({ topic, partition, offset, metadata }))
     const bounds = { timeoutMs: TIMEOUT_MS, signal: this.#options.signal }
     const commit = { offsets, identity: null, unlessSubscribed: true, ...bounds }
@@ -161,8 +162,8 @@ export class MirroredOffsets {
       ...bounds,
     })
     const failed = outcomes.filter(({ error }) => error !== 'NONE')
-    const places = new Set(failed.map(placeOf))
-    for (const row of rows) if (!places.has(placeOf(row))) committed.set(placeOf(row), row.offset)
+    const places = new Set(failed.map(partitionKey))
+    for (const row of rows) if (!places.has(partitionKey(row))) committed.set(partitionKey(row), row.offset)
     const [first] = failed
     // A coordinator of an earlier release rejects the commit whenever the group has members.
     if (first?.error === 'GROUP_SUBSCRIBED_TO_TOPIC' || first?.error === 'UNKNOWN_MEMBER_ID') return false
@@ -191,11 +192,11 @@ function canRetry(error: unknown): boolean {
   return error instanceof ProtocolError && error.retriable
 }
 
-interface Place {
+interface TopicPartition {
   readonly topic: string
   readonly partition: number
 }
 
-export function placeOf({ topic, partition }: Place): string {
+export function partitionKey({ topic, partition }: TopicPartition): string {
   return `${topic} ${partition}`
 }

@@ -81,7 +81,7 @@ async function leaderConnection(client: Client, { topic, partition }: Omit<Batch
  * Whether two logs have diverged, given the batch that each returns for the same offset. Each cluster compacts independently, so batches
  * that do not overlap are no evidence of divergence, and a compacted batch is matched by its header.
  */
-export function contradict(one: Buffer, other: Buffer): boolean {
+export function batchesConflict(one: Buffer, other: Buffer): boolean {
   const [a, b] = [readBatchHeader(one, 0), readBatchHeader(other, 0)]
   if (a.lastOffset < b.baseOffset || b.lastOffset < a.baseOffset) return false
   if (a.baseOffset !== b.baseOffset || a.lastOffset !== b.lastOffset) return true

@@ -166,7 +166,7 @@ export class LagAges<Place extends object> {
     const last = ends.at(-1)
     if (last?.offset === offset) last.atMs = atMs
     else ends.push({ atMs, offset })
-    if (ends.length > ENDS_MAX) ends.splice(leastMissed(ends, atMs), 1)
+    if (ends.length > ENDS_MAX) ends.splice(sampleToEvict(ends, atMs), 1)
     this.#ends.set(place, ends)
   }
 
@@ -182,7 +182,7 @@ export class LagAges<Place extends object> {
 }
 
 /** Selects the sample to evict, by minimizing the resulting time gap relative to the sample's age. */
-function leastMissed(ends: readonly End[], nowMs: number): number {
+function sampleToEvict(ends: readonly End[], nowMs: number): number {
   const gaps = ends.slice(1, -1).map(({ atMs }, i) => (ends[i + 2]!.atMs - ends[i]!.atMs) / (nowMs - atMs))
   return gaps.indexOf(Math.min(...gaps)) + 1
 }

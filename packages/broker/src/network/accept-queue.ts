@@ -41,7 +41,7 @@ export class AcceptQueue implements Disposable {
     const ms = waitMs()
     if (ms === 0) return enter(socket)
     this.#waiting.push(new WaitingSocket(socket))
-    this.#letInAfter(ms)
+    this.#admitAfter(ms)
   }
 
   closeAfter(socket: Socket, ms: number): void {
@@ -55,19 +55,19 @@ export class AcceptQueue implements Disposable {
     this.#closedLater.set(socket, this.#options.timers.after(ms, close))
   }
 
-  #letInAfter(ms: number): void {
+  #admitAfter(ms: number): void {
     this.#turn = this.#options.timers.after(ms, () => {
       this.#turn = null
-      this.#letIn(this.#waiting.shift()!)
+      this.#admit(this.#waiting.shift()!)
       while (this.#waiting.length > 0) {
         const nextMs = this.#options.waitMs()
-        if (nextMs > 0) return this.#letInAfter(nextMs)
-        this.#letIn(this.#waiting.shift()!)
+        if (nextMs > 0) return this.#admitAfter(nextMs)
+        this.#admit(this.#waiting.shift()!)
       }
     })
   }
 
-  #letIn({ socket, isClosed }: WaitingSocket): void {
+  #admit({ socket, isClosed }: WaitingSocket): void {
     if (isClosed) return
     this.#options.enter(socket)
     if (!this.#closedLater.has(socket)) socket.resume()

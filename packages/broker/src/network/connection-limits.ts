@@ -31,7 +31,7 @@ export class ConnectionLimits {
    * connections and cause replicas to drop out of the ISR.
    */
   admit(address: string, given: BrokerConfig, listener: string): string | null {
-    const full = this.fullBecause(given, listener)
+    const full = this.limitReachedReason(given, listener)
     if (full !== null) return full
     const config = configForConnections(given)
     const ofAddress = this.#byAddress.get(address) ?? 0
@@ -45,7 +45,7 @@ export class ConnectionLimits {
   }
 
   /** Returns the reason if the listener is full, regardless of the client's address. Otherwise returns null. */
-  fullBecause(given: BrokerConfig, listener: string): string | null {
+  limitReachedReason(given: BrokerConfig, listener: string): string | null {
     const { connectionsMax } = configForConnections(given)
     const ofListener = this.#byListener.get(listener) ?? 0
     const ownMax = given.listenerConnectionsMax(listener)

@@ -110,6 +110,7 @@ test('a connection quota can be set for a host name', async () => {
   limits.rates.publish(new Map([['', { entity: { ip: 'app.example' }, values }]]))
   await limits.learnHosts(brokerConfig(), async () => '10.0.0.1')
   const arrival = { listener: 'PLAINTEXT', config: brokerConfig(), nowMs: 0 }
-  const waits = (address: string) => Array.from({ length: 11 }, () => limits.rates.tooFastMs(address, arrival))
+  const waits = (address: string) =>
+    Array.from({ length: 11 }, () => limits.rates.recordAndGetThrottleMs(address, arrival))
   assert.deepEqual([waits('10.0.0.1').at(-1), waits('10.0.0.2').at(-1)], [1000, 0])
 })

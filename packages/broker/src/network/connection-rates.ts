@@ -76,7 +76,7 @@ export class ConnectionRates {
    * Records a new connection for its address. If the address exceeds its quota, returns the throttle time, and the connection is not
    * counted in any rate.
    */
-  tooFastMs(address: string, arrival: Arrival): number {
+  recordAndGetThrottleMs(address: string, arrival: Arrival): number {
     const key = addressKey(address)
     const limit = this.#addressLimits.get(key) ?? this.#hostLimit(key) ?? this.#otherLimit
     if (limit === undefined) return 0
@@ -85,11 +85,11 @@ export class ConnectionRates {
     this.#byAddress.set(key, rate)
     if (this.#byAddress.size > ADDRESSES_MAX) this.#byAddress.delete(this.#byAddress.keys().next().value!)
     const { listener, config, nowMs } = arrival
-    const tooFastMs = count(rate, limit, arrival)
-    if (tooFastMs === 0) return 0
+    const recordAndGetThrottleMs = count(rate, limit, arrival)
+    if (recordAndGetThrottleMs === 0) return 0
     const counted = config.isOnlyForBrokers(listener) ? [] : [this.#all]
     for (const one of [rate, this.#rateOf(listener), ...counted]) one.record(-1, config.clientQuotaWindows, nowMs)
-    return tooFastMs
+    return recordAndGetThrottleMs
   }
 
   /**

@@ -101,7 +101,7 @@ export class ClientConnection {
   /** Whether a handler has called `holdNext`, and its promise has not settled. */
   #isHeld = false
   /** Whether the connection has yielded, and resumes in a later event loop iteration. */
-  #isResting = false
+  #hasYielded = false
   /** Set while the client is throttled by a quota. */
   #pause: { readonly endMs: number; readonly timer: Timer } | null = null
   #socketPaused = false
@@ -250,8 +250,8 @@ export class ClientConnection {
   #received(bytes: Buffer): void {
     this.#receivedBytes += bytes.length
     this.#options.client.uncountedMs += TRANSFER_MS + bytes.length * TRANSFER_BYTE_MS
-    if (!this.#isResting && this.#options.turn.isSpent()) {
-      this.#isResting = true
+    if (!this.#hasYielded && this.#options.turn.isSpent()) {
+      this.#hasYielded = true
       this.#assembler.rest()
       this.#options.turn.rest(this.#wake)
     }
@@ -259,7 +259,7 @@ export class ClientConnection {
   }
 
   readonly #wake = (): void => {
-    this.#isResting = false
+    this.#hasYielded = false
     if (!this.#closed) this.#continue()
   }
 
@@ -434,7 +434,7 @@ export class ClientConnection {
   #hasCapacity(): boolean {
     return (
       !this.#isHeld &&
-      !this.#isResting &&
+      !this.#hasYielded &&
       !this.#ending &&
       !this.#closed &&
       this.requestsInFlight < REQUESTS_IN_FLIGHT_MAX &&

@@ -51,7 +51,7 @@ export interface FrameAssemblerOptions {
 const GROWTH_MIN = 0.01
 
 /** The first three bytes from a TLS client: a handshake record of version 1.0 or 1.2. */
-const TLS_BEGINNINGS = [0x160301, 0x160303]
+const TLS_PREFIXES = [0x160301, 0x160303]
 /**
  * The sixth byte that a TLS client sends (ClientHello). Among Kafka requests, only Fetch has this value at that position, and no Fetch
  * request is as large as the TLS prefix would imply.
@@ -59,20 +59,20 @@ const TLS_BEGINNINGS = [0x160301, 0x160303]
 const CLIENT_HELLO = 1
 
 /** The first four bytes of an HTTP request. Read as a frame size, each exceeds a gigabyte. */
-const HTTP_BEGINNINGS = ['GET ', 'HEAD', 'POST', 'PUT ', 'DELE', 'OPTI', 'PATC'].map((text) =>
+const HTTP_PREFIXES = ['GET ', 'HEAD', 'POST', 'PUT ', 'DELE', 'OPTI', 'PATC'].map((text) =>
   Buffer.from(text).readInt32BE(),
 )
 
 /** A lower bound for TLS and HTTP prefixes when they are read as a frame size. */
-const OTHERS_LEAST = 0x1603_0000
+const FOREIGN_PREFIX_MIN = 0x1603_0000
 
 /**
  * Whether the client speaks TLS or HTTP. This is checked even if the size limit would allow such a frame, because the client would
  * otherwise hang.
  */
 function isOther(size: number, bytes: Buffer, bodyAt: number): boolean {
-  if (size < OTHERS_LEAST) return false
-  return HTTP_BEGINNINGS.includes(size) || (TLS_BEGINNINGS.includes(size >>> 8) && bytes[bodyAt + 1] === CLIENT_HELLO)
+  if (size < FOREIGN_PREFIX_MIN) return false
+  return HTTP_PREFIXES.includes(size) || (TLS_PREFIXES.includes(size >>> 8) && bytes[bodyAt + 1] === CLIENT_HELLO)
 }
 
 /** Reads the API key of the request at `at`. This avoids Buffer's read methods, which allocate when they validate their arguments. */
@@ -164,7 +164,7 @@ export class FrameAssembler {
   ready(): void {
     if (!this.#ownerBusy || this.#closed) return
     this.#ownerBusy = false
-    this.#goOn()
+    this.#processBuffered()
   }
 
   /** Releases all buffers and reserved bytes. */
@@ -181,7 +181,7 @@ export class FrameAssembler {
     return this.#ownerBusy || this.#withdraw !== null
   }
 
-  #goOn(): void {
+  #processBuffered(): void {
     const from = this.#bufferedFrom
     const buffered = this.#takeBuffered()
     if (buffered !== null) {
@@ -209,7 +209,7 @@ export class FrameAssembler {
     if (!this.#accepts(size, bytes, bodyAt)) return bytes.length
     if (bodyAt + size > bytes.length) return this.#assemble(bytes, at)
     if (!this.#mayStart(size < KEY_BYTES ? NO_KEY : apiKeyAt(bytes, bodyAt))) return at
-    this.#hand(bytes, bodyAt, bodyAt + size)
+    this.#emitFrame(bytes, bodyAt, bodyAt + size)
     return bodyAt + size
   }
 
@@ -239,14 +239,14 @@ export class FrameAssembler {
   #accepts(size: number, bytes: Buffer, bodyAt: number): boolean {
     if (size > 0 && size <= this.#frameBytesMax && !isOther(size, bytes, bodyAt)) return true
     this.#closed = true
-    if (HTTP_BEGINNINGS.includes(size)) {
+    if (HTTP_PREFIXES.includes(size)) {
       const begin = Buffer.alloc(SIZE_BYTES + bytes.length - bodyAt)
       begin.writeInt32BE(size)
       bytes.copy(begin, SIZE_BYTES, bodyAt)
       if (this.#options.http?.(begin)) return false
     }
     this.#options.rejected(
-      TLS_BEGINNINGS.includes(size >>> 8)
+      TLS_PREFIXES.includes(size >>> 8)
         ? 'received a TLS handshake on a plaintext listener'
         : `invalid request size of ${size} bytes; the size must be between 1 and socket.request.max.bytes=${this.#frameBytesMax} (the limit is lower before authentication)`,
     )
@@ -266,7 +266,7 @@ export class FrameAssembler {
     this.#withdraw = this.#bodyShare.take(this.#bodyCharge, () => {
       this.#withdraw = null
       this.#beginBody()
-      if (!this.#ownerBusy) this.#goOn()
+      if (!this.#ownerBusy) this.#processBuffered()
     })
     if (this.#withdraw === null) {
       this.#beginBody()
@@ -291,7 +291,7 @@ export class FrameAssembler {
     const copied = bytes.copy(body, this.#bodyFilled, at, at + this.#bodySize - this.#bodyFilled)
     this.#bodyFilled += copied
     if (this.#bodyFilled === this.#bodySize) {
-      this.#hand(body, 0, this.#bodySize)
+      this.#emitFrame(body, 0, this.#bodySize)
       this.#dropBody()
     }
     return at + copied
@@ -304,7 +304,7 @@ export class FrameAssembler {
     this.#body = null
   }
 
-  #hand(buffer: Buffer, start: number, end: number): void {
+  #emitFrame(buffer: Buffer, start: number, end: number): void {
     if (!this.#options.frame(buffer, start, end) && !this.#closed) this.#stall()
   }
 

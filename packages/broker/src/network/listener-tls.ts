@@ -166,7 +166,7 @@ export class ListenerTls implements Disposable {
         event: 'tls.certificates-reloaded',
         ...taskFields('certificate-reload', name),
       })
-      if (isApart) logger.warn(APART, { event: 'tls.peers-untrusted' })
+      if (isApart) logger.warn(TRUST_BROKEN_MESSAGE, { event: 'tls.peers-untrusted' })
     } catch (error) {
       if (!(error instanceof TlsSettingsError)) throw error
       logger.error(`Listener ${name} failed to reload its certificates and keeps the old ones: ${error.message}`, {
@@ -191,7 +191,7 @@ export class ListenerTls implements Disposable {
   }
 }
 
-const APART =
+const TRUST_BROKEN_MESSAGE =
   'This broker and brokers with the old certificates no longer trust each other. Replace the old certificates now. In future rotations, make all brokers trust both CAs first'
 
 /** Whether a broker with the old settings and a broker with the new settings trust each other. */

@@ -143,16 +143,16 @@ export class BrokerListener implements AsyncDisposable {
 
   #enter(socket: Socket): void {
     const { config, limits, authorizer, tls, mechanisms } = this.#options
-    const full = limits.fullBecause(config(), this.name)
+    const full = limits.limitReachedReason(config(), this.name)
     if (full !== null) return this.#refuse(socket, full)
-    const tooFastMs = limits.rates.tooFastMs(socket.remoteAddress, this.#arrival())
-    if (tooFastMs > 0) {
+    const recordAndGetThrottleMs = limits.rates.recordAndGetThrottleMs(socket.remoteAddress, this.#arrival())
+    if (recordAndGetThrottleMs > 0) {
       limits.outcomes.refused.add()
       this.#clientLog.warn(
         `Refused a connection from ${socket.remoteAddress}: connection_creation_rate quota exceeded`,
         { event: 'connection.quota-exceeded' },
       )
-      return this.#acceptQueue.closeAfter(socket, tooFastMs)
+      return this.#acceptQueue.closeAfter(socket, recordAndGetThrottleMs)
     }
     const rejection = limits.admit(socket.remoteAddress, config(), this.name)
     if (rejection !== null) return this.#refuse(socket, rejection)
@@ -192,7 +192,7 @@ export class BrokerListener implements AsyncDisposable {
    * Serves an internal connection of this broker. It needs no authentication, has all permissions, and is exempt from the connection
    * limits.
    */
-  serveOwn(socket: Socket, brokerId: number): void {
+  serveLoopback(socket: Socket, brokerId: number): void {
     const { http: _, ...options } = this.#options
     const { config, frames, limits, authorizer } = options
     const connectionId = limits.newId()

@@ -31,7 +31,7 @@ import { isService } from '../security/service-principal.ts'
 /** The time that a client has to complete authentication. */
 export const AUTH_MS_MAX = 10_000
 /** Minimum interval between the starts of two re-authentications. */
-const AGAIN_MS_MIN = 1_000
+const REAUTH_INTERVAL_MS_MIN = 1_000
 /** Maximum length of a user name in the log. */
 const LOGGED_NAME_MAX = 100
 
@@ -73,7 +73,7 @@ export class SaslAuthenticator {
   /** The SASL exchange in progress. */
   #exchange: Exchange | null = null
   #session: Session | null = null
-  #beganAgainMs = Number.NEGATIVE_INFINITY
+  #lastReauthMs = Number.NEGATIVE_INFINITY
 
   constructor(options: SaslAuthenticatorOptions) {
     this.#options = options
@@ -224,10 +224,10 @@ export class SaslAuthenticator {
   #serve(session: Session, client: ClientIdentity, frame: Frame, receivedMs: number): Dispatched {
     if (session.endMs !== Number.POSITIVE_INFINITY) {
       const reader = new Reader(frame.buffer, frame.start, frame.end)
-      const isAgain = reader.int16() === SaslHandshake.key && receivedMs - this.#beganAgainMs >= AGAIN_MS_MIN
+      const isAgain = reader.int16() === SaslHandshake.key && receivedMs - this.#lastReauthMs >= REAUTH_INTERVAL_MS_MIN
       reader.at = frame.start
       if (isAgain) {
-        this.#beganAgainMs = receivedMs
+        this.#lastReauthMs = receivedMs
         return this.#handshake(client, reader)
       }
       // Inter-broker SASL sessions do not expire, because the peer's cluster membership is verified separately

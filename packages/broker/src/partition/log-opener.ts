@@ -168,10 +168,10 @@ export class LogOpener implements AsyncDisposable {
   }
 
   /** Called when the partition's log is open, possibly after a failure. */
-  cameBack({ topicId, topicName, index, logEndOffset }: Partition): void {
+  markOnline({ topicId, topicName, index, logEndOffset }: Partition): void {
     const key = keyOf(topicId, index)
     if (!this.#offline.has(key)) return
-    this.#offline.cameBack(key)
+    this.#offline.markOnline(key)
     this.#options.logger.info('A partition is online again', {
       event: 'partition.online',
       topic: topicName,
@@ -202,11 +202,11 @@ export class LogOpener implements AsyncDisposable {
       const name = nameOf(replica)
       if (this.#opening.has(name)) continue
       this.#waiting.delete(key)
-      this.#opening.set(name, { replica, done: this.#openAndGoOn(replica) })
+      this.#opening.set(name, { replica, done: this.#openAndContinue(replica) })
     }
   }
 
-  async #openAndGoOn(replica: Replica): Promise<void> {
+  async #openAndContinue(replica: Replica): Promise<void> {
     // Opening a small log never yields to the event loop. Without this wait, a topic with a thousand partitions would block the event loop
     // for a second.
     await nextTurn(this.#options.timers)
@@ -291,7 +291,7 @@ export class LogOpener implements AsyncDisposable {
     const partitionName = { topicName: topic.name, index: image.index }
     const held = heldAt(topic.id, image.index)
     // The log summary from the last clean shutdown is invalid after a failure.
-    const recalled = held === undefined ? partitionDirectories.recall(partitionName, topic.id) : null
+    const recalled = held === undefined ? partitionDirectories.cleanShutdownSummary(partitionName, topic.id) : null
     const directory =
       recalled?.directory ??
       (await partitionDirectories.place(partitionName, {
@@ -313,7 +313,7 @@ export class LogOpener implements AsyncDisposable {
       logStartOffset: known?.logStartOffset ?? logStarts.get(topic.name, image.index) ?? 0,
     }
     const lostSegment = recalled === null ? this.#lostSegmentOf(replica, { path, ...offsets }) : null
-    const cleanShutdown = directory.wasCleanlyStopped && partitionDirectories.isAsFound(partitionName)
+    const cleanShutdown = directory.wasCleanlyStopped && partitionDirectories.isUnchangedSinceStartup(partitionName)
     const opening = Partition.open({
       ...partitionName,
       topicId: topic.id,

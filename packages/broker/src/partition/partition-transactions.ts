@@ -9,10 +9,10 @@ import type { Log } from '@ottla/storage'
 import { rejectBatch } from './leader/batch-validation.ts'
 import { forgottenTransaction } from './leader/leader-appends.ts'
 import type { LeaderRole } from './leader/leader-role.ts'
-import { type BatchWaiter, PromisedWaiter } from './leader/offset-waiters.ts'
+import { type BatchWaiter, PromiseWaiter } from './leader/offset-waiters.ts'
 import type { AppendResult, TransactionMarker } from './leader/partition-requests.ts'
 import type { TransactionGuard } from './leader/transaction-guards.ts'
-import { unlessFailing } from './storage/unless-failing.ts'
+import { nullOnStorageFailure } from './storage/unless-failing.ts'
 
 /** How long a transaction coordinator waits for a marker to be replicated. Equal to Kafka's `request.timeout.ms`. */
 export const MARKER_TIMEOUT_MS = 30_000
@@ -40,7 +40,7 @@ export class PartitionTransactions {
 
   /** Whether the producer has an open transaction in this partition with this epoch, so that its batches need no verification. */
   isOpen(producerId: number, epoch: number): boolean {
-    return unlessFailing(() => this.#partition.log.producers.hasOpenTransaction(producerId, epoch)) === true
+    return nullOnStorageFailure(() => this.#partition.log.producers.hasOpenTransaction(producerId, epoch)) === true
   }
 
   /** The coordinator epoch of the producer's last marker in this partition, or −1 if it is unknown. */
@@ -67,7 +67,7 @@ export class PartitionTransactions {
 
   /** See `forgottenTransaction`. Used by coordinators whose own logs contain transactional records. */
   forgotten(first: Pick<TransactionMarker, 'producerId' | 'epoch'>): TransactionMarker | null {
-    return unlessFailing(() => forgottenTransaction(this.#partition.log.producers, first))
+    return nullOnStorageFailure(() => forgottenTransaction(this.#partition.log.producers, first))
   }
 
   /**
@@ -96,7 +96,7 @@ export class PartitionTransactions {
    */
   async whenSafe(): Promise<void> {
     const { leaderRole, log } = this.#partition
-    const waiter = new PromisedWaiter()
+    const waiter = new PromiseWaiter()
     leaderRole!.awaitAppended({ acks: -1, timeoutMs: MARKER_TIMEOUT_MS, waiter }, log.logEndOffset - 1)
     await waiter.whenSafe
   }
@@ -114,6 +114,6 @@ export class PartitionTransactions {
   }
 
   #epochsOf(producerId: number) {
-    return unlessFailing(() => this.#partition.log.producers.epochsOf(producerId))
+    return nullOnStorageFailure(() => this.#partition.log.producers.epochsOf(producerId))
   }
 }

@@ -26,7 +26,7 @@ import type { History, RemoteRecords, RemoteStorage, TieredPartition } from './r
 import { LeadingEpochs, NEVER_FAILED } from './storage/leading-epochs.ts'
 import { RemovedTombstones } from './storage/removed-tombstones.ts'
 import type { TruncatedRecords } from './storage/truncated-records.ts'
-import { unlessFailing } from './storage/unless-failing.ts'
+import { nullOnStorageFailure } from './storage/unless-failing.ts'
 import type { PartitionRules } from './topic-rules.ts'
 
 export interface PartitionOptions {
@@ -75,7 +75,7 @@ export interface PartitionCluster extends LeaderCluster {
   readonly epochNeeded: () => void
 }
 
-const HOMELESS =
+const NO_OBJECT_STORE_MESSAGE =
   'Cannot accept records of a diskless topic because this broker has no object store. Start it with remote.log.storage.system.enable=true and the same object.store as the other brokers'
 
 export class Partition implements FollowedPartition, TieredPartition {
@@ -223,7 +223,10 @@ export class Partition implements FollowedPartition, TieredPartition {
   }
   /** Records below this offset are visible to read_committed consumers. */
   get lastStableOffset(): number {
-    return unlessFailing(() => this.#log.lastStableOffset(this.highWatermark, { isExact: true })) ?? this.logStartOffset
+    return (
+      nullOnStorageFailure(() => this.#log.lastStableOffset(this.highWatermark, { isExact: true })) ??
+      this.logStartOffset
+    )
   }
   /** Like `lastStableOffset`, but reads nothing from disk, so it may miss transactions that were open at the last start. */
   get knownStableOffset(): number {
@@ -472,7 +475,7 @@ export class Partition implements FollowedPartition, TieredPartition {
   /** The error that currently prevents appends, or null. */
   get appendError(): 'NOT_LEADER_OR_FOLLOWER' | 'KAFKA_STORAGE_ERROR' | null {
     if (!this.isLeader || this.#awaitsManifest) return 'NOT_LEADER_OR_FOLLOWER'
-    if (this.#isOffline || this.#isHomeless) return 'KAFKA_STORAGE_ERROR'
+    if (this.#isOffline || this.#lacksObjectStore) return 'KAFKA_STORAGE_ERROR'
     // This broker was elected while truncating its log, so the current records may still be removed.
     return this.#log.isUsable ? null : 'NOT_LEADER_OR_FOLLOWER'
   }
@@ -483,13 +486,14 @@ export class Partition implements FollowedPartition, TieredPartition {
   }
 
   /** Whether the partition is diskless but this broker has no object store, and so cannot store its records. */
-  get #isHomeless(): boolean {
+  get #lacksObjectStore(): boolean {
     return this.#rules.isDiskless && this.logStart.tiers?.diskless == null
   }
 
   append(request: AppendRequest): AppendOutcome {
     const appendError = this.appendError
-    if (appendError === 'KAFKA_STORAGE_ERROR' && this.#isHomeless) return rejectBatch(appendError, HOMELESS)
+    if (appendError === 'KAFKA_STORAGE_ERROR' && this.#lacksObjectStore)
+      return rejectBatch(appendError, NO_OBJECT_STORE_MESSAGE)
     const result = appendError === null ? this.#leader!.appends.append(request) : rejectBatch(appendError)
     if (result.kind === 'refused')
       this.noteRejected(sequenceOf(request.buffer, request.at), result.error, request.inspection)

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { idOf, PartitionsFixture } from '../testing/partitions-fixture.ts'
-import { PromisedWaiter } from './leader/offset-waiters.ts'
+import { PromiseWaiter } from './leader/offset-waiters.ts'
 import { RETRY_MS_MAX, RETRY_MS_MIN } from './storage/offline-logs.ts'
 
 const DELETE_DELAY_MS = 60_000
@@ -16,7 +16,7 @@ test('removing a replica closes its log, schedules its directory for deletion, a
   const partition = one.find('T')
   one.disk.holdSyncs()
   const buffer = testBatch()
-  const waiter = new PromisedWaiter()
+  const waiter = new PromiseWaiter()
   partition.append({ buffer, at: 0, end: buffer.length, acks: -1, timeoutMs: 1000, waiter })
   let woken = 0
   partition.waiters.add({ wake: () => void woken++ })
@@ -32,7 +32,7 @@ test('removing a replica closes its log, schedules its directory for deletion, a
   await one.time.run(1)
   assert.deepEqual(one.names(), [])
   await one.stop()
-  assert.equal(one.partitions.closedWhole, true)
+  assert.equal(one.partitions.closedCleanly, true)
 })
 
 test('a replica that is removed and re-added starts with an empty log', async () => {
@@ -99,7 +99,7 @@ test('a failed log that is removed is no longer counted as offline, and is not r
     assert.deepEqual(one.names(), [], `${delayMs}`)
     assert.equal(one.partitions.offlineCount, 0)
     await one.stop()
-    assert.equal(one.partitions.closedWhole, true)
+    assert.equal(one.partitions.closedCleanly, true)
   }
 })
 

@@ -29,7 +29,7 @@ test('reopens a failed log with all acknowledged records once the disk works aga
   await one.append(again)
   assert.deepEqual(one.failures, [], 'a full disk is a transient error')
   await one.stop()
-  assert.equal(one.partitions.closedWhole, true)
+  assert.equal(one.partitions.closedCleanly, true)
   assert.equal(one.time.pendingTimers, 0)
 })
 
@@ -299,7 +299,7 @@ test('a shutdown is unclean if a log that failed to open is still offline or bei
       one.publish([{ id: 'T' }, { id: 'U', name: 'u' }])
     }
     await one.stop()
-    assert.equal(one.partitions.closedWhole, false, meets)
+    assert.equal(one.partitions.closedCleanly, false, meets)
     assert.equal(one.time.pendingTimers, 0, meets)
   }
 })
@@ -323,7 +323,7 @@ test('a topic may be deleted while its failed log is being reopened', async () =
       [],
     )
     await one.stop()
-    assert.equal(one.partitions.closedWhole, true)
+    assert.equal(one.partitions.closedCleanly, true)
   }
 })
 

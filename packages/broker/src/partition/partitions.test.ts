@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { brokerConfig } from '../testing/broker-fixture.ts'
 import { idOf, PartitionsFixture } from '../testing/partitions-fixture.ts'
-import { PromisedWaiter } from './leader/offset-waiters.ts'
+import { PromiseWaiter } from './leader/offset-waiters.ts'
 import { RETRY_MS_MIN } from './storage/offline-logs.ts'
 
 test('opens the log of a partition in the metadata image, and writes the topic id to its directory', async () => {
@@ -100,7 +100,7 @@ test('deleting a topic closes its log, schedules its directory for deletion, and
   const partition = one.find('T')
   one.disk.holdSyncs()
   const buffer = testBatch()
-  const waiter = new PromisedWaiter()
+  const waiter = new PromiseWaiter()
   partition.append({ buffer, at: 0, end: buffer.length, acks: -1, timeoutMs: 1000, waiter })
   await one.time.settle()
   one.publish([{ id: 'U', name: 'u' }])
@@ -442,7 +442,7 @@ test('a log that fails to open at startup stays offline without affecting other 
   await one.append(one.find('T', 1))
   assert.deepEqual(one.failures, [])
   await one.stop()
-  assert.equal(one.partitions.closedWhole, false)
+  assert.equal(one.partitions.closedCleanly, false)
 })
 
 test('a shutdown is unclean if it begins before all logs are open', async () => {
@@ -451,10 +451,10 @@ test('a shutdown is unclean if it begins before all logs are open', async () => 
   one.start()
   one.publish([{ id: 'T', partitions: 20 }])
   await one.stop()
-  assert.equal(one.partitions.closedWhole, false)
+  assert.equal(one.partitions.closedCleanly, false)
   await one.open([{ id: 'T', partitions: 20 }])
   await Promise.all([one.stop(), one.stop()])
-  assert.equal(one.partitions.closedWhole, true)
+  assert.equal(one.partitions.closedCleanly, true)
 })
 
 test('does not start replica fetchers if the broker shuts down while it is opening its logs', async () => {
@@ -496,7 +496,7 @@ test('a new log that cannot be opened is retried, and does not affect other logs
   await one.time.run(RETRY_MS_MIN)
   await one.append(one.find('U'))
   await one.stop()
-  assert.equal(one.partitions.closedWhole, true)
+  assert.equal(one.partitions.closedCleanly, true)
 })
 
 test('the shutdown is not clean if a log fails while it is being closed', async () => {
@@ -505,5 +505,5 @@ test('the shutdown is not clean if a log fails while it is being closed', async 
   await one.append(one.find('T'))
   one.disk.failNext({ operation: 'sync', code: 'EIO' })
   await one.stop()
-  assert.equal(one.partitions.closedWhole, false)
+  assert.equal(one.partitions.closedCleanly, false)
 })

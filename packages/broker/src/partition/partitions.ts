@@ -21,7 +21,7 @@ import { failedLogs } from './replication/failed-log-reports.ts'
 import { type ClusterPorts, Replication } from './replication/replication.ts'
 import type { LogDirectory } from './storage/log-directories.ts'
 import { MissingDirectories } from './storage/missing-directories.ts'
-import { type GonePartition, PartitionDirectories } from './storage/partition-directories.ts'
+import { type DeletedPartition, PartitionDirectories } from './storage/partition-directories.ts'
 import type { TombstoneBounds } from './storage/removed-tombstones.ts'
 import { TopicSettings } from './topic-settings.ts'
 
@@ -58,7 +58,7 @@ export class Partitions implements AsyncDisposable {
   readonly health: DirectoryHealth
   readonly lostFiles: LostFiles
   #disposing: Promise<void> | null = null
-  #closedWhole = false
+  #closedCleanly = false
 
   constructor(options: PartitionsOptions) {
     this.#options = options
@@ -104,8 +104,8 @@ export class Partitions implements AsyncDisposable {
   }
 
   /** Whether every log was opened and closed without an error, and so is complete on disk. Valid only after disposal. */
-  get closedWhole(): boolean {
-    return this.#closedWhole
+  get closedCleanly(): boolean {
+    return this.#closedCleanly
   }
 
   /** Returns the partition, or undefined if this broker has no replica of the partition, or has not opened its log yet. */
@@ -314,7 +314,7 @@ export class Partitions implements AsyncDisposable {
     partitions[partition.index] = held
     this.#replication.failedLogReports.logOpened(partition.topicId, partition.index)
     if (partition.isOffline) return this.#wentOffline(partition)
-    this.#opener.cameBack(partition)
+    this.#opener.markOnline(partition)
     this.#applyImage(held, topic, image)
     this.#configure(held, topic)
     this.#replication.update(partition)
@@ -378,7 +378,7 @@ export class Partitions implements AsyncDisposable {
     return this.#removeDirectories(gone)
   }
 
-  #removeDirectories(gone: readonly GonePartition[]): Promise<void> {
+  #removeDirectories(gone: readonly DeletedPartition[]): Promise<void> {
     return this.#directories.remove(gone, this.#config!.int('log.segment.delete.delay.ms'))
   }
 
@@ -402,8 +402,8 @@ export class Partitions implements AsyncDisposable {
     await this.health.tryCheckpoint()
     const hasFailed = Array.from(this.all()).some((partition) => partition.isOffline)
     // A log that was never opened in this run may not have been closed cleanly by the previous process.
-    this.#closedWhole = this.#opener.areAllOpen && wereClosed && !hasFailed
-    if (this.#closedWhole) rememberLogs({ ...this.#options, removals: this.#removals }, [...this.#allHeld()])
+    this.#closedCleanly = this.#opener.areAllOpen && wereClosed && !hasFailed
+    if (this.#closedCleanly) rememberLogs({ ...this.#options, removals: this.#removals }, [...this.#allHeld()])
   }
 }
 

@@ -37,9 +37,9 @@ export class MutationQuotas {
   }
 
   /** Starts the accounting for one request. */
-  billOf(client: ChargedClient): MutationBill {
+  usageOf(client: ChargedClient): MutationUsage {
     const { clock } = this.#options
-    return new MutationBill({ clock, isStrict: client.isStrict, take: (partitions) => this.#take(client, partitions) })
+    return new MutationUsage({ clock, isStrict: client.isStrict, take: (partitions) => this.#take(client, partitions) })
   }
 
   /** Returns the time in ms until the client is back within its quota, or 0. */
@@ -61,18 +61,18 @@ export class MutationQuotas {
   }
 }
 
-interface MutationBillOptions {
+interface MutationUsageOptions {
   readonly clock: Clock
   readonly isStrict: boolean
   readonly take: (partitions: number) => number
 }
 
 /** Charges the partition mutations of one request to the client's quota. */
-class MutationBill {
-  readonly #options: MutationBillOptions
+class MutationUsage {
+  readonly #options: MutationUsageOptions
   #throttledUntilMs = Number.NEGATIVE_INFINITY
 
-  constructor(options: MutationBillOptions) {
+  constructor(options: MutationUsageOptions) {
     this.#options = options
   }
 

@@ -117,7 +117,7 @@ test('the ACL index makes the same decisions as a full scan that applies Kafkaâ€
           assert.equal(isAllowed, naive(acls, client, { operation, name }), `${operation} ${name}`)
         }
       }
-      assert.equal(rules.allowsSomewhere(client, 'write', 'topic'), naiveSomewhere(acls, client))
+      assert.equal(rules.allowsByResourceType(client, 'write', 'topic'), naiveSomewhere(acls, client))
     }),
     { numRuns: 2000 },
   )
@@ -139,7 +139,10 @@ test('incrementally updated rules match rules built from scratch', () => {
       for (const name of [...NAMES, 'abcd']) {
         assert.equal(rules.allowed(client, 'topic', name), rebuilt.allowed(client, 'topic', name), name)
       }
-      assert.equal(rules.allowsSomewhere(client, 'write', 'topic'), rebuilt.allowsSomewhere(client, 'write', 'topic'))
+      assert.equal(
+        rules.allowsByResourceType(client, 'write', 'topic'),
+        rebuilt.allowsByResourceType(client, 'write', 'topic'),
+      )
     }),
     { numRuns: 1000 },
   )

@@ -15,8 +15,8 @@ import { type AddressRange, addressKey, isInRange, parseRange } from './address-
 import { type AccessRules, type AclOperation, operationBit, type Requester, type ResourceType } from './authorizer.ts'
 import { isOwnedBy, isService } from './service-principal.ts'
 
-const EVERYBODY = 'User:*'
-const EVERY = '*'
+const WILDCARD_PRINCIPAL = 'User:*'
+const WILDCARD = '*'
 const EVERY_OPERATION = ~0
 
 /** Maps an allowed operation to the operation that it implies. A DENY ACL implies nothing. */
@@ -67,7 +67,7 @@ class Grants {
   }
 
   #permissionsAt(host: string): Permissions {
-    if (host === EVERY) return this.#everywhere
+    if (host === WILDCARD) return this.#everywhere
     const permissions: Permissions = { allowed: 0, denied: 0 }
     const range = parseRange(host)
     if (range !== null) {
@@ -141,7 +141,7 @@ class Patterns {
   permissionsOf(client: Requester, name: string): Permissions {
     const permissions: Permissions = { allowed: 0, denied: 0 }
     this.#collectLiteral(client, name, permissions)
-    if (name !== EVERY) this.#collectLiteral(client, EVERY, permissions)
+    if (name !== WILDCARD) this.#collectLiteral(client, WILDCARD, permissions)
     this.#collectPrefixed(client, name, permissions)
     return permissions
   }
@@ -163,7 +163,7 @@ class Patterns {
   /** Whether there is any resource name on which an ACL allows the client to perform the operation, and no other ACL denies it. */
   allowsAny(client: Requester, bit: number): boolean {
     const every: Permissions = { allowed: 0, denied: 0 }
-    this.#collectLiteral(client, EVERY, every)
+    this.#collectLiteral(client, WILDCARD, every)
     if (((every.allowed | every.denied) & bit) !== 0) return (every.denied & bit) === 0
     const isAllowed = ({ allowed, denied }: Permissions): boolean => (allowed & ~denied & bit) !== 0
     const below = (name: string): Permissions => {
@@ -179,7 +179,7 @@ class Patterns {
 
   /** Whether the name has an ACL for any principal. */
   hasAnyFor(name: string): boolean {
-    if (this.literal.has(name) || this.literal.has(EVERY)) return true
+    if (this.literal.has(name) || this.literal.has(WILDCARD)) return true
     this.#prefixLengths ??= lengthsOf(this.prefixed.keys())
     for (const length of this.#prefixLengths) {
       if (length > name.length) return false
@@ -215,7 +215,7 @@ export class AclRules implements AccessRules {
     return allowed & ~denied
   }
 
-  allowsSomewhere(client: Requester, operation: AclOperation, type: ResourceType): boolean {
+  allowsByResourceType(client: Requester, operation: AclOperation, type: ResourceType): boolean {
     const bit = operationBit(operation)
     if ((this.allowed(client, type, ANY_NAME) & bit) !== 0) return true
     return this.#patterns.get(type)?.allowsAny(client, bit) ?? false
@@ -296,7 +296,7 @@ function* namesAllowed(byPrincipal: GrantsByPrincipal, client: Requester, bit: n
 }
 
 function principalsOf({ principal }: Requester): readonly string[] {
-  return principal === EVERYBODY ? [EVERYBODY] : [principal, EVERYBODY]
+  return principal === WILDCARD_PRINCIPAL ? [WILDCARD_PRINCIPAL] : [principal, WILDCARD_PRINCIPAL]
 }
 
 /** Returns the distinct name lengths in ascending order. */

@@ -11,7 +11,7 @@ function rulesOf(allowed: number, lookups: string[]): AccessRules {
     lookups.push(name)
     return allowed
   }
-  return { allowed: note, allowsSomewhere: () => false }
+  return { allowed: note, allowsByResourceType: () => false }
 }
 
 const authorize = (cache: AuthorizationCache, name: string, client = CLIENT) =>

@@ -39,8 +39,8 @@ export class AuthorizationCache implements Disposable {
     return (allowed & operationBit(operation)) !== 0
   }
 
-  allowsSomewhere(client: Requester, operation: AclOperation, type: ResourceType): boolean {
-    return this.#authorizer.rules?.allowsSomewhere(client, operation, type) ?? true
+  allowsByResourceType(client: Requester, operation: AclOperation, type: ResourceType): boolean {
+    return this.#authorizer.rules?.allowsByResourceType(client, operation, type) ?? true
   }
 
   #ofTopic(rules: AccessRules, client: Requester, name: string): number {

@@ -24,7 +24,7 @@ export interface AccessRules {
   /** The operations that the client may perform on the resource, as `operationBit`s. */
   allowed(client: Requester, type: ResourceType, name: string): number
   /** Whether the client may perform the operation on at least one existing or future resource. */
-  allowsSomewhere(client: Requester, operation: AclOperation, type: ResourceType): boolean
+  allowsByResourceType(client: Requester, operation: AclOperation, type: ResourceType): boolean
 }
 
 export interface Authorizer {

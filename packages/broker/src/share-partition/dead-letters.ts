@@ -17,7 +17,7 @@ import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { BatchBuilder, type NewRecord } from '@ottla/protocol/records'
 import { CorruptLogError, RemoteLogError } from '@ottla/storage'
 import type { ControllerClient } from '../cluster/commands/controller-client.ts'
-import { PromisedWaiter } from '../partition/leader/offset-waiters.ts'
+import { PromiseWaiter } from '../partition/leader/offset-waiters.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { DeadRange } from './delivery-types.ts'
 import { isUndecodable } from './due-times.ts'
@@ -199,7 +199,7 @@ export class DeadLetters {
     const { image, brokerId, partitions, lines } = this.#parts
     const leader = image().topicsById.get(topicId)?.partitions[index]?.leader ?? -1
     if (leader === brokerId) {
-      const waiter = new PromisedWaiter()
+      const waiter = new PromiseWaiter()
       const appendRequest = {
         buffer: records,
         at: 0,

@@ -28,7 +28,7 @@ const NAME = Buffer.from(DELIVER_AT_HEADER)
 /** Maximum number of records scanned per read, which takes a few milliseconds. */
 const WORK_MAX = 10_000
 /** The number of decompressed bytes that are charged as one record against the scan limit, because they cost about as much. */
-const UNPACKED_FOR_ONE = 50
+const DECOMPRESSED_BYTES_PER_RECORD = 50
 
 export interface DueTimeRules {
   readonly nowMs: number
@@ -44,7 +44,7 @@ export class DueTimes {
   #work = 0
 
   /** Scans the batches of one read until `recordsMax` records are due or the work limit is reached. */
-  looking(rules: DueTimeRules, recordsMax: number): BatchScan {
+  dueScanner(rules: DueTimeRules, recordsMax: number): BatchScan {
     let [left, isFirst] = [recordsMax, true]
     this.#work = 0
     return (batch) => {
@@ -60,7 +60,8 @@ export class DueTimes {
     this.#work += batchRecordCount(batch, 0)
     try {
       const reader = new RecordReader(batch, { scratch: this.#scratch })
-      if (compressionOf(batchAttributes(batch, 0)) !== 0) this.#work += reader.cursor.buffer.length / UNPACKED_FOR_ONE
+      if (compressionOf(batchAttributes(batch, 0)) !== 0)
+        this.#work += reader.cursor.buffer.length / DECOMPRESSED_BYTES_PER_RECORD
       return delayedRanges(reader, rules)
     } catch (error) {
       // Treat the records of an undecodable batch as due. The consumer detects and reports the corruption itself.

@@ -238,7 +238,7 @@ export class ShareFetchOperation {
       // The log was compacted during the read, so the read must be retried.
       if (aborted === null) await this.#nextTurn()
       const nowMs = this.#parts.clock.wallMs()
-      const scan = from.looking(nowMs, this.#request.recordsMax)
+      const scan = from.dueScanner(nowMs, this.#request.recordsMax)
       return aborted && { ...started, lease, nowMs, batches: logBatches(lease.parts, aborted, scan) }
     } catch (error) {
       this.#failed.set(from, this.#parts.readError(from.partition, error))

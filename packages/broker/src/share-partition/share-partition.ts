@@ -225,8 +225,8 @@ export class SharePartition implements PartitionListener {
   }
 
   /** Returns a scanner that finds which of the fetched records are due at this wall-clock time. */
-  looking(nowMs: number, recordsMax: number): BatchScan {
-    return this.#options.dueTimes.looking({ nowMs, delayMs: this.#delayMs }, recordsMax)
+  dueScanner(nowMs: number, recordsMax: number): BatchScan {
+    return this.#options.dueTimes.dueScanner({ nowMs, delayMs: this.#delayMs }, recordsMax)
   }
 
   endRead(): void {
@@ -313,8 +313,8 @@ export class SharePartition implements PartitionListener {
   }
 
   /**
-   * Called when the group's last consumer leaves this broker. The instance is closed once its state is stored, unless `stay` is called
-   * first.
+   * Called when the group's last consumer leaves this broker. The instance is closed once its state is stored, unless `cancelLeave` is
+   * called first.
    */
   leave(): void {
     this.#isLeaving = true
@@ -323,7 +323,7 @@ export class SharePartition implements PartitionListener {
     else this.close()
   }
 
-  stay(): void {
+  cancelLeave(): void {
     this.#isLeaving = false
   }
 

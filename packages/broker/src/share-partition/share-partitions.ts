@@ -47,7 +47,7 @@ export class SharePartitions {
     const { topicId, index } = partition
     const known = this.find(groupId, topicId, index)
     if (known?.partition === partition) {
-      known.stay()
+      known.cancelLeave()
       return known
     }
     known?.close()

@@ -140,7 +140,7 @@ export class ShareSessions {
    * Calls `onFree` when a session slot is free, for a consumer that received SHARE_SESSION_LIMIT_REACHED. Returns a function that cancels
    * the wait.
    */
-  waitForPlace(onFree: () => void): () => void {
+  waitForSlot(onFree: () => void): () => void {
     this.#waiting.add(onFree)
     return () => void this.#waiting.delete(onFree)
   }

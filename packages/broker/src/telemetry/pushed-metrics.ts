@@ -22,7 +22,7 @@ const TEXT_LENGTH_MAX = 200
 /** How long a client's last push remains available for scraping after the client has left. */
 const AFTER_END_MS = 60_000
 const KNOWN_PREFIX = 'org_apache_kafka_'
-const TOO_MUCH = 'too much'
+const LIMIT_EXCEEDED = 'too much'
 
 type Kind = Point['kind']
 type Attribute = Point['attributes'][number]
@@ -88,8 +88,8 @@ export class PushedMetrics {
     for (const point of points) {
       yield
       if (point === null || !Number.isFinite(point.value)) continue
-      const value = valuesLeft-- > 0 ? pushedValue(point, labels) : TOO_MUCH
-      if (value === TOO_MUCH) this.leftOut++
+      const value = valuesLeft-- > 0 ? pushedValue(point, labels) : LIMIT_EXCEEDED
+      if (value === LIMIT_EXCEEDED) this.leftOut++
       else if (value !== null) values.push(value)
     }
     const client = this.#begin(instanceId)
@@ -165,11 +165,11 @@ export class PushedMetrics {
 }
 
 /** Converts a data point to a series value. Returns null if the metric name is empty after sanitizing. */
-function pushedValue(point: Point, labels: Labels): PushedValue | typeof TOO_MUCH | null {
+function pushedValue(point: Point, labels: Labels): PushedValue | typeof LIMIT_EXCEEDED | null {
   const name = metricName(point.name)
   if (name === null) return null
   const text = `${name}{${labels.textOf(point.attributes)}}`
-  return text.length > SERIES_LENGTH_MAX ? TOO_MUCH : { ...point, name, text }
+  return text.length > SERIES_LENGTH_MAX ? LIMIT_EXCEEDED : { ...point, name, text }
 }
 
 function sizeOf(series: Series): number {

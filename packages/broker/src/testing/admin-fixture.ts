@@ -37,7 +37,7 @@ export function contextOf(apiVersion: number, denied: Denied = []): RequestConte
     connectionId: 1,
     receivedMs: 0,
     closed: new AbortController().signal,
-    speakFor: () => {},
+    impersonate: () => {},
     identify: () => undefined,
     brokerId: null,
     acceptBroker: () => undefined,
@@ -46,7 +46,7 @@ export function contextOf(apiVersion: number, denied: Denied = []): RequestConte
     releaseAfterSend: () => undefined,
     charge: () => undefined,
     memory: { takeNow: () => undefined, give: () => undefined },
-    authorizeSomewhere: (operation, type) => !denied.some((rule) => rule[0] === operation && rule[1] === type),
+    authorizeByResourceType: (operation, type) => !denied.some((rule) => rule[0] === operation && rule[1] === type),
     authorize: (...args) => !denied.some((rule) => rule.every((part, i) => part === args[i])),
   }
 }

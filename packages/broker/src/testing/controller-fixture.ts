@@ -8,7 +8,7 @@ import { type MetadataImage, MetadataWatcher, newUuid, SUPPORTED_FEATURES } from
 import { type MemoryFaults, MemoryStore } from '@ottla/metadata/memory'
 import type { ControllerClient, RegisterBroker } from '../cluster/commands/controller-client.ts'
 import { Controller, type ControllerOptions } from '../cluster/controller/controller.ts'
-import { placeKey } from '../cluster/controller/replica-logs.ts'
+import { partitionKey } from '../cluster/controller/replica-logs.ts'
 import { LeasedSession } from '../cluster/membership/broker-session.ts'
 import { Registration } from '../cluster/membership/registration.ts'
 
@@ -47,7 +47,7 @@ export const equalLogs: ControllerOptions['replicaLogs'] = {
     const log = { startOffset: 0, endOffset: 1, lastEpoch: 0 }
     yield new Map(
       queries.map(({ topicId, index, leaderEpoch, brokerIds }) => {
-        return [placeKey(topicId, index), { leaderEpoch, states: new Map(brokerIds.map((id) => [id, log])) }]
+        return [partitionKey(topicId, index), { leaderEpoch, states: new Map(brokerIds.map((id) => [id, log])) }]
       }),
     )
   },
@@ -86,7 +86,7 @@ export async function controllerFixture(
     logger,
     onFailure: fail,
   })
-  controller.stand()
+  controller.joinElection()
   await controller.elected()
   const registrations: Registration[] = []
   const expiries = { count: 0 }

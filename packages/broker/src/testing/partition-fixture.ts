@@ -5,7 +5,7 @@ import { ProtocolError } from '@ottla/protocol'
 import { Scratch } from '@ottla/protocol/records'
 import type { LogSettings } from '@ottla/storage'
 import { DIRECTORY, LogFixture, type TestBatch, testBatch } from '@ottla/storage/testing/log-fixture.ts'
-import { PromisedWaiter } from '../partition/leader/offset-waiters.ts'
+import { PromiseWaiter } from '../partition/leader/offset-waiters.ts'
 import type { AckRequest, Acks, AppendResult } from '../partition/leader/partition-requests.ts'
 import { Partition, type PartitionCluster } from '../partition/partition.ts'
 import { TruncatedRecords } from '../partition/storage/truncated-records.ts'
@@ -78,7 +78,7 @@ export class PartitionFixture {
   }
 
   produce(acks: Acks, batch: TestBatch = {}, timeoutMs = 1000): Produced {
-    const waiter = new PromisedWaiter()
+    const waiter = new PromiseWaiter()
     const result = this.append(acks, batch, { timeoutMs, waiter })
     if (result.kind !== 'appended') throw new Error(`Refused: ${result.error}`)
     const produced: Produced = { baseOffset: result.baseOffset, outcome: waiter.whenSafe === null ? 'done' : 'waiting' }

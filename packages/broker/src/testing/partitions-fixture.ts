@@ -8,7 +8,7 @@ import type { BrokerConfig } from '@ottla/config'
 import { emptyImage, type MetadataImage, type TopicImage } from '@ottla/metadata'
 import { OpenSegments, TailBudget } from '@ottla/storage'
 import { type TestBatch, testBatch } from '@ottla/storage/testing/log-fixture.ts'
-import { PromisedWaiter } from '../partition/leader/offset-waiters.ts'
+import { PromiseWaiter } from '../partition/leader/offset-waiters.ts'
 import type { Partition } from '../partition/partition.ts'
 import { Partitions } from '../partition/partitions.ts'
 import type { ClusterPorts } from '../partition/replication/replication.ts'
@@ -150,7 +150,7 @@ export class PartitionsFixture {
   /** Appends a batch whose disk write fails. */
   async appendFailing(partition: Partition, batch: TestBatch = {}): Promise<void> {
     const buffer = testBatch(batch)
-    const waiter = new PromisedWaiter()
+    const waiter = new PromiseWaiter()
     const result = partition.append({ buffer, at: 0, end: buffer.length, acks: -1, timeoutMs: 1000, waiter })
     if (result.kind === 'refused') assert.equal(result.error, 'KAFKA_STORAGE_ERROR')
     else if (result.kind === 'appended')
@@ -204,7 +204,7 @@ export class PartitionsFixture {
 
   async append(partition: Partition, batch: TestBatch = {}): Promise<void> {
     const buffer = testBatch(batch)
-    const waiter = new PromisedWaiter()
+    const waiter = new PromiseWaiter()
     const result = partition.append({ buffer, at: 0, end: buffer.length, acks: -1, timeoutMs: 1000, waiter })
     assert.equal(result.kind, 'appended')
     await this.until(waiter.whenSafe ?? Promise.resolve())

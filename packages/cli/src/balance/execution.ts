@@ -19,7 +19,7 @@ import {
 } from '@ottla/client/admin'
 import { CommandError } from '../exit-codes.ts'
 import type { BalancePlan, Move } from './plan.ts'
-import { isPassing, OUTAGE_MS_MAX, retryDuringOutage } from './retries.ts'
+import { isTransientError, OUTAGE_MS_MAX, retryDuringOutage } from './retries.ts'
 import { keyOf, presentBrokers, type Snapshot } from './snapshot.ts'
 import { type Copy, Throttle } from './throttle.ts'
 
@@ -196,7 +196,7 @@ export class Execution {
     const present = await presentBrokers(this.#client, { signal })
     onProgress({ ...this.progress, bytesDone: this.#bytesDone + (await this.#copiedBytes(present)) })
     const leaderless = ended.length > 0 ? new Set<string>() : await this.#leaderless()
-    const stuck = this.#stuckBy(present, leaderless)
+    const stuck = this.#stallError(present, leaderless)
     if (stuck === null) {
       this.#stuckMs = 0
       return
@@ -238,7 +238,7 @@ export class Execution {
   }
 
   /** Returns an error that describes what all moves are waiting for, or null if at least one move can make progress. */
-  #stuckBy(present: ReadonlySet<number>, leaderless: ReadonlySet<string>): CommandError | null {
+  #stallError(present: ReadonlySet<number>, leaderless: ReadonlySet<string>): CommandError | null {
     const moves = [...this.#running.values()]
     const canBegin = this.#waiting.length > 0 && moves.length < MOVES_IN_FLIGHT_MAX
     const missing = moves.map((move) => missingFor(move, present))
@@ -276,7 +276,7 @@ export class Execution {
     // The signal does not abort this request, so that an interrupted run still records which moves have started.
     for (const outcome of await alterPartitionReassignments(this.#client, wanted, rules)) {
       const { error } = outcome
-      if (error !== null && !OUTDATED.has(error.error) && isPassing(error)) {
+      if (error !== null && !OUTDATED.has(error.error) && isTransientError(error)) {
         passing = error
         continue
       }
@@ -321,7 +321,7 @@ export class Execution {
   async #electPreferred(): Promise<void> {
     const outcomes = await electLeaders(this.#client, 'preferred', { signal: this.#options.signal })
     const errors = outcomes.flatMap(({ error }) => (error === null || HARMLESS.has(error.error) ? [] : [error]))
-    const passing = errors.find(isPassing)
+    const passing = errors.find(isTransientError)
     if (passing !== undefined) throw passing
     this.#errors.push(...errors)
   }

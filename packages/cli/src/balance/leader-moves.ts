@@ -46,7 +46,7 @@ class LeaderMoves {
    * The broker pairs for which no move was found, with each broker's version counter at that time. A pair is retried only after one of its
    * brokers has changed.
    */
-  readonly #inVain = new Map<string, string>()
+  readonly #exhaustedPairs = new Map<string, string>()
 
   constructor(placement: Placement, brokers: readonly BalancedBroker[]) {
     this.#placement = placement
@@ -63,9 +63,9 @@ class LeaderMoves {
     for (const pair of this.#pairs()) {
       const key = `${pair.from}>${pair.to}`
       const versions = `${this.#placement.versionOf(pair.from)} ${this.#placement.versionOf(pair.to)}`
-      if (this.#inVain.get(key) === versions) continue
+      if (this.#exhaustedPairs.get(key) === versions) continue
       if (this.#moveBetween(pair)) return true
-      this.#inVain.set(key, versions)
+      this.#exhaustedPairs.set(key, versions)
     }
     return false
   }

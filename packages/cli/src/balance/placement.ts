@@ -16,8 +16,8 @@ export const TOLERANCE = 0.05
 /** The constant part of a partition's weight, as a fraction of the mean partition size. */
 const EMPTY_WEIGHT = 0.01
 /** The maximum number of similarly sized replicas to compare when choosing the move that distributes a topic most evenly. */
-const ALIKE_MAX = 16
-const ALIKE_SHARE = 0.9
+const SIMILAR_REPLICAS_MAX = 16
+const SIMILAR_SIZE_RATIO = 0.9
 
 interface Placed {
   readonly topic: string
@@ -51,7 +51,7 @@ export class Placement {
    * The broker pairs for which no useful move was found, with each broker's version counter at that time. Within one call of `evenBytes`, a
    * pair is retried only after one of its brokers has changed.
    */
-  readonly #inVain = new Map<string, string>()
+  readonly #exhaustedPairs = new Map<string, string>()
   #changes = 0
 
   constructor(brokers: readonly BalancedBroker[], partitions: readonly BalancedPartition[]) {
@@ -169,7 +169,7 @@ export class Placement {
   /** Moves replicas from overloaded to underloaded brokers, until all are balanced or no move improves the balance. */
   evenBytes(): void {
     // Retry all pairs, because a replica on a third broker that blocked a move may have moved since.
-    this.#inVain.clear()
+    this.#exhaustedPairs.clear()
     // Each move lowers the sum of the squared loads, so this terminates. The bound guards against rounding errors in large sums.
     for (let steps = this.#partitions.length * 4; steps > 0; steps--) if (!this.#evenOne()) return
   }
@@ -212,7 +212,7 @@ export class Placement {
   #giveOne(giver: Holder, taker: Holder, mean: number): boolean {
     const tried = `${giver.id}>${taker.id}@${mean}`
     const versions = `${giver.version} ${taker.version}`
-    if (this.#inVain.get(tried) === versions) return false
+    if (this.#exhaustedPairs.get(tried) === versions) return false
     const fits = Math.min(giver.weight - mean, mean - taker.weight)
     const helps = giver.weight - taker.weight
     let lightest: number | null = null
@@ -222,13 +222,13 @@ export class Placement {
       if (weight >= helps || !this.#mayMove(index, giver, taker)) continue
       if (weight > fits) lightest = index
       else {
-        this.#move(this.#bestAlike(at, giver, taker), giver.id, taker)
+        this.#move(this.#bestOfSimilarSize(at, giver, taker), giver.id, taker)
         return true
       }
     }
     // The move must improve the balance by a margin. Otherwise the two brokers would merely swap their loads.
     if (lightest === null || this.#partitions[lightest]!.weight > helps * (1 - TOLERANCE)) {
-      this.#inVain.set(tried, versions)
+      this.#exhaustedPairs.set(tried, versions)
       return false
     }
     this.#move(lightest, giver.id, taker)
@@ -239,11 +239,11 @@ export class Placement {
    * Considers the replicas of about the same weight as the replica at index `at`, and returns the one whose move distributes its topic most
    * evenly between the two brokers.
    */
-  #bestAlike(at: number, giver: Holder, taker: Holder): number {
+  #bestOfSimilarSize(at: number, giver: Holder, taker: Holder): number {
     const first = giver.held[at]!
-    const weightMin = this.#partitions[first]!.weight * ALIKE_SHARE
+    const weightMin = this.#partitions[first]!.weight * SIMILAR_SIZE_RATIO
     let best = { index: first, surplus: Number.NEGATIVE_INFINITY }
-    for (const index of giver.held.slice(at, at + ALIKE_MAX)) {
+    for (const index of giver.held.slice(at, at + SIMILAR_REPLICAS_MAX)) {
       const { topic, weight } = this.#partitions[index]!
       if (weight < weightMin) break
       const surplus = (giver.topics.get(topic) ?? 0) - (taker.topics.get(topic) ?? 0)

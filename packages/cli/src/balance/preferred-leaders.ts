@@ -11,7 +11,7 @@ import { type Placement, TOLERANCE } from './placement.ts'
 export function evenLeaders(placement: Placement, brokers: readonly BalancedBroker[]): void {
   const leading = new PreferredLeaders(placement, brokers)
   // Each chain of leader transfers starts at a broker that leads too many partitions, or ends at one that leads too few.
-  for (let steps = placement.count; steps > 0; steps--) if (!leading.passOne()) return
+  for (let steps = placement.count; steps > 0; steps--) if (!leading.transferOne()) return
 }
 
 /** Returns the minimum and maximum leader count per broker that is considered balanced. */
@@ -26,7 +26,7 @@ export function boundsOfLeaders(counts: readonly number[]): { readonly least: nu
 class PreferredLeaders {
   readonly #placement: Placement
   /** The partitions whose leadership can be transferred, indexed by the current leader and then by the receiving broker. */
-  readonly #passable = new Map<number, Map<number, Set<number>>>()
+  readonly #transferable = new Map<number, Map<number, Set<number>>>()
   readonly #counts = new Map<number, number>()
   readonly #most: number
   readonly #least: number
@@ -35,7 +35,7 @@ class PreferredLeaders {
     this.#placement = placement
     for (const { id } of brokers) {
       this.#counts.set(id, 0)
-      this.#passable.set(id, new Map())
+      this.#transferable.set(id, new Map())
     }
     for (let index = 0; index < placement.count; index++) {
       const leader = placement.leaderOf(index)
@@ -49,39 +49,41 @@ class PreferredLeaders {
   }
 
   /** Returns false if the leaders are balanced, or no leadership can be transferred. */
-  passOne(): boolean {
+  transferOne(): boolean {
     const byCount = [...this.#counts].sort(([a, m], [b, n]) => n - m || a - b).map(([id]) => id)
     const lowest = byCount.toReversed()
     const tooMany = byCount.filter((id) => this.#counts.get(id)! > this.#most)
     const tooFew = lowest.filter((id) => this.#counts.get(id)! < this.#least)
-    for (const from of tooMany) if (this.#passAlong(from, (id) => this.#counts.get(id)! < this.#most)) return true
+    for (const from of tooMany)
+      if (this.#transferAlongChain(from, (id) => this.#counts.get(id)! < this.#most)) return true
     const spare = byCount.filter((id) => this.#counts.get(id)! > this.#least)
-    for (const to of tooFew) for (const from of spare) if (this.#passAlong(from, (id) => id === to)) return true
+    for (const to of tooFew)
+      for (const from of spare) if (this.#transferAlongChain(from, (id) => id === to)) return true
     return false
   }
 
   /** Finds the chain with a breadth-first search, so that as few partitions as possible change their leader. */
-  #passAlong(from: number, isEnd: (id: number) => boolean): boolean {
+  #transferAlongChain(from: number, isEnd: (id: number) => boolean): boolean {
     const reached = new Map<number, number>([[from, from]])
     const queue = [from]
     for (const id of queue) {
-      const next = [...this.#passable.get(id)!].filter(([to, indexes]) => indexes.size > 0 && !reached.has(to))
+      const next = [...this.#transferable.get(id)!].filter(([to, indexes]) => indexes.size > 0 && !reached.has(to))
       // At the same distance, prefer the broker that leads the fewest partitions.
       for (const [to] of next.sort(([a], [b]) => this.#counts.get(a)! - this.#counts.get(b)! || a - b)) {
         reached.set(to, id)
         queue.push(to)
         if (!isEnd(to)) continue
-        this.#passBack(to, reached)
+        this.#applyChain(to, reached)
         return true
       }
     }
     return false
   }
 
-  #passBack(end: number, reached: ReadonlyMap<number, number>): void {
+  #applyChain(end: number, reached: ReadonlyMap<number, number>): void {
     for (let to = end; reached.get(to) !== to; to = reached.get(to)!) {
       const from = reached.get(to)!
-      const [index] = this.#passable.get(from)!.get(to)!
+      const [index] = this.#transferable.get(from)!.get(to)!
       this.#note(index!, from, 'delete')
       this.#placement.prefer(index!, to)
       this.#note(index!, to, 'add')
@@ -91,7 +93,7 @@ class PreferredLeaders {
   }
 
   #note(index: number, leader: number, change: 'add' | 'delete'): void {
-    const row = this.#passable.get(leader)!
+    const row = this.#transferable.get(leader)!
     for (const id of this.#placement.replicasOf(index)) {
       if (id === leader || !this.#counts.has(id)) continue
       if (!row.has(id)) row.set(id, new Set())

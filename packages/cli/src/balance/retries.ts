@@ -21,7 +21,7 @@ export async function retryDuringOutage<T>(
 ): Promise<T> {
   const { signal, onRetry } = options
   const canRetry = (error: unknown): boolean => {
-    if (signal.aborted || !isPassing(error)) return false
+    if (signal.aborted || !isTransientError(error)) return false
     onRetry(error as Error)
     return true
   }
@@ -29,6 +29,6 @@ export async function retryDuringOutage<T>(
 }
 
 /** Whether the error, or one of its causes, is retriable. */
-export function isPassing(error: unknown): boolean {
-  return error instanceof Error && (isRetriable(error) || isPassing(error.cause))
+export function isTransientError(error: unknown): boolean {
+  return error instanceof Error && (isRetriable(error) || isTransientError(error.cause))
 }

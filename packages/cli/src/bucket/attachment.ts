@@ -79,7 +79,7 @@ export async function attachAll(attachments: readonly Attachment[], options: Att
   for (const one of planned as Plan[]) {
     const { name } = one.topic
     try {
-      const partitions = one.isDone ? await confirm(one, options) : await carryOut(one, options)
+      const partitions = one.isDone ? await confirm(one, options) : await executePlan(one, options)
       const state = one.isDone ? 'already attached' : dryRun ? 'would be attached' : 'attached'
       results.push({ topic: name, state, partitionCount: one.topic.partitions, partitions })
       if (options.json !== true) await print(context, resultText(one, { state, partitions }))
@@ -136,7 +136,7 @@ async function plan(
   }
 }
 
-async function carryOut(
+async function executePlan(
   { attachment, topic, origin, staged: earlier }: Plan,
   options: AttachmentOptions,
 ): Promise<Copied[]> {

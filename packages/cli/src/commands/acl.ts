@@ -174,11 +174,11 @@ function labelOf(resourceType: Acl['resourceType']): string {
 export function checkedAcl({ principal, host, ...resource }: Acl): string | null {
   checkPrincipal(principal)
   checkHost(host)
-  const notes = [noteOfStar(principal), checkName(resource)].filter((note) => note !== null)
+  const notes = [wildcardWarning(principal), checkName(resource)].filter((note) => note !== null)
   return notes.length === 0 ? null : notes.join('')
 }
 
-function noteOfStar(principal: string): string | null {
+function wildcardWarning(principal: string): string | null {
   if (principal === 'User:*' || !principal.includes('*')) return null
   return `"${principal}" is treated as one user, although it contains a wildcard. Principals do not support patterns: name each user, or use User:* for all users\n`
 }

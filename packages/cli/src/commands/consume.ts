@@ -297,7 +297,7 @@ async function watch(
   let reported = ''
   while (!signal.aborted) {
     await pause(CHECK_INTERVAL_MS, { timers, signal })
-    const blocked = reader.isWaiting ? blockedPlaces(consumer) : ''
+    const blocked = reader.isWaiting ? blockedPartitionsText(consumer) : ''
     if (!signal.aborted && blocked !== '' && blocked === before && blocked !== reported) {
       report(
         `Waiting for open transactions to end, at these offsets: ${blocked}\n` +
@@ -310,7 +310,7 @@ async function watch(
 }
 
 /** Returns the partitions that are blocked by an open transaction, with the offset of its first record. */
-function blockedPlaces({ positions }: AssignedConsumer): string {
+function blockedPartitionsText({ positions }: AssignedConsumer): string {
   return positions
     .filter(({ offset, lastStableOffset: stable, highWatermark }) => {
       return stable >= 0 && offset >= stable && stable < highWatermark

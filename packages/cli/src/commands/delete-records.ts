@@ -53,7 +53,7 @@ export async function deleteBefore(
     await show(context, deletions, options)
     return throwFirst(errors)
   }
-  const done = await carryOut(context, client, deletions)
+  const done = await executeDeletion(context, client, deletions)
   await show(context, done.deletions, options)
   throwFirst([...done.errors, ...errors])
 }
@@ -104,7 +104,7 @@ function rejectBeyondEnd(deletions: readonly Deletion[]): void {
 }
 
 /** Deletes the records and returns what was deleted. After a failure, it derives the result from the partitions' current offsets. */
-async function carryOut(
+async function executeDeletion(
   { signal }: CommandContext,
   client: Client,
   deletions: readonly Deletion[],

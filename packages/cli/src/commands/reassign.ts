@@ -12,7 +12,7 @@ import {
 import { UsageError } from '../arguments.ts'
 import type { Move } from '../balance/plan.ts'
 import { BalanceProgress } from '../balance/progress.ts'
-import { isPassing, type OutageOptions, retryDuringOutage } from '../balance/retries.ts'
+import { isTransientError, type OutageOptions, retryDuringOutage } from '../balance/retries.ts'
 import { runMoves } from '../balance/run-moves.ts'
 import { keyOf, presentBrokers, readCluster } from '../balance/snapshot.ts'
 import { Throttle } from '../balance/throttle.ts'
@@ -36,7 +36,7 @@ export async function reassign(context: CommandContext, path: string, options: R
   checkThrottle(options)
   const wanted = parseReassignment(await context.streams.wholeFile(path), path)
   await using client = await context.openClient(options.bootstrap)
-  await carryOut(context, wanted, { ...options, client, again: `ottla cluster reassign ${path} --execute` })
+  await executeReassignment(context, wanted, { ...options, client, again: `ottla cluster reassign ${path} --execute` })
 }
 
 /** Throws UsageError if --throttle is given without --execute. */
@@ -44,17 +44,17 @@ export function checkThrottle({ execute = false, throttle }: ReassignOptions): v
   if (throttle !== undefined && !execute) throw new UsageError('--throttle needs --execute')
 }
 
-export interface CarryOutOptions extends ReassignOptions {
+export interface ExecuteOptions extends ReassignOptions {
   readonly client: Client
   /** The command that resumes the reassignment after an interruption. */
   readonly again: string
 }
 
 /** Prints the reassignments, and starts them if `execute` is set. */
-export async function carryOut(
+export async function executeReassignment(
   context: CommandContext,
   wanted: readonly PlannedReplicas[],
-  options: CarryOutOptions,
+  options: ExecuteOptions,
 ): Promise<void> {
   const { client, execute = false, throttle } = options
   const steps = await checkedSteps(context, client, wanted)
@@ -132,7 +132,7 @@ async function show(
 async function moveThrottled(
   context: CommandContext,
   steps: readonly Step[],
-  options: CarryOutOptions & { readonly throttle: number },
+  options: ExecuteOptions & { readonly throttle: number },
 ): Promise<void> {
   const { client, throttle: bytesPerSecond, again } = options
   const { streams, clock } = context
@@ -215,7 +215,7 @@ async function alter(
     client,
     async () => {
       const outcomes = await alterPartitionReassignments(client, wanted, { signal })
-      const passing = outcomes.find(({ error }) => error !== null && error.error !== GONE && isPassing(error))
+      const passing = outcomes.find(({ error }) => error !== null && error.error !== GONE && isTransientError(error))
       if (passing !== undefined) throw passing.error
       return outcomes
     },

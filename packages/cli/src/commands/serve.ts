@@ -1,7 +1,7 @@
 /** Implements `ottla serve`, which runs one of the `ottla start` services on its own, without a broker, until the user interrupts it. */
 import { aborted } from '@ottla/base'
 import { NodeLogger } from '@ottla/base/logging'
-import { serveAlone } from '@ottla/server/standalone'
+import { serveStandalone } from '@ottla/server/standalone'
 import { parsePair, parseWhole, UsageError } from '../arguments.ts'
 import { clientProperties } from '../client-properties.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
@@ -39,7 +39,7 @@ export async function serve(context: CommandContext, name: string, options: Serv
   }
   const credentials = sasl !== undefined && 'password' in sasl ? sasl : undefined
   const logger = new NodeLogger({ clock, level: 'info', format: 'human', write: (line) => streams.writeError(line) })
-  await using service = await serveAlone(name, { host, port, cluster, sasl: credentials, settings, logger })
+  await using service = await serveStandalone(name, { host, port, cluster, sasl: credentials, settings, logger })
   await print(context, `ready http://${host.includes(':') ? `[${host}]` : host}:${service.port}\n`)
   await aborted(signal)
 }

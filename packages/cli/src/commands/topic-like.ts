@@ -10,7 +10,7 @@ import type { CommandContext } from '../context.ts'
 import { CommandError, throwFirst } from '../exit-codes.ts'
 
 /** Settings that are not copied, because they refer to brokers in the other cluster or configure mirroring. */
-const OF_THAT_CLUSTER = /^(leader|follower)\.replication\.throttled\.replicas$|^mirror\./
+const CLUSTER_SPECIFIC_SETTINGS = /^(leader|follower)\.replication\.throttled\.replicas$|^mirror\./
 /**
  * This setting is copied only if the topic overrides it, because the new cluster's default is suited to that cluster's replication factor.
  */
@@ -24,7 +24,7 @@ export interface LikeOptions {
 }
 
 /** Fills in the partition counts and settings that were not specified, using the values from the other cluster. */
-export async function likeThere(
+export async function withSourceDefaults(
   context: CommandContext,
   client: Client,
   { topics, like, likeConfig }: LikeOptions & { readonly topics: readonly NewTopic[] },
@@ -65,7 +65,7 @@ function differing(
   here: ReadonlyMap<string, string | null>,
 ): { readonly wanted: { readonly [name: string]: string }; readonly unknown: readonly string[] } {
   const own = there.filter(
-    ({ name, source }) => !OF_THAT_CLUSTER.test(name) && (name !== MIN_IN_SYNC || source === 'topic'),
+    ({ name, source }) => !CLUSTER_SPECIFIC_SETTINGS.test(name) && (name !== MIN_IN_SYNC || source === 'topic'),
   )
   const unknown = own.filter(({ name, source }) => !here.has(name) && source !== 'default').map(({ name }) => name)
   const wanted = own.flatMap(({ name, value, source }): [string, string][] => {

@@ -27,7 +27,7 @@ export async function list(context: CommandContext, options: ListOptions): Promi
   const isShown = ({ name, isInternal }: TopicDescription): boolean =>
     matchesName(name) && (options.internal === true || onlyUnhealthy || !isInternal)
   const topics = all.filter(isShown)
-  if (onlyUnhealthy) return await listTroubled(context, client, { topics, options })
+  if (onlyUnhealthy) return await listUnhealthy(context, client, { topics, options })
   if (options.json === true) {
     const rows = topics.map(({ name, topicId, isInternal, partitions }) => {
       return { name, topicId, isInternal, partitions: partitions.length, replicationFactor: replicationOf(partitions) }
@@ -49,12 +49,12 @@ function matcherOf(pattern: string | undefined): (name: string) => boolean {
   }
 }
 
-async function listTroubled(
+async function listUnhealthy(
   context: CommandContext,
   client: Client,
   { topics, options }: { readonly topics: readonly TopicDescription[]; readonly options: ListOptions },
 ): Promise<void> {
-  const least = options.underMinIsr === true ? await leastInSync(client, topics, context.signal) : null
+  const least = options.underMinIsr === true ? await minInSyncByTopic(client, topics, context.signal) : null
   const rows = topics.flatMap(({ name: topic, partitions }) =>
     partitions.map(({ partition, leader, replicas, isr }) => ({ topic, partition, leader, replicas, isr })),
   )
@@ -73,7 +73,7 @@ async function listTroubled(
 }
 
 /** The min.insync.replicas of each topic. */
-async function leastInSync(
+async function minInSyncByTopic(
   client: Client,
   topics: readonly TopicDescription[],
   signal: AbortSignal,

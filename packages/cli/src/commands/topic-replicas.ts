@@ -6,7 +6,7 @@ import { readCluster } from '../balance/snapshot.ts'
 import type { CommandContext } from '../context.ts'
 import { CommandError, throwFirst } from '../exit-codes.ts'
 import type { PlannedReplicas } from '../reassignment-file.ts'
-import { carryOut, checkThrottle, type ReassignOptions } from './reassign.ts'
+import { checkThrottle, executeReassignment, type ReassignOptions } from './reassign.ts'
 
 export async function alterReplicas(
   context: CommandContext,
@@ -26,7 +26,7 @@ export async function alterReplicas(
     throw error
   }
   const again = `ottla topic alter ${name} --replication-factor ${count} --execute`
-  await carryOut(context, wanted, { ...options, client, again })
+  await executeReassignment(context, wanted, { ...options, client, again })
 }
 
 /**

@@ -107,7 +107,7 @@ async function modelled(
     if (likeConfig !== undefined) throw new UsageError('--like-config needs --like')
     return topics
   }
-  return await (await import('./topic-like.ts')).likeThere(context, client, { topics, like, likeConfig })
+  return await (await import('./topic-like.ts')).withSourceDefaults(context, client, { topics, like, likeConfig })
 }
 
 /** Warns about topics with a single replica, unless all brokers share one host and would therefore fail together anyway. */

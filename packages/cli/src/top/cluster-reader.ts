@@ -10,7 +10,7 @@ import { describe } from '@ottla/insight/groups'
 import { NewestRecords } from '@ottla/insight/records'
 import type { GroupSummary } from '@ottla/insight/views'
 import { EXIT_DENIED, exitCodeOf } from '../exit-codes.ts'
-import type { ClusterReader, ClusterStats, Place, Reading, Shown, TopicStats } from './readings.ts'
+import type { ClusterReader, ClusterStats, PageLocation, Reading, Shown, TopicStats } from './readings.ts'
 
 /** The number of groups that each refresh queries in addition to the visible ones, because a group that is off-screen may start to lag. */
 const GROUPS_AHEAD = 20
@@ -34,7 +34,7 @@ export class BrokersReader implements ClusterReader {
     this.#memory = new ClusterMemory(clock)
   }
 
-  async read(place: Place, shown: Shown | 'all'): Promise<Reading> {
+  async read(place: PageLocation, shown: Shown | 'all'): Promise<Reading> {
     switch (place.page) {
       case 'overview': {
         const reading = this.#readGroups(shown).then(

@@ -3,7 +3,7 @@
 import { printable } from '@ottla/base'
 import { widthOf } from '../text-width.ts'
 import type { Column, Page, Row, Section } from './pages.ts'
-import { fit, painted, type Span, wrapped } from './styled-text.ts'
+import { colorized, fit, type Span, wrapped } from './styled-text.ts'
 
 const GAP = '  '
 const NAME_WIDTH_MIN = 12
@@ -88,7 +88,7 @@ function clamp(value: number, min: number, max: number): number {
 
 export function linesOf({ sentences, sections, reachable, chosen }: Layout, columns: number): string[] {
   return [
-    ...sentences.map(({ text, style }) => painted([{ text: fit(text, columns), style }])),
+    ...sentences.map(({ text, style }) => colorized([{ text: fit(text, columns), style }])),
     ...sections.flatMap((section) => [
       '',
       ...tableLines(section, { width: columns, chosen: reachable[chosen] ?? null }),
@@ -118,7 +118,7 @@ function tableLines(
       return i === 0 ? [own] : [{ text: GAP, style: 'plain' }, own]
     })
   const whole = (spans: readonly Span[], style: Span['style']): string =>
-    painted([{ text: fit(spans.map(({ text }) => text).join(''), width), style }])
+    colorized([{ text: fit(spans.map(({ text }) => text).join(''), width), style }])
   const titles = whole(
     lineOf(({ column }) => spanOf(column.title)),
     'strong',
@@ -126,7 +126,7 @@ function tableLines(
   if (rows.length === 0) return [titles, fit(empty, width)]
   const lines = visible.map((row, i) => {
     const spans = lineOf((one) => one.cells[i]!)
-    return row === chosen ? whole(spans, 'chosen') : painted(spans)
+    return row === chosen ? whole(spans, 'chosen') : colorized(spans)
   })
   return [titles, ...lines]
 }

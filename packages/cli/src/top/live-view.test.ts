@@ -4,7 +4,7 @@ import type { TerminalListener, TerminalSize } from '@ottla/base/terminal'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import type { Content, GroupSummary, RecordRow } from '@ottla/insight/views'
 import { showLive } from './live-view.ts'
-import { type ClusterReader, LISTS, type Place, type Reading, type Shown, type TopicStats } from './readings.ts'
+import { type ClusterReader, LISTS, type PageLocation, type Reading, type Shown, type TopicStats } from './readings.ts'
 
 /** Control codes in user-supplied names and records that must not reach the terminal. */
 const CODES = '\x1b[2J\x1b]0;owned\x07\r\n\u009b31m\u202e'
@@ -29,7 +29,7 @@ function groupOf(name: string): GroupSummary {
 
 /** A fake cluster with the given topics and groups. It responds immediately unless it is unavailable. */
 class FakeCluster implements ClusterReader {
-  readonly requests: { readonly place: Place; readonly shown: Shown | 'all' }[] = []
+  readonly requests: { readonly place: PageLocation; readonly shown: Shown | 'all' }[] = []
   topics: readonly string[]
   groups: readonly string[]
   outage: Error | null = null
@@ -40,7 +40,7 @@ class FakeCluster implements ClusterReader {
     this.groups = groups
   }
 
-  async read(place: Place, shown: Shown | 'all'): Promise<Reading> {
+  async read(place: PageLocation, shown: Shown | 'all'): Promise<Reading> {
     this.requests.push({ place, shown })
     if (this.outage !== null) throw this.outage
     const groups = this.groups.map(groupOf)

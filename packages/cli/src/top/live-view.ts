@@ -2,8 +2,8 @@
 import { Notifier } from '@ottla/base'
 import type { Terminal, TerminalListener } from '@ottla/base/terminal'
 import { type Clock, pause, type Timer, type Timers } from '@ottla/base/time'
-import { type ClusterReader, isSamePlace, type Place, type Shown } from './readings.ts'
-import { type Moment, Screen } from './screen.ts'
+import { type ClusterReader, isSamePage, type PageLocation, type Shown } from './readings.ts'
+import { type ClockReading, Screen } from './screen.ts'
 
 /** Synchronized output: terminals that support these escape sequences update all lines at once. Others ignore them. */
 const FRAME_BEGIN = '\x1b[?2026h'
@@ -16,7 +16,7 @@ export interface LiveViewOptions {
   readonly timers: Timers
   readonly signal: AbortSignal
   readonly cluster: string
-  readonly place: Place
+  readonly place: PageLocation
 }
 
 const READ_EVERY_MS = 2_000
@@ -40,11 +40,11 @@ class LiveView {
   readonly #frame = new Frame()
   readonly #ending = new AbortController()
   /** Wakes the polling loop when the view changes. */
-  readonly #turned = new Notifier()
+  readonly #viewChanged = new Notifier()
   #terminal: Terminal | null = null
   #tick: Timer | null = null
   /** The most recent request. */
-  #lastRequest: { readonly place: Place; readonly shown: Shown } | null = null
+  #lastRequest: { readonly place: PageLocation; readonly shown: Shown } | null = null
 
   constructor(options: LiveViewOptions) {
     const { cluster, place } = options
@@ -73,7 +73,7 @@ class LiveView {
 
   #end(): void {
     this.#ending.abort()
-    this.#turned.notifyAll()
+    this.#viewChanged.notifyAll()
   }
 
   #press(key: string): void {
@@ -81,13 +81,13 @@ class LiveView {
     if (action === 'end') return this.#end()
     if (action === 'suspend') return this.#terminal?.suspend()
     this.#draw()
-    if (this.#needsFetch()) this.#turned.notifyAll()
+    if (this.#needsFetch()) this.#viewChanged.notifyAll()
   }
 
   /** Whether the screen shows a page or rows whose data has not been fetched yet. */
   #needsFetch(): boolean {
     const { place, shown } = this.#screen
-    if (this.#lastRequest === null || !isSamePlace(place, this.#lastRequest.place)) return true
+    if (this.#lastRequest === null || !isSamePage(place, this.#lastRequest.place)) return true
     const { topics, groups } = this.#lastRequest.shown
     return shown.topics.some((name) => !topics.includes(name)) || shown.groups.some((name) => !groups.includes(name))
   }
@@ -96,19 +96,19 @@ class LiveView {
     const { clock } = this.#options
     const startMs = clock.monotonicMs()
     const { place, isKnown, isPaused } = this.#screen
-    const wasHere = this.#lastRequest !== null && isSamePlace(place, this.#lastRequest.place)
+    const wasHere = this.#lastRequest !== null && isSamePage(place, this.#lastRequest.place)
     if (!isPaused || !isKnown) await this.#read(place)
-    if (!isSamePlace(place, this.#screen.place)) return
+    if (!isSamePage(place, this.#screen.place)) return
     const tookMs = clock.monotonicMs() - startMs
     const isFirst = !wasHere || this.#needsFetch()
     await this.#pause(place, Math.max(isFirst ? SECOND_READING_MS : READ_EVERY_MS, SHARE_OF_TIME * tookMs))
   }
 
   /** Fetches the data of the page. Returns early if the user navigates to another page. */
-  async #read(place: Place): Promise<void> {
+  async #read(place: PageLocation): Promise<void> {
     const { reader, clock } = this.#options
     const leaving = new AbortController()
-    const left = this.#untilElsewhere(place, leaving.signal)
+    const left = this.#untilPageChanges(place, leaving.signal)
     const { shown } = this.#screen
     this.#lastRequest = { place, shown }
     this.#screen.requestSent(clock.monotonicMs())
@@ -123,20 +123,20 @@ class LiveView {
     this.#draw()
   }
 
-  async #untilElsewhere(place: Place, signal: AbortSignal): Promise<null> {
-    while (!signal.aborted && !this.#ending.signal.aborted && isSamePlace(place, this.#screen.place)) {
-      await this.#turned.wait({ signal }).catch(() => {})
+  async #untilPageChanges(place: PageLocation, signal: AbortSignal): Promise<null> {
+    while (!signal.aborted && !this.#ending.signal.aborted && isSamePage(place, this.#screen.place)) {
+      await this.#viewChanged.wait({ signal }).catch(() => {})
     }
     return null
   }
 
   /** Waits until the next poll. Returns early if the view changes. */
-  async #pause(place: Place, ms: number): Promise<void> {
+  async #pause(place: PageLocation, ms: number): Promise<void> {
     const { timers } = this.#options
     if (this.#ending.signal.aborted) return
     const waiting = new AbortController()
     const { signal } = waiting
-    const turned = this.#turned.wait({ signal }).then(
+    const turned = this.#viewChanged.wait({ signal }).then(
       () => true,
       () => false,
     )
@@ -146,7 +146,7 @@ class LiveView {
     )
     const isTurned = await Promise.race([turned, slept])
     waiting.abort()
-    if (isTurned && isSamePlace(place, this.#screen.place))
+    if (isTurned && isSamePage(place, this.#screen.place))
       await pause(SCROLLED_MS, { timers, signal: this.#ending.signal })
   }
 
@@ -170,7 +170,7 @@ class LiveView {
     })
   }
 
-  #now(): Moment {
+  #now(): ClockReading {
     const { clock } = this.#options
     return { wallMs: clock.wallMs(), monotonicMs: clock.monotonicMs() }
   }

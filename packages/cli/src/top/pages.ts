@@ -3,10 +3,10 @@
  * to the screen to decide what fits.
  */
 import { formatIsoTime } from '@ottla/base/time'
-import { isJudged } from '@ottla/insight/groups'
+import { isHealthKnown } from '@ottla/insight/groups'
 import type { Group, GroupSummary, Problem, RecordRow, Verdict } from '@ottla/insight/views'
 import { bytesText, countText } from '../output.ts'
-import type { ClusterStats, Place, Reading, TopicStats } from './readings.ts'
+import type { ClusterStats, PageLocation, Reading, TopicStats } from './readings.ts'
 import { type Span, type Style, wrapped } from './styled-text.ts'
 
 export interface Column {
@@ -30,7 +30,7 @@ export interface Row {
   readonly name: string
   /** Computes the cells. It is called only for visible rows. */
   readonly cells: () => readonly (string | Span)[]
-  readonly opens: Place | null
+  readonly opens: PageLocation | null
 }
 
 export interface Section {
@@ -58,14 +58,14 @@ const WIDE = 100
 /** Limits the problem list in the overview: the screen height divided by this value is the number of problems shown. */
 const PROBLEM_ROWS = 12
 
-interface Situation {
+interface RenderContext {
   /** Wall-clock time, for the age of records. */
   readonly nowMs: number
   /** The screen height in lines, or Infinity if it is unlimited. */
   readonly rows: number
 }
 
-export function pageOf(reading: Reading, { nowMs, rows }: Situation): Page {
+export function pageOf(reading: Reading, { nowMs, rows }: RenderContext): Page {
   switch (reading.page) {
     case 'overview':
       return overviewPage(reading, reading.groups, rows)
@@ -85,7 +85,7 @@ export function pageOf(reading: Reading, { nowMs, rows }: Situation): Page {
 function overviewPage(cluster: ClusterStats, groups: readonly GroupSummary[] | null, rows: number): Page {
   const { problems, topics, brokers } = cluster
   const unhealthyCount = (groups ?? []).filter(({ verdict }) => verdict !== null && verdict !== 'fine').length
-  const judged = (groups ?? []).filter(isJudged).length
+  const judged = (groups ?? []).filter(isHealthKnown).length
   const isKnown = judged === groups?.length
   const ofGroups =
     unhealthyCount > 0
@@ -289,7 +289,7 @@ const HEALTH_TEXTS: Readonly<Record<Verdict, string>> = {
 }
 
 /** Renders a record's metadata, and its content wrapped to this width. */
-export function recordPage({ topic, record }: Extract<Place, { page: 'record' }>, columns: number): Page {
+export function recordPage({ topic, record }: Extract<PageLocation, { page: 'record' }>, columns: number): Page {
   const { partition, offset, timestampMs, key, value, headers, transaction } = record
   const fields = [
     `partition ${partition}, offset ${offset}, ${formatIsoTime(timestampMs)}`,

@@ -6,24 +6,24 @@ import type { BrokerSummary, Group, GroupSummary, Problem, RecordRow } from '@ot
 export const LISTS = ['overview', 'topics', 'groups', 'brokers'] as const
 export type List = (typeof LISTS)[number]
 
-export type Place =
+export type PageLocation =
   | { readonly page: List }
   | { readonly page: 'topic' | 'group'; readonly name: string }
   /** A record page needs no request, because the record was fetched for its topic page. */
   | { readonly page: 'record'; readonly topic: string; readonly record: RecordRow }
 
-interface Spot {
+interface PageRef {
   readonly page: string
   readonly name?: string
 }
 
 /** Returns the key that associates a page with its fetched data. */
-export function placeKey({ page, name = '' }: Spot): string {
+export function pageKey({ page, name = '' }: PageRef): string {
   return `${page} ${name}`
 }
 
-export function isSamePlace(a: Place, b: Place): boolean {
-  return placeKey(a) === placeKey(b)
+export function isSamePage(a: PageLocation, b: PageLocation): boolean {
+  return pageKey(a) === pageKey(b)
 }
 
 /** The statistics of a topic. A null value is unknown or has not been fetched yet. */
@@ -70,5 +70,5 @@ export interface Shown {
 /** The interface between the cluster reader and the screen. Tests replace it. */
 export interface ClusterReader {
   /** Rejects if the cluster does not respond, or if the topic or group does not exist. */
-  read(place: Place, shown: Shown | 'all'): Promise<Reading>
+  read(place: PageLocation, shown: Shown | 'all'): Promise<Reading>
 }

@@ -6,10 +6,10 @@ import type { TerminalSize } from '@ottla/base/terminal'
 import { EXIT_DENIED, EXIT_NOT_FOUND, exitCodeOf } from '../exit-codes.ts'
 import { type Choice, type Layout, layoutOf, linesOf } from './layout.ts'
 import { type Page, pageOf, recordPage, spanText } from './pages.ts'
-import { LISTS, type Place, placeKey, type Reading, type Shown } from './readings.ts'
-import { fit, painted, type Span } from './styled-text.ts'
+import { LISTS, type PageLocation, pageKey, type Reading, type Shown } from './readings.ts'
+import { colorized, fit, type Span } from './styled-text.ts'
 
-export interface Moment {
+export interface ClockReading {
   readonly wallMs: number
   readonly monotonicMs: number
 }
@@ -18,13 +18,13 @@ export interface Moment {
 export type KeyAction = 'end' | 'suspend' | null
 
 interface Visit {
-  readonly place: Place
+  readonly place: PageLocation
   choice: Choice
   filter: string
 }
 
 /** A placeholder time for rendering content that does not depend on the time. */
-const START: Moment = { wallMs: 0, monotonicMs: 0 }
+const START: ClockReading = { wallMs: 0, monotonicMs: 0 }
 const FIRST: Choice = { key: null, index: 0 }
 /** The number of lines that the tab bar and the key help occupy. */
 const FRAME_LINES = 2
@@ -65,20 +65,20 @@ export class Screen {
   #isHelp = false
 
   /** `cluster` is the name shown on the first line. */
-  constructor({ cluster, size, place }: { cluster: string; size: TerminalSize; place: Place }) {
+  constructor({ cluster, size, place }: { cluster: string; size: TerminalSize; place: PageLocation }) {
     this.#cluster = cluster
     this.size = size
     this.#visits = [visitOf(place)]
   }
 
   /** The page whose data must be fetched. A record page uses the data of its topic page. */
-  get place(): Place {
+  get place(): PageLocation {
     const { place } = this.#visit
     return place.page === 'record' ? { page: 'topic', name: place.topic } : place
   }
 
   get isKnown(): boolean {
-    return this.#readings.has(placeKey(this.place))
+    return this.#readings.has(pageKey(this.place))
   }
 
   get shown(): Shown {
@@ -94,7 +94,7 @@ export class Screen {
   }
 
   take(reading: Reading): void {
-    const key = placeKey(reading)
+    const key = pageKey(reading)
     this.#readings.delete(key)
     this.#readings.set(key, reading)
     const [oldest] = this.#readings.keys()
@@ -111,7 +111,7 @@ export class Screen {
     if (!this.#isUnreachable) this.#requestedMs = null
   }
 
-  press(key: string, now: Moment): KeyAction {
+  press(key: string, now: ClockReading): KeyAction {
     if (key === 'ctrl-c') return 'end'
     if (key === 'ctrl-z') return 'suspend'
     if (this.#isHelp) this.#isHelp = false
@@ -132,7 +132,7 @@ export class Screen {
     visit.choice = FIRST
   }
 
-  #command(key: string, now: Moment): void {
+  #command(key: string, now: ClockReading): void {
     const list = LISTS['1234'.indexOf(key)] ?? this.#neighbour(key)
     if (list !== undefined) this.#visits = [visitOf({ page: list })]
     else if (key === '?') this.#isHelp = true
@@ -157,7 +157,7 @@ export class Screen {
     else if (first.place.page !== 'overview') this.#visits = [visitOf({ page: 'overview' })]
   }
 
-  #move(key: string, now: Moment): void {
+  #move(key: string, now: ClockReading): void {
     const layout = this.#layout(now)
     if (layout === null || layout.reachable.length === 0) return
     const { reachable, chosen, sections } = layout
@@ -179,7 +179,7 @@ export class Screen {
   }
 
   /** Renders the screen, with one string per terminal row. */
-  lines(now: Moment): string[] {
+  lines(now: ClockReading): string[] {
     const { columns, rows } = this.size
     const layout = this.#isHelp ? null : this.#layout(now)
     const body = this.#isHelp
@@ -195,7 +195,7 @@ export class Screen {
     return [this.#topLine(now), ...filled, this.#lastLine(layout)].slice(0, Math.max(1, rows))
   }
 
-  #topLine(now: Moment): string {
+  #topLine(now: ClockReading): string {
     const { columns } = this.size
     const tabs = LISTS.flatMap((list, i): Span[] => {
       const text = ` ${i + 1} ${list[0]!.toUpperCase()}${list.slice(1)} `
@@ -204,13 +204,13 @@ export class Screen {
     const used = tabs.reduce((sum, { text }) => sum + text.length, 0)
     if (used > columns) return fit(` ${LISTS[this.#list]}`, columns)
     const state = this.#state(now)
-    return painted([
+    return colorized([
       ...tabs,
       { text: fit(`  ${state.text}`, columns - used, { toTheRight: true }), style: state.style },
     ])
   }
 
-  #state(now: Moment): Span {
+  #state(now: ClockReading): Span {
     if (this.isPaused) return { text: 'paused', style: 'warning' }
     const unresponsiveMs = this.#unresponsiveMs(now)
     if (unresponsiveMs === null) return { text: this.#cluster, style: 'dim' }
@@ -218,7 +218,7 @@ export class Screen {
   }
 
   /** Returns how long the cluster has been unresponsive, or null if it is responding. */
-  #unresponsiveMs({ monotonicMs }: Moment): number | null {
+  #unresponsiveMs({ monotonicMs }: ClockReading): number | null {
     const unresponsiveMs = monotonicMs - (this.#requestedMs ?? monotonicMs)
     return this.#isUnreachable || unresponsiveMs >= UNRESPONSIVE_MS ? unresponsiveMs : null
   }
@@ -226,16 +226,16 @@ export class Screen {
   #lastLine(layout: Layout | null): string {
     const { columns } = this.size
     const { filter } = this.#visit
-    if (this.#errorText !== null) return painted([{ text: fit(this.#errorText, columns), style: 'bad' }])
+    if (this.#errorText !== null) return colorized([{ text: fit(this.#errorText, columns), style: 'bad' }])
     if (this.#isTyping) return fit(`/${filter}_   Enter: done   Esc: clear`, columns)
     const count = layout === null ? '' : `${layout.reachable.length} found`
     const keys = 'Enter open   Esc back   / filter   ? help   q quit'
     const text = filter === '' ? keys : `/${filter}   ${count}   Esc: clear   ? help`
-    return painted([{ text: fit(text, columns), style: 'dim' }])
+    return colorized([{ text: fit(text, columns), style: 'dim' }])
   }
 
   /** Returns the layout of the current page, or null while the page has no data. */
-  #layout(now: Moment): Layout | null {
+  #layout(now: ClockReading): Layout | null {
     const page = this.#page(now)
     if (page === null) return null
     const { columns, rows } = this.size
@@ -249,10 +249,10 @@ export class Screen {
     return layoutOf({ ...page, sections }, { area: { columns, rows: rows - FRAME_LINES }, choice })
   }
 
-  #page(now: Moment): Page | null {
+  #page(now: ClockReading): Page | null {
     const { place } = this.#visit
     if (place.page === 'record') return titled(`Record of ${place.topic}`, recordPage(place, this.size.columns))
-    const reading = this.#readings.get(placeKey(this.place))
+    const reading = this.#readings.get(pageKey(this.place))
     if (reading === undefined) return null
     const fresh = pageOf(reading, { nowMs: now.wallMs, rows: this.size.rows })
     const page = this.#unresponsiveMs(now) === null ? fresh : outdated(fresh)
@@ -270,7 +270,7 @@ export class Screen {
   }
 }
 
-function visitOf(place: Place): Visit {
+function visitOf(place: PageLocation): Visit {
   return { place, choice: FIRST, filter: '' }
 }
 

@@ -43,7 +43,7 @@ function truncate(text: string, width: number): string {
 }
 
 /** Joins the spans and applies their colours. The caller must already have sized the spans to the line width with `fit`. */
-export function painted(spans: readonly Span[]): string {
+export function colorized(spans: readonly Span[]): string {
   return spans.map(({ text, style }) => (style === 'plain' ? text : `${CODES[style]}${text}\x1b[0m`)).join('')
 }
 
@@ -60,7 +60,7 @@ export function wrapped(text: string, width: number): string[] {
       continue
     }
     if (line !== null) lines.push(line)
-    const pieces = pieced(word, width)
+    const pieces = splitWord(word, width)
     lines.push(...pieces.slice(0, -1))
     line = pieces.at(-1) ?? ''
     used = widthOf(line)
@@ -69,7 +69,7 @@ export function wrapped(text: string, width: number): string[] {
 }
 
 /** Splits a word that is wider than a line. */
-function pieced(word: string, width: number): string[] {
+function splitWord(word: string, width: number): string[] {
   const pieces: string[] = []
   let [piece, used] = ['', 0]
   for (const grapheme of graphemes(word)) {

@@ -9,11 +9,11 @@ import { type TopicMetadata, topicError } from '../metadata.ts'
 export const RETRY_MS_MAX = 30_000
 
 /** Partition errors that may be transient, or specific to the current leader. */
-const MAY_LAST: readonly ErrorName[] = ['CORRUPT_MESSAGE', 'UNKNOWN_SERVER_ERROR']
+const POSSIBLY_TRANSIENT_ERRORS: readonly ErrorName[] = ['CORRUPT_MESSAGE', 'UNKNOWN_SERVER_ERROR']
 
 /** Returns whether the fetch of the partition should be retried after this error. */
 export function shouldRetry(error: ProtocolError): boolean {
-  return error.retriable || MAY_LAST.includes(error.error)
+  return error.retriable || POSSIBLY_TRANSIENT_ERRORS.includes(error.error)
 }
 
 export interface FetchFailure {
@@ -30,9 +30,10 @@ export interface FetchFailure {
 }
 
 /** Returns the error that is fatal to the reader, or null if the reader should retry. */
-export function lastingError(failure: FetchFailure): Error | null {
+export function fatalError(failure: FetchFailure): Error | null {
   const { topic, partition, error, failingMs, known, topicTimeoutMs } = failure
-  if (error instanceof ProtocolError && MAY_LAST.includes(error.error) && failingMs >= RETRY_MS_MAX) return error
+  if (error instanceof ProtocolError && POSSIBLY_TRANSIENT_ERRORS.includes(error.error) && failingMs >= RETRY_MS_MAX)
+    return error
   if (known === undefined) return null
   const topicFailure = topicError(topic, known.error)
   if (known.error !== 'NONE' && !topicFailure.retriable) return topicFailure

@@ -4,7 +4,7 @@ import { type ErrorName, errorName, ProtocolError, type ResponseOf, ZERO_UUID } 
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import type { Client } from '../client.ts'
 import type { Lane } from '../connections.ts'
-import type { LeaderHint, PartitionPlace } from '../metadata.ts'
+import type { LeaderHint, PartitionRef } from '../metadata.ts'
 import type { Isolation } from '../offsets.ts'
 import type { FetchSession, SessionRequest, SessionRow } from './fetch-session.ts'
 import type { PartitionPosition } from './partition-position.ts'
@@ -84,7 +84,7 @@ export async function fetchFrom(
       throw error
     })
     if (response.errorCode === 0) {
-      const learn = (place: PartitionPlace, hint: Omit<LeaderHint, 'by'>): boolean =>
+      const learn = (place: PartitionRef, hint: Omit<LeaderHint, 'by'>): boolean =>
         client.metadata.learnLeader(place, { ...hint, by: brokerId })
       const parts = matched(requested, response, learn)
       session.onResponse(response.sessionId, parts.length)
@@ -179,7 +179,7 @@ function confirmUnnamed(requested: readonly RequestedPartition[], parts: readonl
 function matched(
   requested: readonly RequestedPartition[],
   response: ResponseOf<typeof Fetch>,
-  learnLeader: (place: PartitionPlace, hint: Omit<LeaderHint, 'by'>) => boolean,
+  learnLeader: (place: PartitionRef, hint: Omit<LeaderHint, 'by'>) => boolean,
 ): FetchedPartition[] {
   const open = new Map<string, RequestedPartition>()
   for (const one of requested) {

@@ -364,7 +364,7 @@ export class GroupConsumer {
     for await (const delivery of this.#deliveries(options, () => this.#batchSize.recordsMax)) {
       const batch = delivery.wholeBatch()
       if (batch === null) continue
-      delivery.progress.handOut(delivery.lease, batch.nextOffset)
+      delivery.progress.markYielded(delivery.lease, batch.nextOffset)
       const beganMs = this.#nowMs
       yield batch
       delivery.confirm()

@@ -52,7 +52,7 @@ export class CorruptBatchError extends Error {
 }
 
 /** The number of batches parsed per step. One step takes less than a millisecond. */
-const BATCHES_A_STEP = 256
+const BATCHES_PER_STEP = 256
 
 export class PartitionPosition {
   readonly topic: string
@@ -176,7 +176,7 @@ export class PartitionPosition {
       const isAhead = batchLastOffset(bytes, 0) >= this.offset
       if (isAhead && !checkCrc(bytes, 0)) break
       this.#takeBatch(bytes, aborted, batches)
-      if (count % BATCHES_A_STEP === 0) {
+      if (count % BATCHES_PER_STEP === 0) {
         isDelivered ||= batches.length > 0
         yield batches
         batches = []

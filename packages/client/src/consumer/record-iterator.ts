@@ -31,11 +31,12 @@ export class RecordIterator implements AsyncGenerator<ConsumerRecord, void, void
   }
 
   next(): Promise<Step> {
-    if (this.#waiting !== null || this.#source === null) return this.#inTurn(async () => await this.#nextOfSources())
+    if (this.#waiting !== null || this.#source === null)
+      return this.#serialized(async () => await this.#nextOfSources())
     const turn = this.#turn()
     if (turn !== null) {
       this.#source.confirm?.()
-      return this.#inTurn(async () => {
+      return this.#serialized(async () => {
         await turn
         return await this.#nextOfSources()
       })
@@ -47,15 +48,15 @@ export class RecordIterator implements AsyncGenerator<ConsumerRecord, void, void
     } catch (error) {
       return this.throw(error)
     }
-    return this.#inTurn(async () => await this.#nextOfSources())
+    return this.#serialized(async () => await this.#nextOfSources())
   }
 
   return(): Promise<Step> {
-    return this.#inTurn(async () => await this.#end())
+    return this.#serialized(async () => await this.#end())
   }
 
   throw(error: unknown): Promise<Step> {
-    return this.#inTurn(async () => {
+    return this.#serialized(async () => {
       await this.#end()
       throw error
     })
@@ -90,7 +91,7 @@ export class RecordIterator implements AsyncGenerator<ConsumerRecord, void, void
     return { value: undefined, done: true }
   }
 
-  #inTurn(step: () => Promise<Step>): Promise<Step> {
+  #serialized(step: () => Promise<Step>): Promise<Step> {
     const result = this.#waiting === null ? step() : this.#waiting.then(step, step)
     this.#waiting = result
     const settled = (): void => {

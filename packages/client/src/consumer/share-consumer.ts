@@ -108,7 +108,7 @@ export class ShareConsumer {
       topics: [...new Set(options.topics)],
       onAssigned: (partitions) => {
         this.#assigned = partitions
-        this.#arrange()
+        this.#reconcileSessions()
       },
       onEpoch: () => this.#refresh(),
     })
@@ -227,7 +227,7 @@ export class ShareConsumer {
     // fetch.
     const [refreshed] = await Promise.allSettled([this.#client.metadata.refresh({ signal })])
     if (refreshed.status === 'rejected') return false
-    this.#arrange()
+    this.#reconcileSessions()
     const opening = this.#partitions.keys().map((nodeId) => this.#sessions.get(nodeId)!.session.open(signal))
     return (await Promise.allSettled(opening)).every((one) => one.status === 'fulfilled' && one.value)
   }
@@ -267,7 +267,7 @@ export class ShareConsumer {
   }
 
   /** Maintains one share session for each broker that leads one of the partitions. */
-  #arrange(): void {
+  #reconcileSessions(): void {
     if (this.#stopping.signal.aborted) return
     const { metadata } = this.#client
     const leaderOf = ({ topic, partition }: SharedPartition): number =>
@@ -335,7 +335,7 @@ export class ShareConsumer {
     })
     void refreshed.then(() => {
       this.#isRefreshing = false
-      this.#arrange()
+      this.#reconcileSessions()
     })
   }
 

@@ -4,7 +4,7 @@ import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import type { Client } from '../client.ts'
 import { listOffsets } from '../offsets.ts'
 import { backoffMs, isRetriable } from '../retry.ts'
-import { lastingError, shouldRetry } from './fetch-errors.ts'
+import { fatalError, shouldRetry } from './fetch-errors.ts'
 import type { FetcherSettings } from './fetch-options.ts'
 import type { PartitionPosition } from './partition-position.ts'
 
@@ -115,7 +115,7 @@ export class UnreadPartitions {
     const { topic, partition, failingSinceMs } = position
     const { topicTimeoutMs } = this.#options.settings
     const failure = { topic, partition, error, failingMs: nowMs - failingSinceMs, known, topicTimeoutMs }
-    const lasting = lastingError(failure)
+    const lasting = fatalError(failure)
     if (lasting !== null) return this.#options.end(position, lasting)
     position.notBeforeMs = nowMs + backoffMs(position.failures, { backoff: this.#client.backoff, random })
     if (known === undefined) this.#findTopic(position.topic)

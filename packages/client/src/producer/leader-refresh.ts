@@ -7,7 +7,7 @@ import type { Client } from '../client.ts'
 import { jittered } from '../retry.ts'
 
 /** The backoff, as a fraction of the time without a leader. */
-const REST_SHARE = 0.1
+const BACKOFF_RATIO = 0.1
 
 export interface LeaderRefreshOptions {
   readonly client: Client
@@ -20,7 +20,7 @@ export interface LeaderRefreshOptions {
 export class LeaderRefresh {
   readonly #options: LeaderRefreshOptions
   #isRefreshing = false
-  #rests = 0
+  #backoffCount = 0
   /** The time since which a leader has been missing, or null if every partition with buffered records has a leader. */
   #missingSinceMs: number | null = null
 
@@ -29,8 +29,8 @@ export class LeaderRefresh {
   }
 
   /** Whether a backoff is in progress. During the backoff, a missing leader does not trigger a refresh. */
-  get isResting(): boolean {
-    return this.#rests > 0
+  get isBackingOff(): boolean {
+    return this.#backoffCount > 0
   }
 
   /** Starts a metadata refresh, unless one is already in progress. */
@@ -42,7 +42,7 @@ export class LeaderRefresh {
       this.#isRefreshing = false
       this.#rest(restMs())
     }
-    const onRefreshed = done(() => this.#restMs())
+    const onRefreshed = done(() => this.#backoffMs())
     const failed = done(() => client.backoff.maxMs)
     client.metadata.refresh({ signal }).then(onRefreshed, failed)
   }
@@ -53,21 +53,21 @@ export class LeaderRefresh {
    */
   #rest(delayMs: number): void {
     const { client, signal, onRested } = this.#options
-    this.#rests++
+    this.#backoffCount++
     const rested = (): void => {
-      this.#rests--
+      this.#backoffCount--
       onRested()
     }
     client.ports.timers.sleep(delayMs, { signal }).then(rested, () => {})
   }
 
-  #restMs(): number {
+  #backoffMs(): number {
     const { client, isLeaderMissing } = this.#options
     const { clock, random } = client.ports
     const { firstMs, maxMs } = client.backoff
     const nowMs = clock.monotonicMs()
     this.#missingSinceMs = isLeaderMissing() ? (this.#missingSinceMs ?? nowMs) : null
     const missingMs = nowMs - (this.#missingSinceMs ?? nowMs)
-    return jittered(Math.min(maxMs, Math.max(firstMs, missingMs * REST_SHARE)), random)
+    return jittered(Math.min(maxMs, Math.max(firstMs, missingMs * BACKOFF_RATIO)), random)
   }
 }

@@ -142,13 +142,13 @@ export class PartitionQueue {
     const { nodeId, topicId } = options
     if (nowMs < this.#notBeforeMs || this.needsIdentity) return null
     if (nodeId !== this.#nodeId || topicId !== this.#topicId) {
-      if (this.#isUnderWay) return null
+      if (this.#hasInFlight) return null
       this.#isKnown = false
     }
     if (this.#mustRenumber && !this.#renumber()) return null
     // The first batch is sent alone until it is acknowledged, because a broker without state for the producer would accept the second
     // batch without the first. After a failure, batches are also sent one at a time, because a full pipeline would probably fail again.
-    if ((this.failures > 0 || !this.#isKnown) && this.#isUnderWay) return null
+    if ((this.failures > 0 || !this.#isKnown) && this.#hasInFlight) return null
     const again = this.#pending.find((batch, index) => index < this.#window && !batch.isInFlight)
     const batch = again ?? this.#take(nowMs, options)
     // The parts of a split batch already have a sequence, but their compression may not have finished.
@@ -243,7 +243,7 @@ export class PartitionQueue {
     return [...this.#pending, ...this.#closed, ...(this.#open === null ? [] : [this.#open])]
   }
 
-  get #isUnderWay(): boolean {
+  get #hasInFlight(): boolean {
     return this.#pending.some((batch) => batch.isInFlight)
   }
 
@@ -284,7 +284,7 @@ export class PartitionQueue {
    * Restarts the pending batches at sequence 0. Returns false while a batch is in flight, because its response refers to the old sequence.
    */
   #renumber(): boolean {
-    if (this.#isUnderWay) return false
+    if (this.#hasInFlight) return false
     const known = this.#identity
     assert(known !== null, 'Renumbering batches requires a producer id')
     if (this.#mustBumpEpoch) this.#identity = { producerId: known.producerId, epoch: known.epoch + 1 }

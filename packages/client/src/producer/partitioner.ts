@@ -45,7 +45,7 @@ export class Partitioner {
   #isUnavailable(view: PartitionView): boolean {
     if (view.metadata === this.#checkedMetadata) return false
     this.#checkedMetadata = view.metadata
-    return !isSound(view, this.#sticky)
+    return !isHealthy(view, this.#sticky)
   }
 
   batchStarted(partition: number): void {
@@ -63,7 +63,7 @@ export class Partitioner {
    */
   #choose(view: PartitionView): void {
     const all = Array.from({ length: view.partitionCount }, (_, partition) => partition)
-    const sound = all.filter((partition) => isSound(view, partition))
+    const sound = all.filter((partition) => isHealthy(view, partition))
     const led = sound.length > 0 ? sound : all.filter((partition) => view.hasLeader(partition))
     const candidates = led.length > 0 ? led : all
     const others = candidates.filter((partition) => partition !== this.#sticky)
@@ -74,6 +74,6 @@ export class Partitioner {
   }
 }
 
-function isSound(view: PartitionView, partition: number): boolean {
+function isHealthy(view: PartitionView, partition: number): boolean {
   return view.hasLeader(partition) && !view.isFailing(partition)
 }

@@ -41,7 +41,7 @@ export class Producer {
   readonly #waiting = new Map<string, WaitingSends>()
   #waitingBytes = 0
   /** The send results of records that are still being encoded. */
-  readonly #coming = new Set<Promise<RecordMetadata>>()
+  readonly #encodingSends = new Set<Promise<RecordMetadata>>()
   /** Aborts when the producer stops accepting records. */
   readonly #closing = new AbortController()
   /** Aborts when the producer stops sending records. */
@@ -113,7 +113,7 @@ export class Producer {
   /** Like `send`, for a record that is still being encoded. `flush` and `close` wait for it. @internal */
   sendSoon(topic: string, coming: Promise<ProducerRecord>): Promise<RecordMetadata> {
     const { waitingSendsMax } = this.#options
-    const isFull = this.#coming.size >= waitingSendsMax
+    const isFull = this.#encodingSends.size >= waitingSendsMax
     const outcome = coming.then((record) => {
       if (isFull)
         throw new OverloadError(
@@ -122,8 +122,8 @@ export class Producer {
       return this.#deliver(topic, [record], new RecordReport(), this.#disposing.signal)
     })
     if (isFull) return outcome
-    const forget = (): void => void this.#coming.delete(outcome)
-    this.#coming.add(outcome)
+    const forget = (): void => void this.#encodingSends.delete(outcome)
+    this.#encodingSends.add(outcome)
     outcome.then(forget, forget)
     return outcome
   }
@@ -165,7 +165,7 @@ export class Producer {
     this.#sender.schedule()
     try {
       const waiting = [...this.#waiting.values()].flatMap((sends) => sends.outcomes())
-      const outcomes = [...this.#accumulator.outcomes(), ...waiting, ...this.#coming]
+      const outcomes = [...this.#accumulator.outcomes(), ...waiting, ...this.#encodingSends]
       await unlessAborted(Promise.allSettled(outcomes), options.signal)
     } finally {
       this.#sender.flushing--

@@ -72,7 +72,7 @@ interface Target {
 }
 
 /** The broker that responded, and the endpoints in its response. */
-type Answerer = Omit<LeaderHint, 'leader'>
+type ResponseSource = Omit<LeaderHint, 'leader'>
 
 export class Sender {
   readonly #options: SenderOptions
@@ -127,7 +127,7 @@ export class Sender {
   async abandon(error: Error): Promise<void> {
     this.#failAll(error)
     const { signal } = this.#disposing
-    while (!signal.aborted && this.#isUnderWay) await this.#idle.wait({ signal })
+    while (!signal.aborted && this.#hasInFlight) await this.#idle.wait({ signal })
   }
 
   /** Permanently fails all pending batches. */
@@ -139,7 +139,7 @@ export class Sender {
     this.#active.clear()
   }
 
-  get #isUnderWay(): boolean {
+  get #hasInFlight(): boolean {
     return this.#requests.values().some((count) => count > 0)
   }
 
@@ -193,7 +193,7 @@ export class Sender {
     if (transactions !== null && !transactions.admits(queue)) return null
     if (queue.needsIdentity) this.#provideIdentity(queue)
     const leader = this.#client.metadata.leader(queue.topic, queue.partition)
-    if (leader === undefined && !this.#leaders.isResting) this.#leaders.refresh()
+    if (leader === undefined && !this.#leaders.isBackingOff) this.#leaders.refresh()
     if (leader === undefined) return null
     if ((this.#requests.get(leader.leaderId) ?? 0) >= REQUESTS_MAX) return null
     if (this.#client.connections.ready(leader.leaderId, this.#options.lane) === null) this.#connect(leader.leaderId)
@@ -258,7 +258,7 @@ export class Sender {
       if (isRetriable(error)) this.#leaders.refresh()
     } finally {
       this.#requests.set(nodeId, this.#requests.get(nodeId)! - 1)
-      if (this.#idle.hasWaiters && !this.#isUnderWay) this.#idle.notifyAll()
+      if (this.#idle.hasWaiters && !this.#hasInFlight) this.#idle.notifyAll()
       this.schedule()
     }
   }
@@ -274,7 +274,7 @@ export class Sender {
     for (const sent of group) this.#onResponse(sent, { response: responses.responseFor(sent), from })
   }
 
-  #onResponse(sent: SentBatch, result: { response: PartitionResponse | undefined; from: Answerer }): void {
+  #onResponse(sent: SentBatch, result: { response: PartitionResponse | undefined; from: ResponseSource }): void {
     const { response } = result
     const error = response === undefined ? 'UNKNOWN_SERVER_ERROR' : errorName(response.errorCode)
     // DUPLICATE_SEQUENCE_NUMBER is a success: the batch is already stored, but the broker no longer has its offset.
@@ -286,7 +286,7 @@ export class Sender {
   #onErrorCode(
     sent: SentBatch,
     error: ErrorName,
-    { response, from }: { response: PartitionResponse | undefined; from: Answerer },
+    { response, from }: { response: PartitionResponse | undefined; from: ResponseSource },
   ): void {
     const { queue, topicId } = sent
     const reason = response?.recordErrors[0]?.batchIndexErrorMessage ?? response?.errorMessage ?? null

@@ -30,7 +30,7 @@ export class Transaction {
   /** The number of calls that have neither succeeded nor failed yet. */
   #openCount = 0
   /** The number of records that are still being encoded. */
-  #comingCount = 0
+  #encodingCount = 0
   #isOver = false
   #isAbandoned = false
   #failure: Error | null = null
@@ -60,7 +60,7 @@ export class Transaction {
     if (this.#isOver) return rejectAfterEnd()
     if (this.#failure !== null) return handledRejection(this.#failure)
     this.#openCount++
-    this.#comingCount++
+    this.#encodingCount++
     const outcome = coming.then(
       (record) => {
         const sent = this.#take(topic, [record], new RecordReport(this.#onSettled))
@@ -135,7 +135,7 @@ export class Transaction {
 
   /** Resolves when all records have been encoded and passed to the producer. @internal */
   async complete(): Promise<void> {
-    while (this.#comingCount > 0) await this.#ended.wait()
+    while (this.#encodingCount > 0) await this.#ended.wait()
   }
 
   /** Resolves when every call has succeeded or failed. @internal */
@@ -152,8 +152,8 @@ export class Transaction {
    * Records that the commit has failed. An attempt whose response was lost may still have succeeded, whatever later attempts returned, so
    * consumers fetch their committed offsets before they redeliver records. @internal
    */
-  doubted(): void {
-    for (const pending of this.#committing) pending.doubted()
+  markCommitInDoubt(): void {
+    for (const pending of this.#committing) pending.markCommitInDoubt()
   }
 
   #take<T>(topic: string, records: readonly ProducerRecord[], report: Report<T>): Promise<T> {
@@ -191,8 +191,8 @@ export class Transaction {
   }
 
   #arrived(): void {
-    this.#comingCount--
-    if (this.#comingCount === 0) this.#ended.notifyAll()
+    this.#encodingCount--
+    if (this.#encodingCount === 0) this.#ended.notifyAll()
   }
 
   /** Called when a call has succeeded or failed. */

@@ -74,11 +74,11 @@ export class Transactions {
       take: records.take,
       commitOffsets: async (offsets, options) => await protocol.commitOffsets(offsets, options),
     })
-    const result = await this.#do(transaction, act)
+    const result = await this.#runCallback(transaction, act)
     try {
       await protocol.commit()
     } catch (error) {
-      transaction.doubted()
+      transaction.markCommitInDoubt()
       // After DeliveryTimeoutError, the transaction may have been committed. `#prepare` resolves it.
       const isOpen = !(error instanceof ProducerFencedError || error instanceof DeliveryTimeoutError)
       throw isOpen ? await this.#abort(transaction, error) : error
@@ -88,7 +88,7 @@ export class Transactions {
   }
 
   /** Runs the transaction callback, and returns its result once all of its sends and offset commits have succeeded. */
-  async #do<T>(transaction: Transaction, act: (transaction: Transaction) => T | Promise<T>): Promise<T> {
+  async #runCallback<T>(transaction: Transaction, act: (transaction: Transaction) => T | Promise<T>): Promise<T> {
     try {
       const result = await this.#inFunction.run(async () => await act(transaction))
       transaction.close()

@@ -9,7 +9,7 @@ import type { ProducerRecord } from '../producer/producer-record.ts'
 
 const PREFIX = '__dlq.errors.'
 
-export function letterOf(record: ShareRecord, { group, error }: { group: string; error: unknown }): ProducerRecord {
+export function toDeadLetter(record: ShareRecord, { group, error }: { group: string; error: unknown }): ProducerRecord {
   const { topic, partition, offset, deliveryCount } = record
   const { fqcn: exception, message, stacktrace = '' } = described(error)
   const details = { topic, partition, offset, group, 'delivery.count': deliveryCount, message, exception, stacktrace }
@@ -24,6 +24,9 @@ export function jobIn({ key, value, headers }: ConsumerRecord): Pick<ConsumerRec
 }
 
 /** Returns the value of a dead-letter header, or null if the header is missing. */
-export function factOf(letter: ConsumerRecord, name: 'topic' | 'group' | 'delivery.count' | 'message'): string | null {
+export function deadLetterHeader(
+  letter: ConsumerRecord,
+  name: 'topic' | 'group' | 'delivery.count' | 'message',
+): string | null {
   return letter.headers.findLast(({ key }) => key === `${PREFIX}${name}`)?.value?.toString() ?? null
 }

@@ -1,5 +1,5 @@
 /** Job queues on share groups. */
-export { factOf } from './dead-job.ts'
+export { deadLetterHeader } from './dead-job.ts'
 export { countJobs, deadRanges, type JobCounts } from './job-counts.ts'
 export { type AddOptions, Queue, type QueueOptions } from './queue.ts'
 export { groupSettings, joinQueue } from './queue-setup.ts'

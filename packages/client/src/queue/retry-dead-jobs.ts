@@ -16,7 +16,7 @@ import { UsageError } from '../errors.ts'
 import { checkOptions } from '../option-names.ts'
 import { Producer } from '../producer/producer.ts'
 import { sizeOf } from '../producer/producer-record.ts'
-import { factOf, jobIn } from './dead-job.ts'
+import { deadLetterHeader, jobIn } from './dead-job.ts'
 import { deadRanges, type OffsetRange, retryGroupOf, topicsOf } from './job-counts.ts'
 import { groupSettings } from './queue-setup.ts'
 
@@ -55,7 +55,7 @@ export async function retryDeadJobs(
     throw new UsageError(`Cannot retry the dead jobs of "${queue}": the group needs the settings ${settings}`)
   }
   const topics = topicsOf(queue, await listShareOffsets(new Coordinator(client, queue), abort))
-  await using mover = new Mover(client, { queue, topics })
+  await using mover = new DeadJobMover(client, { queue, topics })
   const ranges = await mover.fenceOthers(() => deadRanges(client, { queue, deadTopic }, abort))
   for (const range of ranges) {
     const left = countMax - mover.retried - mover.kept
@@ -64,7 +64,7 @@ export async function retryDeadJobs(
   return { retried: mover.retried, kept: mover.kept }
 }
 
-class Mover {
+class DeadJobMover {
   retried = 0
   kept = 0
   readonly #client: Client
@@ -114,13 +114,15 @@ class Mover {
 
   async #commit(letters: readonly ConsumerRecord[]): Promise<void> {
     const { topic, partition, offset: last } = letters.at(-1)!
-    const other = letters.map((letter) => factOf(letter, 'group') ?? this.#queue).find((name) => name !== this.#queue)
+    const other = letters
+      .map((letter) => deadLetterHeader(letter, 'group') ?? this.#queue)
+      .find((name) => name !== this.#queue)
     if (other !== undefined) {
       const reason = `"${topic}" also has dead letters of group "${other}"; give each group its own topic`
       throw new UsageError(`Cannot retry the dead jobs of "${this.#queue}": ${reason}`)
     }
     const isJob = (letter: ConsumerRecord): boolean =>
-      letter.value !== null && this.#topics.includes(factOf(letter, 'topic') ?? '')
+      letter.value !== null && this.#topics.includes(deadLetterHeader(letter, 'topic') ?? '')
     const { jobs = [], others = [] } = Object.groupBy(letters, (letter) => (isJob(letter) ? 'jobs' : 'others'))
     // Dead letters that are not requeued are appended again, because their originals are about to be deleted.
     await this.#plain.sendBatch(
@@ -128,7 +130,7 @@ class Mover {
       others.map(({ key, value, headers }) => ({ partition, key, value, headers })),
     )
     await this.#transactional.transaction(async (transaction) => {
-      for (const letter of jobs) void transaction.send(factOf(letter, 'topic')!, jobIn(letter))
+      for (const letter of jobs) void transaction.send(deadLetterHeader(letter, 'topic')!, jobIn(letter))
       const offsets = [{ topic, partition, offset: last + 1 }]
       await transaction.sendOffsets({ group: retryGroupOf(this.#queue), offsets })
     })

@@ -17,7 +17,7 @@ import { checkOptions } from '../option-names.ts'
 import type { Producer } from '../producer/producer.ts'
 import { type Backoff, backoffMs } from '../retry.ts'
 import type { DecodedRecord, DecodingError } from '../typed-topic.ts'
-import { letterOf } from './dead-job.ts'
+import { toDeadLetter } from './dead-job.ts'
 
 /** A job as it is passed to a queue handler. */
 export interface Job<Value> {
@@ -181,7 +181,7 @@ export class Worker<Value> {
     const { partition, offset } = record
     const error = cause instanceof Error ? cause : new Error(messageOf(cause))
     client.events.emit({ type: 'job-dead', queue, partition, offset, error })
-    await producer.send(deadTopic, letterOf(record, { group: queue, error: cause })).catch(() => record.reject())
+    await producer.send(deadTopic, toDeadLetter(record, { group: queue, error: cause })).catch(() => record.reject())
   }
 }
 

@@ -76,8 +76,8 @@ export class CopyModel {
     this.#serveOffsets()
     this.#assign([0])
     const { script } = parts.served
-    script.before = (api) => (this.#strikes(12) ? this.#hangUp(`before ${api}`) : null)
-    script.after = (api) => (this.#strikes(12) ? this.#hangUp(`after ${api}`) : null)
+    script.before = (api) => (this.#chance(12) ? this.#hangUp(`before ${api}`) : null)
+    script.after = (api) => (this.#chance(12) ? this.#hangUp(`after ${api}`) : null)
   }
 
   /** Runs the application under faults, and then until it has processed everything. Throws if an invariant is violated. */
@@ -87,11 +87,11 @@ export class CopyModel {
     for (let step = 0; step < STEPS; step++) {
       await this.#fixture.time.run(this.#random.below(500))
       this.#append()
-      if (this.#strikes(8)) this.#elect()
-      if (this.#strikes(15)) this.#deleteRecords()
-      if (this.#strikes(20)) await this.#createAgain()
-      if (this.#strikes(10)) await this.#rebalance()
-      if (this.#strikes(15)) await this.#restart()
+      if (this.#chance(8)) this.#elect()
+      if (this.#chance(15)) this.#deleteRecords()
+      if (this.#chance(20)) await this.#createAgain()
+      if (this.#chance(10)) await this.#rebalance()
+      if (this.#chance(15)) await this.#restart()
     }
     this.#isCalm = true
     await this.#checkAllProcessed()
@@ -249,7 +249,7 @@ export class CopyModel {
   }
 
   #mayFail(): void {
-    if (this.#strikes(6)) throw new Error('the handler fails')
+    if (this.#chance(6)) throw new Error('the handler fails')
   }
 
   #serveSource(): void {
@@ -293,13 +293,13 @@ export class CopyModel {
     broker.on(OffsetCommit, ({ topics }) => {
       const { topicId, partitions } = topics[0]!
       const { committedOffset, committedLeaderEpoch } = partitions[0]!
-      if (this.#strikes(8)) return this.#hangUp('before OffsetCommit')
-      const fault: ErrorName = this.#strikes(8) ? 'COORDINATOR_LOAD_IN_PROGRESS' : 'NONE'
+      if (this.#chance(8)) return this.#hangUp('before OffsetCommit')
+      const fault: ErrorName = this.#chance(8) ? 'COORDINATOR_LOAD_IN_PROGRESS' : 'NONE'
       const isKnown = topicId === ZERO_UUID || topicId === this.#log.topicId
       const error = isKnown ? fault : 'UNKNOWN_TOPIC_ID'
       if (error === 'NONE') id.storeOffset(KEY, committedOffset, committedLeaderEpoch)
       this.#note(`commit ${committedOffset} of leader ${committedLeaderEpoch}: ${error}`)
-      if (this.#strikes(8)) return this.#hangUp('after OffsetCommit')
+      if (this.#chance(8)) return this.#hangUp('after OffsetCommit')
       const row = { partitionIndex: 0, errorCode: errorCode(error) }
       return { topics: [{ name: SOURCE, topicId, partitions: [row] }] }
     })
@@ -311,7 +311,7 @@ export class CopyModel {
   }
 
   /** Returns true with probability `1 / oneIn`. */
-  #strikes(oneIn: number): boolean {
+  #chance(oneIn: number): boolean {
     return !this.#isCalm && this.#random.below(oneIn) === 0
   }
 

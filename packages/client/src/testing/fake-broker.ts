@@ -49,7 +49,7 @@ export class FakeBroker {
   readonly features = new Map<string, number>()
   readonly #handlers = new Map<number, Handler>()
   readonly #connections = new Set<Connection>()
-  #stands = false
+  #isHung = false
   readonly #ranges = new Map<number, readonly [number, number]>()
 
   static async start(network: Network, port: number): Promise<FakeBroker> {
@@ -79,8 +79,8 @@ export class FakeBroker {
   }
 
   /** Makes the broker accept requests without responding, like a hung process. */
-  standStill(): void {
-    this.#stands = true
+  hang(): void {
+    this.#isHung = true
     this.#connections.clear()
   }
 
@@ -94,7 +94,7 @@ export class FakeBroker {
   }
 
   #accept(connection: Connection): void {
-    if (!this.#stands) this.#connections.add(connection)
+    if (!this.#isHung) this.#connections.add(connection)
     let turn = Promise.resolve()
     const onFrame = (frame: Buffer): void => {
       turn = turn.then(() => this.#respond(connection, frame))

@@ -27,7 +27,7 @@ const KEYS_MAX = 4
 const keyOf = (offset: number): string | null => (offset % 4 === 0 ? null : `key ${offset % 3}`)
 
 /** The period from a partition's assignment until it is revoked or lost. */
-interface Stay {
+interface OwnershipPeriod {
   readonly partition: number
   /** The next expected offset, or null before the first record. */
   next: number | null
@@ -52,7 +52,7 @@ export class HandlingModel {
   /** The end offset and the processed offsets of each partition. */
   readonly #ends = PARTITIONS.map(() => 0)
   readonly #processed = PARTITIONS.map(() => new Set<number>())
-  readonly #stays = new Map<number, Stay>()
+  readonly #ownershipPeriods = new Map<number, OwnershipPeriod>()
   #memberEpoch = 1
   #isCalm = false
   #error: unknown = null
@@ -80,12 +80,12 @@ export class HandlingModel {
     for (let step = 0; step < STEPS; step++) {
       await this.#fixture.time.run(this.#random.below(600))
       this.#append()
-      if (this.#strikes(4)) this.#pauseSome(consumer)
-      if (this.#strikes(8)) await this.#seekBack(consumer)
-      if (this.#strikes(10)) await this.#rebalance(consumer)
-      if (this.#strikes(15)) this.#loseSession()
-      if (this.#strikes(8)) stop = await this.#restartProcessing(consumer, stop)
-      if (this.#strikes(20)) {
+      if (this.#chance(4)) this.#pauseSome(consumer)
+      if (this.#chance(8)) await this.#seekBack(consumer)
+      if (this.#chance(10)) await this.#rebalance(consumer)
+      if (this.#chance(15)) this.#loseSession()
+      if (this.#chance(8)) stop = await this.#restartProcessing(consumer, stop)
+      if (this.#chance(20)) {
         await this.#leave(consumer, stop)
         consumer = await this.#join()
         stop = this.#process(consumer)
@@ -116,7 +116,7 @@ export class HandlingModel {
   async #join(): Promise<GroupConsumer> {
     this.#note('join')
     const gone = (some: readonly GroupPartition[]): void => {
-      for (const { partition } of some) this.#stays.delete(partition)
+      for (const { partition } of some) this.#ownershipPeriods.delete(partition)
     }
     return await this.#fixture.join({
       autoCommit: { everyMs: 1 + this.#random.below(1000) },
@@ -125,13 +125,13 @@ export class HandlingModel {
       onAssigned: (some) => {
         this.#note(`assigned ${some.map(({ partition }) => partition)}`)
         for (const { partition } of some)
-          this.#stays.set(partition, { partition, next: null, ahead: new Set(), handlers: 0, seeks: 0 })
+          this.#ownershipPeriods.set(partition, { partition, next: null, ahead: new Set(), handlers: 0, seeks: 0 })
       },
       onRevoked: (some) => {
         this.#note(`revoked ${some.map(({ partition }) => partition)}`)
         for (const { partition } of some)
           this.#expect(
-            (this.#stays.get(partition)?.handlers ?? 0) === 0,
+            (this.#ownershipPeriods.get(partition)?.handlers ?? 0) === 0,
             `partition ${partition} was revoked while its handler was running`,
           )
         gone(some)
@@ -197,7 +197,7 @@ export class HandlingModel {
   async #handle(consumer: GroupConsumer, records: readonly ConsumerRecord[]): Promise<void> {
     const { partition, offset: first } = records[0]!
     const last = records.at(-1)!.offset
-    const stay = this.#stays.get(partition)
+    const stay = this.#ownershipPeriods.get(partition)
     const name = `${partition}:${first}-${last}`
     this.#note(`got ${name}`)
     if (stay === undefined) return this.#expect(false, `${name} was delivered from an unassigned partition`)
@@ -215,12 +215,12 @@ export class HandlingModel {
     if (seeks === stay.seeks) stay.next = last + 1
   }
 
-  async #work(stay: Stay, name: string): Promise<void> {
+  async #work(stay: OwnershipPeriod, name: string): Promise<void> {
     stay.handlers++
     try {
-      const workMs = this.#strikes(60) ? 3 * PROCESSING_TIMEOUT_MS : this.#random.below(this.#isCalm ? 10 : 400)
+      const workMs = this.#chance(60) ? 3 * PROCESSING_TIMEOUT_MS : this.#random.below(this.#isCalm ? 10 : 400)
       if (this.#random.below(2) === 0) await this.#fixture.time.sleep(workMs)
-      if (this.#strikes(10)) throw new Error(`the handler fails at ${name}`)
+      if (this.#chance(10)) throw new Error(`the handler fails at ${name}`)
     } finally {
       stay.handlers--
     }
@@ -231,7 +231,7 @@ export class HandlingModel {
    * concurrently.
    */
   async #handleByKey(consumer: GroupConsumer, { partition, offset, key }: ConsumerRecord): Promise<void> {
-    const stay = this.#stays.get(partition)
+    const stay = this.#ownershipPeriods.get(partition)
     const name = `${partition}:${offset}`
     this.#note(`got ${name}`)
     if (stay === undefined) return this.#expect(false, `${name} was delivered from an unassigned partition`)
@@ -253,7 +253,7 @@ export class HandlingModel {
     if (seeks === stay.seeks) this.#doneByKey(stay, offset)
   }
 
-  #doneByKey(stay: Stay, offset: number): void {
+  #doneByKey(stay: OwnershipPeriod, offset: number): void {
     stay.ahead.add(offset)
     stay.next ??= offset
     while (stay.ahead.delete(stay.next)) stay.next++
@@ -265,7 +265,7 @@ export class HandlingModel {
       const bytesOf = (name: string): Buffer =>
         headers.find(({ key }) => key === `kafka_dlt-original-${name}`)!.value as Buffer
       const [partition, offset] = [bytesOf('partition').readInt32BE(), Number(bytesOf('offset').readBigInt64BE())]
-      const stay = this.#stays.get(partition)
+      const stay = this.#ownershipPeriods.get(partition)
       const seeks = stay?.seeks
       await this.#fixture.time.sleep(this.#random.below(100))
       this.#note(`dead letter ${partition}:${offset}`)
@@ -291,7 +291,7 @@ export class HandlingModel {
           `${partition}:${offset} was committed before it was processed`,
         )
     }
-    return this.#strikes(10) ? 'COORDINATOR_LOAD_IN_PROGRESS' : 'NONE'
+    return this.#chance(10) ? 'COORDINATOR_LOAD_IN_PROGRESS' : 'NONE'
   }
 
   #pauseSome(consumer: GroupConsumer): void {
@@ -303,7 +303,7 @@ export class HandlingModel {
   }
 
   async #seekBack(consumer: GroupConsumer): Promise<void> {
-    const stay = this.#stays.get(this.#random.below(PARTITIONS.length))
+    const stay = this.#ownershipPeriods.get(this.#random.below(PARTITIONS.length))
     if (stay === undefined) return
     const { partition } = stay
     const offset = this.#random.below((stay.next ?? 0) + 1)
@@ -395,7 +395,7 @@ export class HandlingModel {
   }
 
   /** Returns true with probability `1 / oneIn`. */
-  #strikes(oneIn: number): boolean {
+  #chance(oneIn: number): boolean {
     return !this.#isCalm && this.#random.below(oneIn) === 0
   }
 

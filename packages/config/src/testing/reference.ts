@@ -1,3 +1,3 @@
 /** The tables from which `npm run reference` generates the reference documentation. Product code cannot import this file. */
-export { rejectedBecause } from '../unsupported.ts'
+export { reasonRejected } from '../unsupported.ts'
 export { expected } from '../values.ts'

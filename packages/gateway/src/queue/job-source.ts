@@ -41,7 +41,7 @@ export class JobSource implements AsyncDisposable {
   readonly #pollLanes: SessionLanes
   readonly #fetches = new Semaphore({ permitsMax: CONCURRENT_FETCHES_MAX })
   /** The requests that are waiting for a job, in FIFO order. Only the first request polls the brokers. */
-  readonly #line = new Set<AbortController>()
+  readonly #waiters = new Set<AbortController>()
   /** The ids of members whose session holds no job, by leader. They are reused so that empty polls do not accumulate sessions. */
   readonly #idleMembers = new Map<number, string[]>()
   #turn = 0
@@ -92,10 +92,10 @@ export class JobSource implements AsyncDisposable {
   async #wait(acquisition: Acquisition, deadlineMs: number): Promise<void> {
     const { timers } = this.#client.ports
     const myTurn = new AbortController()
-    this.#line.add(myTurn)
+    this.#waiters.add(myTurn)
     try {
       const signal = AbortSignal.any([acquisition.signal, myTurn.signal])
-      if (this.#line.size > 1) await timers.sleep(deadlineMs - this.#nowMs, { signal }).catch(() => {})
+      if (this.#waiters.size > 1) await timers.sleep(deadlineMs - this.#nowMs, { signal }).catch(() => {})
       while (this.#isWaiting(acquisition, deadlineMs)) {
         const waitMs = Math.ceil(Math.min(POLL_MS, deadlineMs - this.#nowMs))
         const [leader] = acquisition.error === null ? await this.#leaders(acquisition) : []
@@ -104,8 +104,8 @@ export class JobSource implements AsyncDisposable {
         await this.#sweep(acquisition)
       }
     } finally {
-      this.#line.delete(myTurn)
-      this.#line.values().next().value?.abort()
+      this.#waiters.delete(myTurn)
+      this.#waiters.values().next().value?.abort()
     }
   }
 

@@ -130,7 +130,7 @@ export class TopicFeed {
     const { client } = owner
     if (loop === 'tail') this.#updateIfOld(client)
     if (leaderId < 0) throw new ProtocolError('LEADER_NOT_AVAILABLE')
-    const places = this.#placesOf(loop, leaderId)
+    const places = this.#fetchPositionsOf(loop, leaderId)
     if (places.length === 0 || this.#subscribers.size === 0) return this.changes.notifyAll()
     this.#parts.onFetch()
     // Also allow a wait for offsets below the tail, because the broker may have to load those records from an object store.
@@ -161,7 +161,7 @@ export class TopicFeed {
   }
 
   /** Returns the positions to fetch. The partition order rotates for fairness, because the first partitions may fill the response. */
-  #placesOf(loop: Loop, leaderId: number): Place[] {
+  #fetchPositionsOf(loop: Loop, leaderId: number): Place[] {
     const places: Place[] = []
     for (const [partition, { tail, requested, chunks }] of this.#partitions) {
       if (this.topic.partitions[partition]!.leaderId !== leaderId) continue

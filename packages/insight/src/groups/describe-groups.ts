@@ -56,7 +56,7 @@ export async function groupStats(access: GroupAccess, names: readonly string[]):
  * Whether the group's health could be evaluated. False if the group was not queried yet, its coordinator did not respond, or this user is
  * not authorized to read its commits.
  */
-export function isJudged({ members, lag, verdict }: GroupSummary): boolean {
+export function isHealthKnown({ members, lag, verdict }: GroupSummary): boolean {
   return members !== null && (verdict !== null || !lag)
 }
 

@@ -9,7 +9,7 @@ import { Producer } from '@ottla/client/producer'
 import { ClusterMemory } from '../cluster-memory.ts'
 import { ReadableTopics } from '../records/readable-topics.ts'
 import { CommitHistory } from './commit-history.ts'
-import { isJudged, summaries } from './describe-groups.ts'
+import { isHealthKnown, summaries } from './describe-groups.ts'
 import { groupsOfTopic } from './groups-of-topic.ts'
 import { pastTimes } from './lag-history.ts'
 import { RecordTimes } from './record-times.ts'
@@ -54,7 +54,7 @@ test('a group with an unresponsive coordinator is not reported as caught up', as
   ])
   assert.deepEqual(await groupsOfTopic(unresponsive.client, 'orders'), [])
   assert.deepEqual(
-    memory.groups.all.filter(isJudged).map(({ name }) => name),
+    memory.groups.all.filter(isHealthKnown).map(({ name }) => name),
     ['billing'],
   )
 })

@@ -68,7 +68,7 @@ export async function groupLags(
   })
   const known = committed.flatMap((one) => (one instanceof Error ? [] : [one]))
   const lags: PartitionLag[][] = []
-  for (const rows of partsOf(known)) lags.push(await judged(access, rows))
+  for (const rows of partsOf(known)) lags.push(await withHealth(access, rows))
   const byGroup = Map.groupBy(lags.flat(), ({ group }) => group)
   return new Map(
     groups.map(({ name }, i) => {
@@ -103,7 +103,7 @@ interface CommittedRow {
   readonly lag: number | null
 }
 
-async function judged({ client, memory }: GroupAccess, rows: readonly CommittedRow[]): Promise<PartitionLag[]> {
+async function withHealth({ client, memory }: GroupAccess, rows: readonly CommittedRow[]): Promise<PartitionLag[]> {
   const waiting = rows.filter(({ lag }) => lag !== null && lag !== 0)
   const committing = waiting.filter(({ commits }) => commits)
   const lagging = waiting.filter(({ lag }) => lag! > 0)
@@ -134,7 +134,7 @@ async function judged({ client, memory }: GroupAccess, rows: readonly CommittedR
     waiting.map((row, i) => {
       const time = timeOf.get(row) ?? null
       // Only transaction markers follow the committed offset, so the group has read all records.
-      if (time === 'none') return [row, HAS_READ_ALL]
+      if (time === 'none') return [row, CAUGHT_UP]
       const progress = {
         nowMs,
         lag: row.lag!,
@@ -146,7 +146,7 @@ async function judged({ client, memory }: GroupAccess, rows: readonly CommittedR
       // A share group has no commit history, so its status is known only if it has no members, or if its oldest pending record is
       // very recent.
       const isShareKnown = !row.hasMembers || verdictOf(progress) === 'fine'
-      return [row, judgementOf(progress, row.commits ? history !== null : isShareKnown)]
+      return [row, partitionHealthOf(progress, row.commits ? history !== null : isShareKnown)]
     }),
   )
   return rows.map((row) => {
@@ -157,18 +157,18 @@ async function judged({ client, memory }: GroupAccess, rows: readonly CommittedR
       ...place,
       end: endOffset,
       lag: Math.max(0, lag),
-      ...(judgements.get(row) ?? HAS_READ_ALL),
+      ...(judgements.get(row) ?? CAUGHT_UP),
       shrinking: shrinking.get(row) ?? null,
     }
   })
 }
 
-type Judgement = Pick<PartitionLag, 'waitingMs' | 'verdict'>
+type PartitionHealth = Pick<PartitionLag, 'waitingMs' | 'verdict'>
 
-const HAS_READ_ALL: Judgement = { waitingMs: 0, verdict: 'fine' }
+const CAUGHT_UP: PartitionHealth = { waitingMs: 0, verdict: 'fine' }
 
 /** Returns the group's health status for a partition. If the commit history is unknown, the status is based on the offsets alone. */
-function judgementOf(progress: PartitionProgress, isHistoryKnown: boolean): Judgement {
+function partitionHealthOf(progress: PartitionProgress, isHistoryKnown: boolean): PartitionHealth {
   const isAhead = progress.lag < 0
   return {
     waitingMs: isAhead ? 0 : progress.waitingMs,

@@ -2,7 +2,7 @@
 export {
   describe,
   groupStats,
-  isJudged,
+  isHealthKnown,
   STATS_GROUPS_MAX,
   summaries,
 } from './describe-groups.ts'

@@ -5,7 +5,7 @@
 import { type Client, listOffsets } from '@ottla/client'
 import { dropOldest } from '../drop-oldest.ts'
 
-export interface PastPlace {
+export interface PartitionAtTime {
   readonly topic: string
   readonly partition: number
   /** The current end offset of the partition. */
@@ -19,7 +19,7 @@ export class PastEnds {
   readonly #ends = new Map<string, number>()
 
   /** Returns the historical end offsets, in the same order as `places`. */
-  async endsOf(client: Client, places: readonly PastPlace[]): Promise<number[]> {
+  async endsOf(client: Client, places: readonly PartitionAtTime[]): Promise<number[]> {
     const unknown = new Map(
       places.filter((place) => !this.#ends.has(keyOf(place))).map((place) => [keyOf(place), place]),
     )
@@ -38,6 +38,6 @@ export class PastEnds {
   }
 }
 
-function keyOf({ topic, partition, atMs }: PastPlace): string {
+function keyOf({ topic, partition, atMs }: PartitionAtTime): string {
   return `${atMs} ${partition} ${topic}`
 }

@@ -33,7 +33,7 @@ export const MASK = `"${MASK_TEXT}"`
 const TOKEN = /\s*(?:("[^"\\]*(?:\\.[^"\\]*)*")|([{}[\],:])|([^\s{}[\],:"]+))/y
 /** A JSON string without escapes. */
 const PLAIN_TEXT = /^\s*"([^"\\\p{Cc}]*)"$/u
-const SIGNS = '{}[],:'
+const PUNCTUATION = '{}[],:'
 /** The tokens that cannot begin a value. */
 const NO_VALUE = [']', '}', ',', ':']
 /** The token limit for a text, including embedded JSON. A longer text is masked entirely, because scanning it blocks other requests. */
@@ -52,7 +52,7 @@ const ESCAPED = /%[2-7][0-9a-f]|\\[nrt]/gi
 /** Matches a JSON string value that could be a field name. */
 const NAME = /^[^\s"]{1,200}$/
 /** Matches the punctuation around a name, as in the command-line arguments `["--password","x"]`. */
-const AROUND_NAME = /^[^\p{L}\p{M}\p{N}_]+|[^\p{L}\p{M}\p{N}_]+$/gu
+const SURROUNDING_PUNCTUATION = /^[^\p{L}\p{M}\p{N}_]+|[^\p{L}\p{M}\p{N}_]+$/gu
 /** The maximum token length of a field name that appears as a value, even if each of its characters is escaped. */
 const TOKEN_LENGTH_MAX = 1_202
 
@@ -250,7 +250,7 @@ export class Masks {
     /** Three entries for each value: the text before it, the value, and the text after it. */
     const texts: string[] = []
     const named: Named = new Map()
-    tokens.namesSome = false
+    tokens.containsMaskedNames = false
     if (tokens.peek() === closing) return tokens.next()!
     for (let after = ''; after.trim() !== closing; ) {
       const token = isObject ? (tokens.next() ?? '') : ''
@@ -258,17 +258,17 @@ export class Masks {
       const name = isObject ? textOf(token) : null
       // The text is not treated as JSON if a name is not double-quoted, as in Python's output, because no rule could match such a name.
       if (isObject && (name === null || colon?.trim() !== ':')) return null
-      tokens.namesSome = false
+      tokens.containsMaskedNames = false
       const own = place.within(name, { isShown, namesMax: this.#namesMax })
       const isName = this.#isHiddenName(tokens.peek(), place) && !this.#hides(own)
       const value = isName ? tokens.next() : this.#value(tokens, own)
       after = tokens.next() ?? ''
       if (value === null || (after.trim() !== closing && after.trim() !== ',')) return null
       if (isName) tokens.shown++
-      if (isName || tokens.namesSome) named.set(texts.length + 1, isName ? 'one' : 'some')
+      if (isName || tokens.containsMaskedNames) named.set(texts.length + 1, isName ? 'one' : 'some')
       texts.push(`${token}${colon}`, value, after)
     }
-    tokens.namesSome = !isObject && named.values().some((names) => names === 'one')
+    tokens.containsMaskedNames = !isObject && named.values().some((names) => names === 'one')
     return (named.size === 0 ? texts : withoutNamed(texts, named)).join('')
   }
 
@@ -277,7 +277,7 @@ export class Masks {
     if (token?.startsWith('"') !== true || token.length > TOKEN_LENGTH_MAX || this.#hidden.length === 0) return false
     const name = textOf(token)
     if (name === null || !NAME.test(name) || !this.#mayBeHidden(name.toLowerCase())) return false
-    return [name, name.replaceAll(AROUND_NAME, '')].some((one) => this.#isNamed([...path, one]))
+    return [name, name.replaceAll(SURROUNDING_PUNCTUATION, '')].some((one) => this.#isNamed([...path, one]))
   }
 }
 
@@ -307,7 +307,7 @@ class Tokens {
   /** The number of unmasked values so far. */
   shown = 0
   /** Whether the most recently parsed value is an array that contains names of masked fields. */
-  namesSome = false
+  containsMaskedNames = false
 
   constructor(text: string, budget: { tokens: number }) {
     this.#text = text
@@ -336,7 +336,7 @@ class Tokens {
   #read(): string | null {
     const first = this.#text[this.#at]
     // This fast path handles punctuation without leading whitespace, which makes up about half of all tokens.
-    if (first !== undefined && SIGNS.includes(first)) return first
+    if (first !== undefined && PUNCTUATION.includes(first)) return first
     this.#token.lastIndex = this.#at
     return this.#token.exec(this.#text)?.[0] ?? null
   }

@@ -33,7 +33,7 @@ interface Ranked {
   readonly rank: number
 }
 
-interface BatchPlace {
+interface BatchExtent {
   readonly baseOffset: number
   readonly lastOffset: number
   /** The timestamp of the first record, and the highest timestamp. */
@@ -135,7 +135,7 @@ export class PartitionScan {
   }
 
   /** Called for each batch of the window, in order. */
-  pass({ baseOffset, lastOffset, firstMs, highestMs }: BatchPlace): void {
+  pass({ baseOffset, lastOffset, firstMs, highestMs }: BatchExtent): void {
     if (this.#sign === 1) this.#windowStart = Math.min(this.#windowStart, Math.max(this.#start, baseOffset))
     else this.#windowEnd = Math.max(this.#windowEnd, Math.min(this.#end, lastOffset + 1))
     this.#firstMs ??= firstMs

@@ -6,7 +6,7 @@
  */
 import type { ConsumerRecord } from '@ottla/client/consumer'
 import type { RecordCursor } from '@ottla/protocol/records'
-import { SoughtText } from './sought-text.ts'
+import { SearchTerm } from './sought-text.ts'
 
 /** The JSON escape character. JSON that does not contain it can be searched without unescaping. */
 const ESCAPED = '\\'
@@ -34,21 +34,21 @@ interface Field {
 }
 
 export class RecordFilter {
-  readonly #search: SoughtText | null
-  readonly #key: SoughtText | null
-  readonly #value: SoughtText | null
-  readonly #header: SoughtText | null
-  readonly #exactKey: SoughtText | null
+  readonly #search: SearchTerm | null
+  readonly #key: SearchTerm | null
+  readonly #value: SearchTerm | null
+  readonly #header: SearchTerm | null
+  readonly #exactKey: SearchTerm | null
   readonly #fields: readonly Field[]
-  readonly #texts: readonly SoughtText[]
+  readonly #texts: readonly SearchTerm[]
 
   /** Throws RangeError if a field has no value. */
   constructor(texts: FilterTexts) {
-    this.#search = soughtOf(texts.search)
-    this.#key = soughtOf(texts.key)
-    this.#value = soughtOf(texts.value)
-    this.#header = soughtOf(texts.header)
-    this.#exactKey = texts.exactKey === undefined ? null : new SoughtText(texts.exactKey)
+    this.#search = searchTermOf(texts.search)
+    this.#key = searchTermOf(texts.key)
+    this.#value = searchTermOf(texts.value)
+    this.#header = searchTermOf(texts.header)
+    this.#exactKey = texts.exactKey === undefined ? null : new SearchTerm(texts.exactKey)
     this.#fields = (texts.fields ?? []).map(fieldOf)
     const all = [this.#search, this.#key, this.#value, this.#header, this.#exactKey]
     this.#texts = all.filter((text) => text !== null)
@@ -80,8 +80,8 @@ export function filtered({ key, value, headers }: ConsumerRecord): FilteredRecor
   return { key: () => key, value: () => value, headerCount: headers.length, headers: () => [...headers] }
 }
 
-function soughtOf(text: string | undefined): SoughtText | null {
-  return text === undefined || text === '' ? null : new SoughtText(text)
+function searchTermOf(text: string | undefined): SearchTerm | null {
+  return text === undefined || text === '' ? null : new SearchTerm(text)
 }
 
 function fieldOf(text: string): Field {
@@ -100,12 +100,12 @@ export function pathOf(text: string): string[] {
   throw new RangeError(`A field path can have at most ${PATH_NAMES_MAX} components, not ${names.length}`)
 }
 
-function inHeaders(record: FilteredRecord, text: SoughtText): boolean {
+function inHeaders(record: FilteredRecord, text: SearchTerm): boolean {
   if (record.headerCount === 0) return false
   return record.headers().some(({ key, value }) => text.isIn(Buffer.from(key)) || text.isIn(value))
 }
 
-function anywhere(record: FilteredRecord, text: SoughtText): boolean {
+function anywhere(record: FilteredRecord, text: SearchTerm): boolean {
   return text.isIn(record.key()) || text.isIn(record.value()) || inHeaders(record, text)
 }
 

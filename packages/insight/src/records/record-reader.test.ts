@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fieldEquals } from './record-filter.ts'
 import { contentOf } from './record-reader.ts'
-import { SoughtText } from './sought-text.ts'
+import { SearchTerm } from './sought-text.ts'
 
 const shown = (value: string | Buffer | null, bytesMax?: number) => {
   const { as, text } = contentOf(typeof value === 'string' ? Buffer.from(value) : value, bytesMax)
@@ -68,17 +68,17 @@ test('a search term matches records in all supported encodings', () => {
     ['6ba7b810-9dad-11d1-80b4-00c04fd430c8', Buffer.from('6ba7b8109dad11d180b400c04fd430c8', 'hex'), true],
   ]
   for (const [text, bytes, expected] of rows) {
-    const sought = new SoughtText(text)
+    const sought = new SearchTerm(text)
     assert.deepEqual([sought.isIn(bytes), expected && !sought.mayBeIn(bytes)], [expected, false], text)
   }
-  assert.ok(new SoughtText('42').equals(Buffer.from('000000000000002a', 'hex')))
-  assert.equal(new SoughtText('4').equals(Buffer.from('42')), false)
+  assert.ok(new SearchTerm('42').equals(Buffer.from('000000000000002a', 'hex')))
+  assert.equal(new SearchTerm('4').equals(Buffer.from('42')), false)
 })
 
 test('a search term with many backslashes does not cause catastrophic backtracking', { timeout: 10_000 }, () => {
   const written = Buffer.from(JSON.stringify(`${'\\'.repeat(1_000)}x`))
-  assert.equal(new SoughtText(`${'\\'.repeat(1_000)}y`).isIn(written), false)
-  assert.equal(new SoughtText(`${'\\'.repeat(1_000)}x`).isIn(written), true)
+  assert.equal(new SearchTerm(`${'\\'.repeat(1_000)}y`).isIn(written), false)
+  assert.equal(new SearchTerm(`${'\\'.repeat(1_000)}x`).isIn(written), true)
 })
 
 test('a field filter compares large numbers without losing precision', () => {

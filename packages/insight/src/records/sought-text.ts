@@ -17,7 +17,7 @@ const PATTERN_LENGTH_MAX = 100
 const HEX = /^(?:0x(?:[0-9a-f]{2})+|(?:[0-9a-f]{2}){4,})$/i
 const UUID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i
 
-export class SoughtText {
+export class SearchTerm {
   /** The matcher for escaped forms of the term, or null if no serializer would escape it. */
   readonly #escaped: EscapedText | null
   readonly #bytes: Buffer

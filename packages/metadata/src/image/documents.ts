@@ -126,7 +126,7 @@ export const brokerKey = (id: number): string => `brokers/${id}`
 export const supportsKey = (id: number): string => `supports/${id}`
 export const brokerDataKey = (id: number): string => `data/${id}`
 export const sessionKey = (id: number): string => `alive/${id}`
-export const silentReportKey = (id: number, by: number): string => `silent/${id}/${by}`
+export const unresponsiveReportKey = (id: number, by: number): string => `silent/${id}/${by}`
 export const nameKey = (name: string): string => `names/${name}`
 export const topicKey = (id: Uuid): string => `topics/${id}`
 export const partitionsKey = (id: Uuid, first: number): string => `partitions/${id}/${String(first).padStart(6, '0')}`
@@ -290,11 +290,11 @@ export function decodeSession(key: string, text: string): SessionDocument {
 }
 
 /** Encodes a report of an unresponsive broker. It includes the session key's revision, so it cannot apply to a later session. */
-export function encodeSilentReport(sessionRevision: number): string {
+export function encodeUnresponsiveReport(sessionRevision: number): string {
   return encode({ sign: sessionRevision })
 }
 
-export function decodeSilentReport(key: string, text: string): number {
+export function decodeUnresponsiveReport(key: string, text: string): number {
   return numberOf(decode(key, text)['sign'])
 }
 

@@ -124,7 +124,7 @@ export function hasManifestPages({ levels }: Pick<FeaturesImage, 'levels'>): boo
  * Whether every broker version that can join supports the journal (`packages/storage/src/journal/`), and so can recover a log directory
  * after a crash. At lower levels, earlier versions would reject the directory.
  */
-export function knowsJournals({ levels }: Pick<FeaturesImage, 'levels'>): boolean {
+export function supportsJournal({ levels }: Pick<FeaturesImage, 'levels'>): boolean {
   return (levels.get(METADATA_FEATURE) ?? 0) >= MANIFEST_PAGES_LEVEL
 }
 

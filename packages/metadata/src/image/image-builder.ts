@@ -18,8 +18,8 @@ import {
   type PartitionsDocument,
   type QuotasImage,
   type SessionImage,
-  type SilentReport,
   type TopicImage,
+  type UnresponsiveReport,
 } from './metadata-image.ts'
 
 /** Builds the image of a full snapshot of the store. */
@@ -90,7 +90,7 @@ class Draft {
         set(this.#writable('sessions'), Number(id), sessionOf(change))
         return
       case 'silent':
-        set(this.#writable('silentReports'), change.key, silentReportOf(change))
+        set(this.#writable('silentReports'), change.key, unresponsiveReportOf(change))
         return
       case 'topics':
         this.#topicDocuments.set(id, topicDocumentOf(change))
@@ -135,7 +135,7 @@ class Draft {
 
   finish(revision: number): MetadataImage {
     const touched = new Set([...this.#topicDocuments.keys(), ...this.#changedPartitions])
-    for (const id of touched) this.#putTogether(id)
+    for (const id of touched) this.#assembleTopic(id)
     this.#image.revision = revision
     return this.#image
   }
@@ -151,7 +151,7 @@ class Draft {
     this.#changedPartitions.add(id)
   }
 
-  #putTogether(id: Uuid): void {
+  #assembleTopic(id: Uuid): void {
     const before = this.#image.topicsById.get(id)
     const topic = this.#topicOf(id, before)
     if (topic === before) return
@@ -254,9 +254,9 @@ function sessionOf(change: Change): SessionImage | null {
   return { ...documents.decodeSession(change.key, change.value), revision: change.revision }
 }
 
-function silentReportOf(change: Change): SilentReport | null {
+function unresponsiveReportOf(change: Change): UnresponsiveReport | null {
   if (change.value === null) return null
-  return { sessionRevision: documents.decodeSilentReport(change.key, change.value), revision: change.revision }
+  return { sessionRevision: documents.decodeUnresponsiveReport(change.key, change.value), revision: change.revision }
 }
 
 function topicDocumentOf(change: Change): { document: documents.TopicDocument; revision: number } | null {

@@ -161,7 +161,7 @@ export interface QuotasImage {
   readonly revision: number
 }
 
-export interface SilentReport {
+export interface UnresponsiveReport {
   /** The revision of the reported broker's session key. */
   readonly sessionRevision: number
   readonly revision: number
@@ -226,8 +226,8 @@ export interface MetadataImage {
   readonly supports: ReadonlyMap<number, SupportsImage>
   readonly brokerData: ReadonlyMap<number, BrokerDataImage>
   readonly sessions: ReadonlyMap<number, SessionImage>
-  /** Followers' reports of unresponsive leaders, keyed by `silentReportKey`. */
-  readonly silentReports: ReadonlyMap<string, SilentReport>
+  /** Followers' reports of unresponsive leaders, keyed by `unresponsiveReportKey`. */
+  readonly silentReports: ReadonlyMap<string, UnresponsiveReport>
   readonly topicsById: ReadonlyMap<Uuid, TopicImage>
   readonly topicsByName: ReadonlyMap<string, TopicImage>
   /** The dynamic configurations, keyed by `configKey`. */

@@ -158,7 +158,7 @@ export class EtcdStore implements MetadataStore {
         }
       } catch (error) {
         if (ended.aborted) return
-        if (isPassing(error)) {
+        if (isTransientError(error)) {
           this.#options.logger.warn(
             'Lost the metadata watch on etcd; reconnecting. This broker receives no metadata changes until then',
             { event: 'etcd.watch-lost', reason: (error as Error).message },
@@ -263,7 +263,7 @@ export class EtcdStore implements MetadataStore {
     } catch (error) {
       if (this.#disposed.signal.aborted) return { type: 'unknown' }
       if (error instanceof EtcdError && error.isLeaseGone) return 'lease gone'
-      if (isPassing(error)) {
+      if (isTransientError(error)) {
         this.#options.logger.warn(
           'The outcome of a metadata commit to etcd is unknown. The broker checks whether it was applied; no action is needed',
           { event: 'etcd.commit-outcome-unknown', reason: (error as Error).message },
@@ -305,7 +305,7 @@ export class EtcdStore implements MetadataStore {
     } catch (error) {
       // No cleanup is needed if etcd granted the lease despite the error: it has no keys attached, and simply expires.
       const isPast =
-        this.#disposed.signal.aborted || isPassing(error) || (await this.#permanentErrors.pauseAfter(error))
+        this.#disposed.signal.aborted || isTransientError(error) || (await this.#permanentErrors.pauseAfter(error))
       if (!isPast) throw explained(error)
       throw new StoreUnavailable(`Cannot acquire a lease: ${(error as Error).message}`, { cause: error })
     }
@@ -331,7 +331,7 @@ function unavailable(error: unknown): StoreUnavailable {
   return new StoreUnavailable((error as Error).message, { cause: error })
 }
 
-function isPassing(error: unknown): boolean {
+function isTransientError(error: unknown): boolean {
   return error instanceof StoreUnavailable || (error instanceof EtcdError && error.isTransient)
 }
 

@@ -18,7 +18,7 @@ type AnyField = Field<unknown, unknown, boolean>
 export function interpretRead(form: Form, reader: Reader): Value {
   const value: Value = {}
   for (const [name, field] of Object.entries(form.table)) {
-    const plain = isCarried(field, form.version) && !liesInTags(field, form.version)
+    const plain = isCarried(field, form.version) && !isTaggedAt(field, form.version)
     value[name] = plain ? readField(form, field, reader) : zeroOf(field)
   }
   if (form.flexible) readTagged(form, reader, value)
@@ -29,7 +29,7 @@ export function interpretWrite(form: Form, writer: Writer, value: Value): void {
   for (const [name, field] of Object.entries(form.table)) {
     const given = value[name]
     if (!isCarried(field, form.version)) checkDroppable(field, given, name)
-    else if (!liesInTags(field, form.version))
+    else if (!isTaggedAt(field, form.version))
       writeField(form, field, writer, given === undefined ? standIn(field, form.version) : given)
   }
   if (form.flexible) writeTagged(form, writer, value)
@@ -55,7 +55,7 @@ function zeroStruct(table: Table): Value {
   return Object.fromEntries(Object.entries(table).map(([name, field]) => [name, zeroOf(field)]))
 }
 
-function liesInTags(field: AnyField, version: number): boolean {
+function isTaggedAt(field: AnyField, version: number): boolean {
   return field.rules.tag !== null && version >= field.rules.tagFrom
 }
 
@@ -94,7 +94,7 @@ function readTagged(form: Form, reader: Reader, value: Value): void {
     const tag = reader.uvarint()
     const payload = reader.bytes(reader.uvarint())
     const row = Object.entries(form.table).find(([, field]) => {
-      return isCarried(field, form.version) && liesInTags(field, form.version) && field.rules.tag === tag
+      return isCarried(field, form.version) && isTaggedAt(field, form.version) && field.rules.tag === tag
     })
     if (row) value[row[0]] = readPayload(form, row[1], payload)
   }
@@ -111,7 +111,7 @@ function readPayload(form: Form, field: AnyField, payload: Buffer): unknown {
 
 function writeTagged(form: Form, writer: Writer, value: Value): void {
   const rows = Object.entries(form.table)
-    .filter(([, field]) => isCarried(field, form.version) && liesInTags(field, form.version))
+    .filter(([, field]) => isCarried(field, form.version) && isTaggedAt(field, form.version))
     .filter(([name, field]) => value[name] !== undefined && !same(field, value[name]))
     .sort(([, one], [, other]) => one.rules.tag! - other.rules.tag!)
   writer.uvarint(rows.length)

@@ -15,7 +15,7 @@ import { Producer } from '@ottla/client/producer'
 import { SchemaRegistry } from '@ottla/client/registry'
 import type { Acl } from '@ottla/protocol'
 import { SERVICES } from '../services.ts'
-import { serveAlone } from '../standalone.ts'
+import { serveStandalone } from '../standalone.ts'
 import { trafficOf } from '../supervisor/traffic-counts.ts'
 import { ServiceHost } from './service-host.ts'
 
@@ -220,7 +220,7 @@ test('a standalone registry works with the documented ACLs and authorizes its ca
     settings: {},
     logger: new MemoryLogger(),
   }
-  await using registry = await serveAlone('registry', options)
+  await using registry = await serveStandalone('registry', options)
   const ann = callerAt(registry.port, { user: 'ann', prefix: '' })
   assert.deepEqual(
     [await ann('POST /subjects/orders-key/versions', STRING), await ann('POST /subjects/s/versions', STRING)],

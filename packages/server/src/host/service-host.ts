@@ -15,7 +15,7 @@ const text = (status: number, body: string): HttpResponse => ({ status, contentT
  * The responses for operational endpoints on a client listener. They are constant, because a listener responds only while its broker is
  * serving.
  */
-const PAGES_OF_OPERATORS: ReadonlyMap<string, HttpResponse> = new Map([
+const OPERATIONAL_RESPONSES: ReadonlyMap<string, HttpResponse> = new Map([
   ['/live', text(200, 'live\n')],
   ['/ready', text(200, 'ready\n')],
   ['/metrics', text(404, 'Start the broker with --http HOST:PORT: /metrics is served on that address\n')],
@@ -70,7 +70,7 @@ export class ServiceHost implements HttpServices, AsyncDisposable {
   }
 
   async respond(request: HttpRequest, listener?: string): Promise<HttpResponse> {
-    const page = listener === undefined ? undefined : PAGES_OF_OPERATORS.get(request.url)
+    const page = listener === undefined ? undefined : OPERATIONAL_RESPONSES.get(request.url)
     if (page !== undefined) return page
     const found = route(this.#services, request.url)
     if (found === null) return text(404, NO_CONSOLE)

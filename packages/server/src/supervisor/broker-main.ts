@@ -68,7 +68,7 @@ channel.listen((received) => {
   if (message.type === 'store') return store.handle(message.reply)
   if (message.type === 'ping') return void isDebugged().then((is) => send({ type: 'alive', isDebugged: is }))
   if (message.type === 'count') return traffic.reportOwn()
-  if (message.type === 'all-traffic') return traffic.learnAll(message.traffic)
+  if (message.type === 'all-traffic') return traffic.receiveTotals(message.traffic)
   if (message.type === 'start') return started.resolve(message)
   // This has no effect if the broker has already been started.
   started.resolve(null)

@@ -16,7 +16,7 @@ import {
   optionsOfBroker,
   optionsOnEtcd,
   portsFor,
-  withEvenLeaders,
+  withFastLeaderRebalance,
   withListenersOfFiles,
 } from '@ottla/broker/options'
 import type { Traffic } from '@ottla/service/host'
@@ -90,7 +90,7 @@ export class Supervisor implements AsyncDisposable {
       const supervised: readonly SupervisedBroker[] = Array.from({ length: count }, (_, index) => {
         const id = index + 1
         const mayStart = index === 0 ? Promise.resolve() : formatted.promise
-        const own = onEtcd ? optionsOnEtcd(plain, id) : optionsOfBroker(withEvenLeaders(plain), id)
+        const own = onEtcd ? optionsOnEtcd(plain, id) : optionsOfBroker(withFastLeaderRebalance(plain), id)
         return new SupervisedBroker({ ...common, name: `broker-${id}`, options: own, mayStart })
       })
       stack.defer(async () => void (await Promise.all(supervised.map((broker) => broker[Symbol.asyncDispose]()))))

@@ -36,7 +36,7 @@ export class TrafficCounts {
     return await this.#pending.promise
   }
 
-  learnAll(traffic: Traffic): void {
+  receiveTotals(traffic: Traffic): void {
     this.#pending?.resolve(traffic)
     this.#pending = null
   }

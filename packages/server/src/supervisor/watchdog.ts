@@ -19,7 +19,7 @@ const PING_INTERVAL_MS = 5_000
  */
 const MISSED_PINGS_MAX = 12
 /** The number of ping intervals after which a killed process that has not exited is assumed to be blocked on disk I/O. */
-const UNENDED_MAX = 2
+const EXIT_WAIT_PINGS_MAX = 2
 
 export interface WatchdogOptions {
   /** The name of the broker, for the log. */
@@ -78,7 +78,7 @@ export class Watchdog implements Disposable {
       })
       child.kill()
     }
-    if (this.#missedPings === MISSED_PINGS_MAX + 1 + UNENDED_MAX) {
+    if (this.#missedPings === MISSED_PINGS_MAX + 1 + EXIT_WAIT_PINGS_MAX) {
       logger.error(
         'Broker process is blocked on disk I/O and cannot be killed. The broker is unavailable until it exits; check the disk',
         { event: 'supervisor.broker-unkillable', ...fields },

@@ -105,7 +105,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     const { log } = this.#host
     await this.#host.work.inFlight
     await log.whenSynced()
-    if (!this.cut) await this.#alone(() => this.#truncateTo(this.#host.highWatermark))
+    if (!this.cut) await this.#runExclusive(() => this.#truncateTo(this.#host.highWatermark))
     this.cut = true`,
       },
       {
@@ -441,7 +441,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       {
         file: LIVENESS,
         from: 'if (partition.replicas.length === 1) {',
-        to: 'if (partition.replicas.length === 1 || (isr.length === 0 && !doubted.includes(partition.leader) && withLosses.length === 0 && mayComeBack(image, partition.leader, options))) {',
+        to: 'if (partition.replicas.length === 1 || (isr.length === 0 && !doubted.includes(partition.leader) && withLosses.length === 0 && mayRejoinSoon(image, partition.leader, options))) {',
       },
       {
         file: 'broker/src/cluster/controller/leader-election-plans.ts',
@@ -552,10 +552,10 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: 'broker/src/coordinator/transaction/transaction-machine.ts',
-        from: 'return this.#carryOut(decideAddPartitions(present, request, { nowMs }), ticket)',
+        from: 'return this.#applyDecision(decideAddPartitions(present, request, { nowMs }), ticket)',
         to: `const decision = decideAddPartitions(present, request, { nowMs })
     if (decision.kind === 'changed') ticket.resolve(null)
-    return this.#carryOut(decision, ticket)`,
+    return this.#applyDecision(decision, ticket)`,
       },
     ],
   },
@@ -571,7 +571,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       },
       {
         file: 'broker/src/coordinator/transaction/transaction-machine.ts',
-        from: 'return step({ responses: [this.#handOn(present)], timers: [this.#againLater(present)] })',
+        from: 'return step({ responses: [this.#startMarkerDelivery(present)], timers: [this.#markerRetryTimer(present)] })',
         to: 'return step()',
       },
     ],
@@ -676,7 +676,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
         from: 'cleanOffset: cleanOffset >= 0 ? cleanOffset : Math.max(0, compactedOffset),',
         to: 'cleanOffset: Math.max(0, compactedOffset),',
       },
-      { file: FOLLOWER_ROLE, from: 'if (!wasEmpty && this.#isCleanerThan(leader))', to: 'if (false)' },
+      { file: FOLLOWER_ROLE, from: 'if (!wasEmpty && this.#hasHigherCleanOffsetThan(leader))', to: 'if (false)' },
     ],
   },
   {
@@ -866,7 +866,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     name: 'commit-without-answer-copied-again',
     focus: 'transactions',
     what: 'A consumer treats a transaction whose commit got no response as failed, and redelivers its records',
-    edits: [{ file: 'client/src/producer/transactions.ts', from: '      transaction.doubted()\n', to: '' }],
+    edits: [{ file: 'client/src/producer/transactions.ts', from: '      transaction.markCommitInDoubt()\n', to: '' }],
   },
   {
     name: 'locks-end-early',

@@ -27,7 +27,7 @@ export type HeartbeatProtocol = 'consumer' | 'streams'
 
 /** The timeout is longer than any run, so that no member is removed for being slow. */
 const REBALANCE_TIMEOUT_MS = 300_000
-const JOIN_EPOCH = 0
+const JOIN_GROUP_MEMBER_EPOCH = 0
 
 export const HEARTBEAT_PROTOCOLS: Readonly<
   Record<HeartbeatProtocol, (coordinator: Coordinator, heartbeat: Heartbeat) => Promise<HeartbeatResult>>
@@ -59,7 +59,7 @@ async function beatAsStreams(
   coordinator: Coordinator,
   { memberId, memberEpoch, topics, owned, ...bounds }: Heartbeat,
 ): Promise<HeartbeatResult> {
-  const isNew = memberEpoch === JOIN_EPOCH
+  const isNew = memberEpoch === JOIN_GROUP_MEMBER_EPOCH
   const activeTasks = grouped(isNew ? [] : owned).map(([subtopologyId, partitions]) => ({ subtopologyId, partitions }))
   const response = await coordinator.once({
     api: StreamsGroupHeartbeat,

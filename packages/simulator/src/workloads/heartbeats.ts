@@ -41,8 +41,8 @@ const TIMEOUT_MS = 1_500
 const RETRY_MS_MAX = 300
 /** One in this many heartbeats is duplicated. */
 const COPIED_ONE_IN = 6
-const JOIN_EPOCH = 0
-const LEAVE_EPOCH = -1
+const JOIN_GROUP_MEMBER_EPOCH = 0
+const LEAVE_GROUP_MEMBER_EPOCH = -1
 const FENCED = ['FENCED_MEMBER_EPOCH', 'UNKNOWN_MEMBER_ID', 'GROUP_ID_NOT_FOUND']
 
 export class Heartbeats implements Workload {
@@ -120,7 +120,7 @@ class Member {
   readonly #coordinator: Coordinator
   /** The owned partitions, keyed by topic id and partition number. The value is the time at which a pending revocation completes. */
   readonly #owned = new Map<string, number>()
-  #epoch = JOIN_EPOCH
+  #epoch = JOIN_GROUP_MEMBER_EPOCH
   /** The member epoch at the last failed leave request. If a rejoin returns the same epoch, that leave request may still take effect. */
   #epochAtFailedLeave: number | null = null
 
@@ -139,10 +139,10 @@ class Member {
     }
     ownership.left(host)
     this.#owned.clear()
-    if (this.#epoch === JOIN_EPOCH) return
+    if (this.#epoch === JOIN_GROUP_MEMBER_EPOCH) return
     const epoch = this.#epoch
-    this.#epoch = JOIN_EPOCH
-    const response = await this.#send(LEAVE_EPOCH).catch(() => null)
+    this.#epoch = JOIN_GROUP_MEMBER_EPOCH
+    const response = await this.#send(LEAVE_GROUP_MEMBER_EPOCH).catch(() => null)
     if (response === null) this.#epochAtFailedLeave = epoch
   }
 
@@ -188,7 +188,7 @@ class Member {
     log(`${host} is removed from group ${groupOf(this.#options)}: ${error}`)
     ownership.thrownOut(host, { error, nowMs: nowMs(), coordinatorId: this.#coordinator.nodeId! })
     this.#owned.clear()
-    this.#epoch = JOIN_EPOCH
+    this.#epoch = JOIN_GROUP_MEMBER_EPOCH
   }
 
   async #send(memberEpoch: number): Promise<HeartbeatResult> {

@@ -72,7 +72,7 @@ export class CleanedFiles {
   }
 
   /** Fsyncs the file if enough has been written since the last fsync. Returns whether it did. */
-  syncIfMuch(): boolean {
+  syncIfDue(): boolean {
     if (this.#unsynced < UNSYNCED_BYTES_MAX) return false
     this.#file.syncNow()
     this.#unsynced = 0

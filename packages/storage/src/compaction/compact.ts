@@ -105,7 +105,7 @@ class Compaction {
     const sized = sources.map((source) => this.#sized(source))
     const transactions = this.#transactionsFrom(sources[0]?.baseOffset ?? 0)
     for (const planned of groupSegments(sized, { segmentBytes, segmentIndexBytes, endOffset })) {
-      const group = planned.filter((source) => this.#isThere(source))
+      const group = planned.filter((source) => this.#segmentExists(source))
       if (group.some(({ bytes }) => bytes > 0)) yield* this.#cleanGroup(group, transactions)
     }
     this.#stats.bytesRead = this.#reader.bytesRead
@@ -119,13 +119,13 @@ class Compaction {
     for (const [index, source] of sources.entries()) {
       const end = sources[index + 1]?.baseOffset ?? endOffset
       if (end <= firstDirtyOffset) continue
-      if (!this.#isThere(source)) {
+      if (!this.#segmentExists(source)) {
         this.#mappedOffset = end - 1
         continue
       }
       const visit = (batch: Buffer) => {
         if (batchLastOffset(batch, 0) < firstDirtyOffset) return true
-        const isFull = haveKeysToKeep(batch, seen) && !dirtyKeys.add(batch)
+        const isFull = belongsInOffsetMap(batch, seen) && !dirtyKeys.add(batch)
         this.#mappedOffset = isFull ? dirtyKeys.lastMappedOffset : batchLastOffset(batch, 0)
         return !isFull
       }
@@ -185,7 +185,7 @@ class Compaction {
       return true
     }
     for (const { cost } of this.#reader.read(this.#path(source, LOG_SUFFIX), source.bytes, visit)) {
-      files.syncIfMuch()
+      files.syncIfDue()
       yield { cost: cost + files.bytes - before }
       before = files.bytes
     }
@@ -232,7 +232,7 @@ class Compaction {
   }
 
   /** Whether the segment still exists. Retention may have deleted it since the compaction was planned, in which case it is skipped. */
-  #isThere(source: SourceSegment): boolean {
+  #segmentExists(source: SourceSegment): boolean {
     return this.#disk.exists(this.#path(source, LOG_SUFFIX))
   }
 
@@ -258,7 +258,7 @@ class Transactions {
 }
 
 /** Whether the batch's keys belong in the offset map. Keys from markers and aborted transactions are excluded. */
-function haveKeysToKeep(batch: Buffer, transactions: CleanedTransactions): boolean {
+function belongsInOffsetMap(batch: Buffer, transactions: CleanedTransactions): boolean {
   if (!isControl(batchAttributes(batch, 0))) return !transactions.onBatchRead(batch)
   transactions.onControlBatchRead(batch)
   return false

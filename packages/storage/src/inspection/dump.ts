@@ -66,7 +66,7 @@ const KINDS: ReadonlyMap<string, FileKind> = new Map([
   [SNAPSHOT_SUFFIX, 'snapshot'],
 ])
 /** Added to the names of files that are being created or removed. */
-const PASSING_SUFFIXES = [DELETED_SUFFIX, CLEANED_SUFFIX, SWAP_SUFFIX]
+const TEMPORARY_SUFFIXES = [DELETED_SUFFIX, CLEANED_SUFFIX, SWAP_SUFFIX]
 const CHECKPOINT_NAME = /-checkpoint$/
 const LEADING_OFFSET = /^\d{20}(?=[.-])/
 const WHOLE_NUMBER = /^-?\d+$/
@@ -96,7 +96,7 @@ export async function* dumpFile(path: string, options: DumpOptions): AsyncGenera
 
 function kindOf(path: string): FileKind | null {
   if (journalFileAt(path) !== null) return 'journal'
-  const passing = PASSING_SUFFIXES.find((suffix) => path.endsWith(suffix))
+  const passing = TEMPORARY_SUFFIXES.find((suffix) => path.endsWith(suffix))
   const name = nameIn(passing === undefined ? path : path.slice(0, -passing.length))
   if (CHECKPOINT_NAME.test(name)) return 'checkpoint'
   return KINDS.get(name.slice(name.lastIndexOf('.'))) ?? null
@@ -129,7 +129,7 @@ function* dumpCheckpoint(bytes: Buffer, path: string): Generator<DumpedLine> {
     : ['topic', 'partition', 'offset']
   try {
     for (const columns of parseCheckpoint(bytes.toString(), path)) {
-      const fields = columns.map((column, at) => [names[at] ?? `field${at + 1}`, numberWhereOne(column)] as const)
+      const fields = columns.map((column, at) => [names[at] ?? `field${at + 1}`, numberIfNumeric(column)] as const)
       if (columns.length === names.length) yield { kind: 'entry', fields: Object.fromEntries(fields) }
       else yield problem(`"${columns.join(' ')}" is not ${names.join(', ')}`)
     }
@@ -139,7 +139,7 @@ function* dumpCheckpoint(bytes: Buffer, path: string): Generator<DumpedLine> {
   }
 }
 
-function numberWhereOne(column: string): string | number {
+function numberIfNumeric(column: string): string | number {
   return WHOLE_NUMBER.test(column) && Number.isSafeInteger(Number(column)) ? Number(column) : column
 }
 

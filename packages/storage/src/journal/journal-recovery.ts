@@ -128,7 +128,7 @@ export class JournalRecovery {
     const files = this.#files.all.filter(({ logs }) => logKeys === null || logs.keys().some((key) => logKeys.has(key)))
     const { logs, nextGroup } = await replay(files, { ...this.#options, logKeys })
     for (const [directory, copy] of logs.flatMap(({ error, copies }) => (error === null ? [...copies] : []))) {
-      if (copy.misfit === null) this.#durableSegments.set(directory, copy.lastSegment)
+      if (copy.mismatch === null) this.#durableSegments.set(directory, copy.lastSegment)
     }
     if (!this.isRead) {
       await this.#files.removeUnneeded(files)

@@ -18,7 +18,7 @@ export class LogReplay {
   /** If set, the log cannot be opened until another replay succeeds. */
   error: DiskError | null = null
   /** The copies of the log that replay wrote to, by directory. Empty if the log was deleted, or was truncated or compacted since. */
-  readonly copies = new Map<string, { misfit: Misfit | null; lastSegment: number }>()
+  readonly copies = new Map<string, { mismatch: ReplayMismatch | null; lastSegment: number }>()
   readonly #segments = new Set<number>()
   readonly #options: JournalFilesOptions
 
@@ -28,7 +28,7 @@ export class LogReplay {
   }
 
   get hasGap(): boolean {
-    return this.copies.values().some(({ misfit }) => misfit === 'gap')
+    return this.copies.values().some(({ mismatch }) => mismatch === 'gap')
   }
 
   /** Writes entries to the log. They must be in journal order, and follow the entries of the previous call. */
@@ -36,8 +36,8 @@ export class LogReplay {
     for (const [segment, own] of Map.groupBy(entries, (entry) => entry.segment)) {
       this.#segments.add(segment)
       await this.#using(segment, async (file, directory) => {
-        if (this.copies.get(directory)?.misfit) return
-        this.copies.set(directory, { misfit: await restoreSegment(file, own), lastSegment: segment })
+        if (this.copies.get(directory)?.mismatch) return
+        this.copies.set(directory, { mismatch: await restoreSegment(file, own), lastSegment: segment })
       })
     }
   }
@@ -48,7 +48,7 @@ export class LogReplay {
     for (const offset of this.#segments) {
       await this.#using(offset, async (file, directory) => {
         await syncOrNote(file, { disk, syncs, directory, offset })
-        if (this.copies.get(directory)?.misfit !== 'gap') return
+        if (this.copies.get(directory)?.mismatch !== 'gap') return
         disk.open(`${directory}/${RECORDS_LOST_NAME}`, { create: true }).close()
         await syncs.syncNames(directory)
       })
@@ -60,13 +60,13 @@ export class LogReplay {
         log,
         error,
       })
-    for (const [directory, { misfit }] of this.copies) {
-      if (misfit === 'gap') {
+    for (const [directory, { mismatch }] of this.copies) {
+      if (mismatch === 'gap') {
         logger.error(
           'A log is missing records that are not in the journal either. They are lost unless another replica has them',
           { event: 'journal.records-lost', directory },
         )
-      } else if (misfit === 'diverged') {
+      } else if (mismatch === 'diverged') {
         logger.warn('A log has diverged from its journal entries, so they are skipped. No action is needed', {
           event: 'journal.entries-skipped',
           directory,
@@ -98,14 +98,14 @@ export class LogReplay {
 }
 
 /** Why entries were not written. `gap`: batches before them are missing. `diverged`: the file has other batches in their place. */
-type Misfit = 'gap' | 'diverged'
+type ReplayMismatch = 'gap' | 'diverged'
 
 /**
  * Writes journal entries into one segment file. The file may have been replaced by a copy that has diverged, so an entry is
  * written only after the batch that it followed, and never over a valid batch that differs.
  * The entries are in journal order. Stops at the first entry that does not match. Does not fsync. Rejects with DiskError.
  */
-async function restoreSegment(file: DiskFile, entries: readonly Entry[]): Promise<Misfit | null> {
+async function restoreSegment(file: DiskFile, entries: readonly Entry[]): Promise<ReplayMismatch | null> {
   for (const run of runsOf(entries)) {
     const { position, previousBytes, previousCrc } = run[0]!
     const previous = await read(file, position - previousBytes, BATCH_OVERHEAD)

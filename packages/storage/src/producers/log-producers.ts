@@ -85,7 +85,7 @@ export class LogProducers {
    * Called after a truncation. Loads the newest snapshot at or below the new log end offset. Returns the offset from which to replay
    * batches.
    */
-  goBackTo(logEndOffset: number): number {
+  restoreSnapshotAt(logEndOffset: number): number {
     const before = this.#states
     this.#states = this.#none()
     const storedAt = this.snapshots.load(this.#states, logEndOffset) ?? 0
@@ -119,7 +119,7 @@ export class LogProducers {
     const states = this.#none()
     const storedAt = this.#storedAt
     if (storedAt === null) return states
-    const found = this.#logFiles.openSegments.whenShort(() => this.snapshots.load(states, storedAt))
+    const found = this.#logFiles.openSegments.retryOnFdExhaustion(() => this.snapshots.load(states, storedAt))
     if (found !== storedAt)
       throw new CorruptLogError(`The producer snapshot at offset ${storedAt} is missing or corrupt`)
     states.removeExpired(this.#clock.wallMs())

@@ -48,8 +48,8 @@ export const BATCHES_REMEMBERED_MAX = 5
  * Above this many producers, idle ones expire early. An application that creates a producer for each record would otherwise exhaust the
  * broker's memory within a day.
  */
-const PRODUCERS_MANY = 20_000
-/** The idle time in ms after which a producer expires if there are more than `PRODUCERS_MANY`. It exceeds the retry period of clients. */
+const EARLY_EXPIRY_THRESHOLD = 20_000
+/** The idle time in ms after which a producer expires above `EARLY_EXPIRY_THRESHOLD` producers. It exceeds the clients' retry period. */
 const IDLE_MS_MAX = 600_000
 
 const SNAPSHOT_VERSION = 1
@@ -156,7 +156,7 @@ export class ProducerStates {
   /** The completed transactions whose markers may not be replicated yet, in offset order. */
   #ended: EndedTransaction[] = []
   /** The producer count that triggers the next scan for idle producers. Scans are rare enough for their amortized cost to be low. */
-  #countMax = PRODUCERS_MANY
+  #countMax = EARLY_EXPIRY_THRESHOLD
   /** `producer.id.expiration.ms`: how long a producer's state is retained after its last batch. */
   expirationMs: number
 
@@ -338,7 +338,7 @@ export class ProducerStates {
 
   #expireIdle(nowMs: number): void {
     this.#removeIdle(nowMs, Math.min(this.expirationMs, IDLE_MS_MAX))
-    this.#countMax = Math.max(PRODUCERS_MANY, 2 * this.#states.size)
+    this.#countMax = Math.max(EARLY_EXPIRY_THRESHOLD, 2 * this.#states.size)
   }
 
   #removeIdle(nowMs: number, idleMs: number): void {

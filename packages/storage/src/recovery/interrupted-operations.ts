@@ -81,7 +81,7 @@ async function unfinishedSwaps(disk: Disk, directory: string, names: readonly st
     // A `.swap` index without a `.swap` log file belongs to a segment that has either been renamed already, or is still
     // `.cleaned`.
     const isUnfinished = names.includes(segmentName + SWAP_SUFFIX)
-      ? await areOriginalsThere(disk, directory, { base, names })
+      ? await originalSegmentsExist(disk, directory, { base, names })
       : names.includes(segmentName + CLEANED_SUFFIX)
     if (isUnfinished) unfinished.add(base)
   }
@@ -92,7 +92,7 @@ async function unfinishedSwaps(disk: Disk, directory: string, names: readonly st
  * Either all of the original segments exist or none does, because no compaction starts before the renames of the previous compaction are
  * durable.
  */
-async function areOriginalsThere(
+async function originalSegmentsExist(
   disk: Disk,
   directory: string,
   { base, names }: { readonly base: number; readonly names: readonly string[] },

@@ -145,7 +145,7 @@ class Recovery {
     const { logFiles, logStartOffset, lostSegment = null } = this.#options
     while (lostSegment !== null && (this.#segments.at(-1)?.baseOffset ?? -1) > lostSegment)
       await this.#removeLast(lostSegment)
-    while (this.#segments.length > 1 && this.#isFirstNeedless()) await this.#drop(0)
+    while (this.#segments.length > 1 && this.#isFirstSegmentObsolete()) await this.#drop(0)
     await this.#reportMissing()
     let logEndOffset = -1
     if (this.#segments.length > 0) logEndOffset = await this.#readOrScan()
@@ -162,7 +162,7 @@ class Recovery {
   }
 
   /** Whether the log has several segments and the first one contains no live records. */
-  #isFirstNeedless(): boolean {
+  #isFirstSegmentObsolete(): boolean {
     const { logStartOffset, cleanShutdown } = this.#options
     return this.#segments[1]!.baseOffset <= logStartOffset || (cleanShutdown && this.#segments[0]!.bytes === 0)
   }
@@ -224,7 +224,7 @@ class Recovery {
     const first = cleanShutdown ? this.#segments.length - 1 : Math.max(0, holding)
     const mark = readRecoveryCheckpoint(logFiles)
     if (mark === null || mark.baseOffset < this.#segments[first]!.baseOffset) return { first, mark: null }
-    if (!cleanShutdown && (await this.#isTrue(mark))) {
+    if (!cleanShutdown && (await this.#loadIfValid(mark))) {
       this.#recoveryPoint = Math.max(this.#recoveryPoint, mark.offset)
       logger.debug('Recovering a log from its recovery checkpoint', {
         event: 'log.recovering-from-checkpoint',
@@ -243,7 +243,7 @@ class Recovery {
    * Whether the checkpoint is valid. If so, loads the producer state as of its offset. A log without a recovery point is scanned
    * completely.
    */
-  async #isTrue(mark: RecoveryCheckpoint): Promise<boolean> {
+  async #loadIfValid(mark: RecoveryCheckpoint): Promise<boolean> {
     const { producers, snapshots, leaderEpochs } = this.#derived
     const segment = this.#segments.find(({ baseOffset }) => baseOffset === mark.baseOffset)
     if (segment === undefined || this.#recoveryPoint === 0 || leaderEpochs.isLost) return false

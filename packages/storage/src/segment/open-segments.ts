@@ -19,7 +19,7 @@ export const LARGE_BLOCK_BYTES = 1024 * 1024
  */
 export const OPEN_SEGMENTS_MAX = 12_000
 /** How many segments are closed when the process runs out of file descriptors, so that other parts of the broker can open files too. */
-const CLOSED_WHEN_SHORT = 64
+const CLOSED_ON_FD_EXHAUSTION = 64
 
 const REPLY_BYTES_DEFAULT = 96 * 1024 * 1024
 
@@ -112,11 +112,11 @@ export class OpenSegments {
 
   /** Like `Disk.open`. If the process is out of file descriptors, closes some unused segments and retries. */
   openFile(disk: Disk, path: string, options?: { create?: boolean; readOnly?: boolean }): DiskFile {
-    return this.whenShort(() => disk.open(path, options))
+    return this.retryOnFdExhaustion(() => disk.open(path, options))
   }
 
   /** Runs a function that opens files. If the process is out of file descriptors, closes some segments and retries. */
-  whenShort<T>(run: () => T): T {
+  retryOnFdExhaustion<T>(run: () => T): T {
     try {
       return run()
     } catch (error) {
@@ -221,7 +221,7 @@ export class OpenSegments {
     let visitsLeft = this.#open.size * 2
     for (const segment of this.#open) {
       if (!this.#isFull() || visitsLeft-- === 0) return
-      this.#giveChance(segment, exempt)
+      this.#evictOrSecondChance(segment, exempt)
     }
   }
 
@@ -229,7 +229,7 @@ export class OpenSegments {
     return this.#open.size > this.#limits.filesMax || this.#indexBytes > this.#limits.indexBytesMax
   }
 
-  #giveChance(segment: OpenableSegment, exempt: OpenableSegment | null): void {
+  #evictOrSecondChance(segment: OpenableSegment, exempt: OpenableSegment | null): void {
     if (segment !== exempt && !segment.recent && !segment.isBusy) {
       segment.unload()
       return
@@ -243,7 +243,7 @@ export class OpenSegments {
   #closeSome(): boolean {
     let closed = 0
     for (const segment of this.#open) {
-      if (closed === CLOSED_WHEN_SHORT) break
+      if (closed === CLOSED_ON_FD_EXHAUSTION) break
       if (segment.isBusy) continue
       segment.unload()
       closed++

@@ -53,7 +53,7 @@ export async function readSegment(
       shared.giveBlock(block)
       throw error
     })
-    const found = selectOrGiveBack(into.subarray(0, bytes), request, {
+    const found = selectOrRelease(into.subarray(0, bytes), request, {
       segment,
       position,
       giveBack: () => shared.giveBlock(block),
@@ -92,16 +92,16 @@ type Selection =
   /** Another file read is needed, of at least `bytes` starting at `at`. */
   | { readonly kind: 'more'; readonly at: number; readonly bytes: number }
 
-interface ReadPlace {
+interface ReadLocation {
   readonly segment: ReadableSegment
   /** The file position of the buffer's first byte. */
   readonly position: number
 }
 
-function selectOrGiveBack(
+function selectOrRelease(
   buffer: Buffer,
   request: ReadRequest,
-  { giveBack, ...place }: ReadPlace & { readonly giveBack: () => void },
+  { giveBack, ...place }: ReadLocation & { readonly giveBack: () => void },
 ): Selection {
   try {
     return selectBatches(buffer, request, place)
@@ -111,7 +111,7 @@ function selectOrGiveBack(
   }
 }
 
-function selectBatches(buffer: Buffer, request: ReadRequest, place: ReadPlace): Selection {
+function selectBatches(buffer: Buffer, request: ReadRequest, place: ReadLocation): Selection {
   let from = 0
   while (from + BATCH_OVERHEAD <= buffer.length) {
     const bytes = checkedSize(buffer, from, place)
@@ -143,7 +143,7 @@ function selectBatches(buffer: Buffer, request: ReadRequest, place: ReadPlace): 
   }
 }
 
-function checkedSize(buffer: Buffer, at: number, { segment, position }: ReadPlace): number {
+function checkedSize(buffer: Buffer, at: number, { segment, position }: ReadLocation): number {
   const problem = headerProblem(buffer, at, segment)
   if (problem !== null) throw corrupt({ segment, position: position + at }, problem)
   return batchSize(buffer, at)
@@ -159,7 +159,7 @@ function headerProblem(buffer: Buffer, at: number, { baseOffset }: ReadableSegme
   return isOffset ? null : 'its offset is outside its segment'
 }
 
-function corrupt({ segment, position }: ReadPlace, problem: string): CorruptLogError {
+function corrupt({ segment, position }: ReadLocation, problem: string): CorruptLogError {
   return new CorruptLogError(`Cannot read batch in "${segment.file.path}" at ${position}: ${problem}`)
 }
 

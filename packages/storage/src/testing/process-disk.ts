@@ -12,10 +12,10 @@ import {
 } from '@ottla/base/disk'
 
 /** The kind of fsync that the disk ignores: `files` for file contents, and `names` for directories. */
-export type Lie = 'files' | 'names'
+export type IgnoredSync = 'files' | 'names'
 
 export interface ProcessDiskOptions {
-  readonly lie?: Lie | null
+  readonly lie?: IgnoredSync | null
   /** Called for each fsync that blocks the event loop. */
   readonly onBlockingSync?: (path: string) => void
   /** Whether reads of the file should currently fail with EIO. */
@@ -24,7 +24,7 @@ export interface ProcessDiskOptions {
 
 export class ProcessDisk implements BlockingDisk {
   readonly #disk: BlockingDisk
-  readonly #lie: Lie | null
+  readonly #lie: IgnoredSync | null
   readonly #onBlockingSync: (path: string) => void
   readonly #isUnreadable: (path: string) => boolean
   readonly #locks: DirectoryLock[] = []

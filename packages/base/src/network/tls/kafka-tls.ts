@@ -41,7 +41,7 @@ export function serverTls(sources: TlsSources): ServerTls {
   }
   const wanted = textOf(sources, 'ssl.client.auth') ?? 'none'
   if (!CLIENT_AUTH.includes(wanted)) throw unusable('ssl.client.auth', `expected one of ${CLIENT_AUTH.join(', ')}`)
-  if (wanted !== 'none' && settings.trusted === null) checkNoneMeant(sources)
+  if (wanted !== 'none' && settings.trusted === null) rejectIncompleteTruststore(sources)
   return { ...settings, clientCertificate: wanted as ServerTls['clientCertificate'] }
 }
 
@@ -78,7 +78,7 @@ export function peerConnectionProblem({ identity, trusted, clientCertificate }: 
  * Rejects an incomplete or empty truststore configuration. Otherwise every public CA would be trusted, which is not what an operator who
  * has partially configured a truststore intends.
  */
-function checkNoneMeant(sources: TlsSources): void {
+function rejectIncompleteTruststore(sources: TlsSources): void {
   const why = 'so client certificates from any public CA would be accepted'
   for (const name of ['ssl.truststore.location', 'ssl.truststore.certificates']) {
     if (sources.setting(name) !== null) throw unusable(name, `it is empty, ${why}`)

@@ -7,7 +7,7 @@ import type { S3Client } from '@aws-sdk/client-s3'
 
 export type S3Library = typeof import('@aws-sdk/client-s3')
 
-export interface S3Place {
+export interface S3Location {
   readonly bucket: string
   /** The prefix of all keys: empty, or ending with `/`. */
   readonly prefix: string
@@ -32,7 +32,7 @@ const CONNECTIONS_MAX = 64
 /** The default region for S3-compatible stores. Most accept any region. */
 const OTHER_REGION = 'us-east-1'
 
-export function makeClient(library: S3Library, place: S3Place): S3Client {
+export function makeClient(library: S3Library, place: S3Location): S3Client {
   const { region, endpoint, pathStyle, authorities, idleTimeoutMs } = place
   const connections = { keepAlive: true, maxSockets: CONNECTIONS_MAX }
   const chosen = region ?? (endpoint === null ? null : process.env['AWS_REGION'] || OTHER_REGION)

@@ -9,7 +9,7 @@ import { join } from 'node:path'
 import { after, afterEach, type TestContext, test } from 'node:test'
 import { placeOf, useKeys, useVariables } from '../../testing/s3-fixture.ts'
 import { S3Server } from '../../testing/s3-server.ts'
-import type { S3Place } from './s3-client.ts'
+import type { S3Location } from './s3-client.ts'
 import { S3ObjectStore } from './s3-store.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'ottla-credentials-'))
@@ -33,7 +33,7 @@ async function service(t: TestContext, handler: RequestListener): Promise<string
 }
 
 /** The credential scope of a request's signature: `KEY/DATE/REGION/…`. */
-async function signedWith(server: S3Server, options: Partial<S3Place> = {}): Promise<string[]> {
+async function signedWith(server: S3Server, options: Partial<S3Location> = {}): Promise<string[]> {
   await using store = await S3ObjectStore.open(placeOf(server, options))
   await store.list('')
   return /Credential=([^,]+)/.exec(server.requests[0]!.headers.authorization!)![1]!.split('/')

@@ -36,7 +36,7 @@ export class S3Download {
   async run(): Promise<ObjectPart> {
     for (let attempt = 1; ; attempt++) {
       try {
-        const { content, size, version } = await this.#readOn()
+        const { content, size, version } = await this.#readRemaining()
         return { content, size, version }
       } catch (error) {
         const isPastEnd = isNamed(error, 'InvalidRange')
@@ -51,7 +51,7 @@ export class S3Download {
     }
   }
 
-  async #readOn(): Promise<ObjectPart> {
+  async #readRemaining(): Promise<ObjectPart> {
     const { library, client, object, range, signal } = this.#options
     const { position, bytesMax } = range
     const start = position + (this.#progress?.readBytes ?? 0)

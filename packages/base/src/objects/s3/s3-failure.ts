@@ -9,7 +9,7 @@ interface S3Error {
 }
 
 /** Errors that are transient, although their HTTP status suggests a configuration problem. */
-const PASSING = new Set([
+const TRANSIENT_ERRORS = new Set([
   ...['RequestTimeout', 'RequestTimeTooSkewed', 'ExpiredToken', 'TokenRefreshRequired', 'OperationAborted'],
   ...['ConditionalRequestConflict', 'NoSuchUpload', 'InvalidPart'],
 ])
@@ -25,7 +25,7 @@ export function failureOf(error: unknown): ObjectFailure {
   if (name === 'NoSuchKey') return 'absent'
   if (name === 'PreconditionFailed' || status === 412) return 'precondition-failed'
   if (FULL.test(name) || status === INSUFFICIENT_STORAGE) return 'full'
-  if (PASSING.has(name) || status === 408 || status === 429) return 'unavailable'
+  if (TRANSIENT_ERRORS.has(name) || status === 408 || status === 429) return 'unavailable'
   return status >= 300 && status < 500 ? 'denied' : 'unavailable'
 }
 

@@ -5,7 +5,7 @@ import { objectContract } from '../../testing/object-contract.ts'
 import { placeOf, useKeys } from '../../testing/s3-fixture.ts'
 import { type Fault, S3Server } from '../../testing/s3-server.ts'
 import { bytesSource, type ObjectStore } from '../object-store.ts'
-import type { S3Place } from './s3-client.ts'
+import type { S3Location } from './s3-client.ts'
 import { S3ObjectStore } from './s3-store.ts'
 
 useKeys()
@@ -15,7 +15,7 @@ interface Fixture {
   readonly store: S3ObjectStore
 }
 
-async function unprobedFixture(t: TestContext, options: Partial<S3Place> = {}): Promise<Fixture> {
+async function unprobedFixture(t: TestContext, options: Partial<S3Location> = {}): Promise<Fixture> {
   const server = await S3Server.start()
   t.after(() => server[Symbol.asyncDispose]())
   const store = await S3ObjectStore.open(placeOf(server, options))
@@ -23,7 +23,7 @@ async function unprobedFixture(t: TestContext, options: Partial<S3Place> = {}): 
   return { server, store }
 }
 
-async function fixture(t: TestContext, options: Partial<S3Place> = {}): Promise<Fixture> {
+async function fixture(t: TestContext, options: Partial<S3Location> = {}): Promise<Fixture> {
   const { server, store } = await unprobedFixture(t, options)
   await store.probe()
   server.requests.length = 0

@@ -19,7 +19,7 @@ import {
   ObjectStoreError,
   type PutOptions,
 } from '../object-store.ts'
-import { makeClient, type S3Library, type S3Place } from './s3-client.ts'
+import { makeClient, type S3Library, type S3Location } from './s3-client.ts'
 import { S3Download } from './s3-download.ts'
 import { failureOf, reasonOf } from './s3-failure.ts'
 import { PartBuffers } from './s3-part-buffers.ts'
@@ -40,7 +40,7 @@ const UNQUOTED: MatchFormat = (version) => version.replaceAll('"', '')
 export class S3ObjectStore implements ObjectStore {
   readonly #library: S3Library
   readonly #client: S3Client
-  readonly #place: S3Place
+  readonly #location: S3Location
   readonly #buffers = new PartBuffers()
   readonly #ending = new AbortController()
   readonly #probeKey = `${PROBE_PREFIX}probe-${randomUuid(systemRandom)}`
@@ -48,13 +48,13 @@ export class S3ObjectStore implements ObjectStore {
   #probed: Promise<MatchFormat> | null = null
   readonly #calls = new Map<AbortController, Promise<unknown>>()
 
-  private constructor(library: S3Library, place: S3Place) {
+  private constructor(library: S3Library, place: S3Location) {
     this.#library = library
     this.#client = makeClient(library, place)
-    this.#place = place
+    this.#location = place
   }
 
-  static async open(place: S3Place): Promise<S3ObjectStore> {
+  static async open(place: S3Location): Promise<S3ObjectStore> {
     return new S3ObjectStore(await import('@aws-sdk/client-s3'), place)
   }
 
@@ -70,7 +70,7 @@ export class S3ObjectStore implements ObjectStore {
     const put = (condition: UploadOptions['condition']) => this.#upload(this.#probeKey, { source, condition, signal })
     const run = async (): Promise<MatchFormat> => {
       try {
-        return await probeWrites({ place: this.#place, put })
+        return await probeWrites({ place: this.#location, put })
       } finally {
         // Ignore a failure to delete the probe object: uploads do not need the delete permission, and later deletes report their own
         // errors.
@@ -95,7 +95,7 @@ export class S3ObjectStore implements ObjectStore {
   }
 
   #upload(key: string, options: Pick<UploadOptions, 'source' | 'condition' | 'signal' | 'isUrgent'>): Promise<string> {
-    const { encryption } = this.#place
+    const { encryption } = this.#location
     const upload = new Upload({
       ...options,
       library: this.#library,
@@ -127,21 +127,21 @@ export class S3ObjectStore implements ObjectStore {
 
   async #delete(keys: readonly string[], signal: AbortSignal): Promise<void> {
     for (let index = 0; index < keys.length; index += LIST_LENGTH_MAX) {
-      const objects = keys.slice(index, index + LIST_LENGTH_MAX).map((key) => ({ Key: this.#place.prefix + key }))
-      const request = { Bucket: this.#place.bucket, Delete: { Objects: objects, Quiet: true } }
+      const objects = keys.slice(index, index + LIST_LENGTH_MAX).map((key) => ({ Key: this.#location.prefix + key }))
+      const request = { Bucket: this.#location.bucket, Delete: { Objects: objects, Quiet: true } }
       const response = await this.#client.send(new this.#library.DeleteObjectsCommand(request), { abortSignal: signal })
       const failed = response.Errors?.find(({ Code }) => Code !== 'NoSuchKey')
       if (failed === undefined) continue
       const { Key, Code, Message } = failed
       throw new ObjectStoreError(
-        `Cannot delete object "${Key}" in bucket "${this.#place.bucket}": ${Code}: ${Message}`,
+        `Cannot delete object "${Key}" in bucket "${this.#location.bucket}": ${Code}: ${Message}`,
         Code === 'AccessDenied' ? 'denied' : 'unavailable',
       )
     }
   }
 
   async list(prefix: string, { after, signal: callers }: ListOptions = {}): Promise<readonly ObjectEntry[]> {
-    const { bucket: Bucket, prefix: own } = this.#place
+    const { bucket: Bucket, prefix: own } = this.#location
     return await this.#attempt('list objects', callers, async (signal) => {
       let continued: string | undefined
       for (;;) {
@@ -171,7 +171,7 @@ export class S3ObjectStore implements ObjectStore {
     readonly beganBeforeMs: number
     readonly prefix?: string
   }): Promise<void> {
-    const { bucket: Bucket, prefix: own } = this.#place
+    const { bucket: Bucket, prefix: own } = this.#location
     const Prefix = own + prefix
     await this.#attempt('remove uploads', undefined, async (signal) => {
       let next: { KeyMarker?: string; UploadIdMarker?: string } = {}
@@ -181,7 +181,7 @@ export class S3ObjectStore implements ObjectStore {
         for (const { Key, UploadId, Initiated } of page.Uploads ?? []) {
           if (Initiated === undefined || Initiated.getTime() >= beganBeforeMs) continue
           const end = new this.#library.AbortMultipartUploadCommand({ Bucket, Key, UploadId })
-          await this.#client.send(end, { abortSignal: signal }).catch(unlessOver)
+          await this.#client.send(end, { abortSignal: signal }).catch(ignoreFinishedUpload)
         }
         if (page.IsTruncated !== true) return
         const { NextKeyMarker = '', NextUploadIdMarker = '' } = page
@@ -191,7 +191,7 @@ export class S3ObjectStore implements ObjectStore {
   }
 
   #named(key: string): { readonly Bucket: string; readonly Key: string } {
-    return { Bucket: this.#place.bucket, Key: this.#place.prefix + key }
+    return { Bucket: this.#location.bucket, Key: this.#location.prefix + key }
   }
 
   async #attempt<T>(
@@ -212,7 +212,7 @@ export class S3ObjectStore implements ObjectStore {
       callers?.throwIfAborted()
       if (error instanceof ObjectStoreError || error instanceof ObjectSourceError) throw error
       const reason = this.#ending.signal.aborted ? 'the store was closed' : reasonOf(error)
-      const message = `Cannot ${what} in bucket "${this.#place.bucket}": ${reason}`
+      const message = `Cannot ${what} in bucket "${this.#location.bucket}": ${reason}`
       throw new ObjectStoreError(message, failureOf(error), { cause: error })
     } finally {
       this.#calls.delete(call)
@@ -233,7 +233,7 @@ export class S3ObjectStore implements ObjectStore {
 }
 
 /** Ignores the error if another process, or the uploader itself, has already completed or aborted the upload. */
-function unlessOver(error: Error): void {
+function ignoreFinishedUpload(error: Error): void {
   if (error.name !== 'NoSuchUpload') throw error
 }
 
@@ -241,7 +241,7 @@ function unlessOver(error: Error): void {
 type MatchFormat = (version: string) => string
 
 interface WriteProbeOptions {
-  readonly place: Pick<S3Place, 'bucket' | 'encryption'>
+  readonly place: Pick<S3Location, 'bucket' | 'encryption'>
   /** Uploads the probe object, whose key no other process uses. Resolves with its version. */
   readonly put: (condition: UploadOptions['condition']) => Promise<string>
 }

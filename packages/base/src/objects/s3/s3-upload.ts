@@ -46,7 +46,7 @@ interface Part {
 
 export class Upload {
   readonly #options: UploadOptions
-  readonly #place: Pick<Target, 'Bucket' | 'Key'>
+  readonly #location: Pick<Target, 'Bucket' | 'Key'>
   readonly #conditions: Pick<PutObjectCommandInput, 'IfNoneMatch' | 'IfMatch'>
   /** Whether an attempt may have succeeded without a response. */
   #wasRetried = false
@@ -54,7 +54,7 @@ export class Upload {
   constructor(options: UploadOptions) {
     this.#options = options
     const { onlyIfAbsent = false, ifMatch } = options.condition
-    this.#place = { Bucket: options.target.Bucket, Key: options.target.Key }
+    this.#location = { Bucket: options.target.Bucket, Key: options.target.Key }
     this.#conditions = {
       ...(onlyIfAbsent ? { IfNoneMatch: '*' } : {}),
       ...(ifMatch === undefined ? {} : { IfMatch: ifMatch }),
@@ -73,7 +73,8 @@ export class Upload {
         this.#wasRetried ||= wasRetried(error)
         const version = await this.#storedVersion()
         if (version !== null) return version
-        if (!isNamed(error, 'ConditionalRequestConflict') || conflicts === CONFLICTS_MAX) throw this.#meant(error)
+        if (!isNamed(error, 'ConditionalRequestConflict') || conflicts === CONFLICTS_MAX)
+          throw this.#translateConditionError(error)
       }
     }
   }
@@ -93,7 +94,7 @@ export class Upload {
     const { library, client, target, id, signal } = this.#options
     const begin = new library.CreateMultipartUploadCommand({ ...target, Metadata: { [ID_NAME]: id } })
     const { UploadId } = await client.send(begin, { abortSignal: signal })
-    const upload = { ...this.#place, UploadId }
+    const upload = { ...this.#location, UploadId }
     try {
       const parts = await this.#sendParts(upload)
       const end = { ...upload, ...this.#conditions, MultipartUpload: { Parts: parts } }
@@ -149,7 +150,7 @@ export class Upload {
   async #storedVersion(): Promise<string | null> {
     const { library, client, id, signal } = this.#options
     try {
-      const found = await client.send(new library.HeadObjectCommand(this.#place), { abortSignal: signal })
+      const found = await client.send(new library.HeadObjectCommand(this.#location), { abortSignal: signal })
       return found.Metadata?.[ID_NAME] === id ? versionOf(found.ETag) : null
     } catch {
       return null
@@ -160,7 +161,7 @@ export class Upload {
    * Translates the error of a failed condition. After a retry the outcome is unknown, because the first attempt may have stored the object
    * and another client may have replaced it since.
    */
-  #meant(error: unknown): unknown {
+  #translateConditionError(error: unknown): unknown {
     const { IfMatch } = this.#conditions
     const failure = failureOf(error)
     const isUnfit = failure === 'precondition-failed' || (failure === 'absent' && IfMatch !== undefined)

@@ -56,7 +56,7 @@ export interface AlterQuotas {
 
 export interface ControllerClient {
   createTopics(commands: readonly CreateTopic[], options: MutationOptions): Promise<Outcome<CreatedTopic>[]>
-  deleteTopics(ids: readonly Uuid[], options?: PaidOptions): Promise<Outcome<Paused | null>[]>
+  deleteTopics(ids: readonly Uuid[], options?: QuotaEntityOptions): Promise<Outcome<Paused | null>[]>
   createPartitions(commands: readonly CreatePartitions[], options: MutationOptions): Promise<Outcome<Paused | null>[]>
   alterConfigs(commands: readonly AlterConfig[], options: MutationOptions): Promise<Outcome<null>[]>
   /** Creates the ACLs. An ACL that already exists is left unchanged. */
@@ -106,12 +106,12 @@ export function notController(): ProtocolError {
   return new ProtocolError('NOT_CONTROLLER')
 }
 
-export interface PaidOptions {
+export interface QuotaEntityOptions {
   /** The quota entity that is charged for created or deleted partitions. If omitted, nothing is charged. */
   readonly quotaEntity?: MutationQuotaEntity
 }
 
-export interface MutationOptions extends PaidOptions {
+export interface MutationOptions extends QuotaEntityOptions {
   /** Whether to run all checks without changing anything. */
   readonly validateOnly: boolean
 }

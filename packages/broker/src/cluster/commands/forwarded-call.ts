@@ -55,7 +55,7 @@ export function clientOf(call: (call: ForwardedCall) => Promise<Result>): Contro
 }
 
 /** The inverse of `clientOf`: calls the named method of `client`. */
-export function carryOut(client: ControllerClient, { method, args }: ForwardedCall): Promise<Result> {
+export function invokeCall(client: ControllerClient, { method, args }: ForwardedCall): Promise<Result> {
   return (client[method] as (...args: unknown[]) => Promise<Result>).apply(client, [...args])
 }
 
@@ -131,16 +131,16 @@ export function rejectedPart(call: ForwardedCall, result: Result): PartOfCall | 
  * Executes the commands that `rejectionOf` does not reject. `rejectionOf` is called for each command, or once if the method has a single
  * outcome.
  */
-export async function carryOutAllowed(
+export async function invokeAuthorized(
   client: ControllerClient,
   call: ForwardedCall,
   rejectionOf: (command: unknown) => ProtocolError | null,
 ): Promise<Result> {
   const [first] = call.args
-  if (METHODS[call.method] === 'outcome') return rejectionOf(first) ?? (await carryOut(client, call))
+  if (METHODS[call.method] === 'outcome') return rejectionOf(first) ?? (await invokeCall(client, call))
   const rejections = (first as readonly unknown[]).map(rejectionOf)
   const part = partOf(call, rejections, (rejection) => rejection === null)
-  return part === null ? rejections : part.complete(await carryOut(client, part.call))
+  return part === null ? rejections : part.complete(await invokeCall(client, part.call))
 }
 
 /** Returns the part of a call that consists of the commands whose outcomes match the predicate. */

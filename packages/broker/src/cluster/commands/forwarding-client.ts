@@ -22,12 +22,12 @@ import { type ErrorName, errorName, ProtocolError } from '@ottla/protocol'
 import { Envelope } from '@ottla/protocol/apis/58-envelope.ts'
 import { type Caller, type ControllerClient, notController, timedOut } from './controller-client.ts'
 import {
-  carryOut,
   clientOf,
   decodeResult,
   encodeCall,
   type ForwardedCall,
   failAll,
+  invokeCall,
   type Result,
   rejectedPart,
 } from './forwarded-call.ts'
@@ -53,7 +53,7 @@ export interface ForwardingOptions {
 export const WAITING_MAX = IMAGE_WAITERS_MAX / 2
 /** The timeout of a call, including controller discovery. */
 const CALL_TIMEOUT_MS = 30_000
-const SEARCH_AGAIN_MS = 50
+const CONTROLLER_LOOKUP_RETRY_MS = 50
 /** The maximum time to wait until this broker's image reflects a change. */
 const CATCH_UP_MS_MAX = 5_000
 /** This method is read-only, so it can be retried after a lost response. */
@@ -67,7 +67,7 @@ interface Elected {
 }
 
 /** The connection to the controller. All calls share it until a new controller is elected. */
-interface Line {
+interface ControllerConnection {
   readonly controllerEpoch: number
   /** The revision of the image that was current when the connection was opened. */
   readonly revision: number
@@ -80,7 +80,7 @@ export class ForwardingClient implements AsyncDisposable {
   readonly client: ControllerClient
   readonly #options: ForwardingOptions
   #waiting = 0
-  #line: Line | null = null
+  #connection: ControllerConnection | null = null
 
   constructor(options: ForwardingOptions) {
     this.#options = options
@@ -102,7 +102,7 @@ export class ForwardingClient implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    if (this.#line !== null) await this.#drop(this.#line)
+    if (this.#connection !== null) await this.#drop(this.#connection)
   }
 
   /**
@@ -114,10 +114,10 @@ export class ForwardingClient implements AsyncDisposable {
     const { clock, timers } = this.#options
     const deadlineMs = clock.monotonicMs() + CALL_TIMEOUT_MS
     let result = await this.#callOnce(call, deadlineMs)
-    while (clock.monotonicMs() + SEARCH_AGAIN_MS < deadlineMs) {
+    while (clock.monotonicMs() + CONTROLLER_LOOKUP_RETRY_MS < deadlineMs) {
       const rejected = rejectedPart(call, result)
       if (rejected === null) break
-      await timers.sleep(SEARCH_AGAIN_MS)
+      await timers.sleep(CONTROLLER_LOOKUP_RETRY_MS)
       result = rejected.complete(await this.#callOnce(rejected.call, deadlineMs))
     }
     return result
@@ -129,7 +129,7 @@ export class ForwardingClient implements AsyncDisposable {
     const isElected = ({ controllerId }: MetadataImage): boolean => controllerId !== NO_CONTROLLER
     const elected = (signal: AbortSignal) => watcher.until(isElected, { signal })
     if (!isElected(watcher.image) && !(await this.#within(leftMs, elected))) return failAll(call, timedOut())
-    if (isController()) return carryOut(local, call)
+    if (isController()) return invokeCall(local, call)
     const image = watcher.image
     const broker = image.brokers.get(image.controllerId)
     const endpoint = broker && endpointOf(broker, image.controllerListener ?? this.#options.listener)
@@ -139,7 +139,7 @@ export class ForwardingClient implements AsyncDisposable {
   }
 
   async #forward(call: ForwardedCall, to: Elected & { timeoutMs: number }): Promise<Result> {
-    const line = this.#lineTo(to)
+    const line = this.#connectionTo(to)
     let connection: BrokerConnection
     try {
       connection = await line.opened
@@ -166,9 +166,12 @@ export class ForwardingClient implements AsyncDisposable {
    * Handles a call that the controller rejected without executing it. If the connection was opened before this broker knew that the
    * controller has an authorizer, this broker sent no proof of its identity (peer-network.ts). A new connection sends the proof.
    */
-  async #onRejected(call: ForwardedCall, { line, error }: { line: Line; error: ErrorName }): Promise<Result> {
+  async #onRejected(
+    call: ForwardedCall,
+    { line, error }: { line: ControllerConnection; error: ErrorName },
+  ): Promise<Result> {
     if (error !== 'CLUSTER_AUTHORIZATION_FAILED') return failAll(call, new ProtocolError(error))
-    if (this.#line === line) this.#line = null
+    if (this.#connection === line) this.#connection = null
     // Keep the connection open while other calls are waiting for their responses.
     const { inFlightCount } = await line.opened
     if (inFlightCount === 0) await this.#drop(line)
@@ -193,8 +196,8 @@ export class ForwardingClient implements AsyncDisposable {
     })
   }
 
-  #lineTo(to: Elected): Line {
-    if (this.#line?.controllerEpoch === to.controllerEpoch) return this.#line
+  #connectionTo(to: Elected): ControllerConnection {
+    if (this.#connection?.controllerEpoch === to.controllerEpoch) return this.#connection
     const { network, clock, timers, brokerId, watcher } = this.#options
     const { host, port, controllerEpoch } = to
     const end = new AbortController()
@@ -202,7 +205,7 @@ export class ForwardingClient implements AsyncDisposable {
     const clientId = `broker-${brokerId}-controller`
     const opened = BrokerConnection.open({ host, port, network, clock, timers, clientId, signal })
     const line = { controllerEpoch, revision: watcher.image.revision, opened, end }
-    this.#line = line
+    this.#connection = line
     const drop = (): Promise<void> => this.#drop(line)
     opened.then(({ closed }) => closed).then(drop, drop)
     // Until another controller is elected, the response may still arrive.
@@ -213,8 +216,8 @@ export class ForwardingClient implements AsyncDisposable {
   }
 
   /** Closes the connection, which fails only the calls that use it. A connection to the next controller may already exist. */
-  async #drop(line: Line): Promise<void> {
-    if (this.#line === line) this.#line = null
+  async #drop(line: ControllerConnection): Promise<void> {
+    if (this.#connection === line) this.#connection = null
     line.end.abort()
     const connection = await line.opened.catch(() => null)
     await connection?.[Symbol.asyncDispose]()

@@ -27,7 +27,7 @@ export function introduction(image: Pick<MetadataImage, 'brokers'>, peers: Peers
 }
 
 /** Returns the id of the registered broker that sent the bytes, or null if they are not a valid proof. */
-export function introducedBroker(image: Pick<MetadataImage, 'brokers'>, to: number, bytes: Buffer): number | null {
+export function authenticatedBrokerId(image: Pick<MetadataImage, 'brokers'>, to: number, bytes: Buffer): number | null {
   const { broker, proof } = fieldsOf(bytes, BYTES_MAX)
   if (typeof broker !== 'number' || typeof proof !== 'string') return null
   return isProof(proof, proofOf(image, { from: broker, to })) ? broker : null

@@ -15,7 +15,7 @@ export interface MutationQuotaEntity {
 }
 
 /** The quota usage of one request. */
-export interface Bill {
+export interface QuotaUsage {
   /** Charges the partitions to the client's quota. Returns false, and charges nothing, if the quota is already exceeded. */
   take(partitions: number): boolean
   /** The client's remaining throttle time. */
@@ -37,7 +37,7 @@ export class QuotaExceededError extends ProtocolError {
 }
 
 /** Throws THROTTLING_QUOTA_EXCEEDED if the client has exceeded its quota. */
-export function charge(bill: Bill | undefined, partitions: number): void {
+export function charge(bill: QuotaUsage | undefined, partitions: number): void {
   if (bill !== undefined && !bill.take(partitions)) throw new QuotaExceededError(bill.pauseMs)
 }
 

@@ -31,7 +31,7 @@ import { planBalanceLeaders, planElectLeaders, uncleanQueries } from './leader-e
 import { planLiveness, planUnregisterBroker } from './liveness-plans.ts'
 import { possibleLeaders } from './partition-change.ts'
 import { planAlterReassignments } from './reassignment-plans.ts'
-import { placeKey } from './replica-logs.ts'
+import { partitionKey } from './replica-logs.ts'
 
 const TOPIC = 'AAAAAAAAAAAAAAAAAAAAAQ'
 const IDS = [1, 2, 3, 4]
@@ -159,7 +159,7 @@ class Simulation {
       if (!isPublished) return
       const { incarnation } = this.image.brokers.get(id)!
       this.#put(sessionKey(id), encodeSession({ incarnation, stopping: false }))
-      return this.#keepHouse()
+      return this.#applyLivenessPlans()
     }
     const incarnation = `incarnation-${++this.#incarnations}`
     const generations = new Map([[directoryOf(id), machine.generation]])
@@ -167,7 +167,7 @@ class Simulation {
     this.#write([planRegisterBroker(this.image, broker, { newClusterId: () => 'cluster' })])
     // Log recovery ends with an fsync.
     Object.assign(machine, { stoppedEpoch: null, synced: machine.log.length, state: 'starting' })
-    this.#keepHouse()
+    this.#applyLivenessPlans()
   }
 
   #raiseGeneration(id: number, isPublished = true): void {
@@ -197,7 +197,7 @@ class Simulation {
     if (how === 'stop') machine.stoppedEpoch = this.image.brokers.get(id)!.epoch
     if (how === 'power failure') machine.log.length = machine.synced
     this.#put(sessionKey(id), null)
-    this.#keepHouse()
+    this.#applyLivenessPlans()
   }
 
   configure(changes: { minInSync?: number; isCaching?: boolean }): void {
@@ -208,7 +208,7 @@ class Simulation {
       ['write.caching', `${isCaching}`],
     ])
     this.#put(topicKey(TOPIC), encodeTopic({ name: 't', partitionCount: 1, configs }))
-    this.#keepHouse()
+    this.#applyLivenessPlans()
   }
 
   /** Produces with acks=all, or with acks=1 if the ISR is too small. */
@@ -260,7 +260,7 @@ class Simulation {
   }
 
   /** Occasionally the controller fails between two plans, and the next controller continues its work. */
-  #keepHouse(): void {
+  #applyLivenessPlans(): void {
     const options = { config, isGraceOver: this.#random.below(4) > 0, seenSessions: new Map() }
     for (let plans = 0; ; plans++) {
       const sets = planLiveness(this.image, options)
@@ -278,7 +278,7 @@ class Simulation {
         const lastEpoch = log.length === 0 ? null : this.#epochs[log.at(-1)!]!
         return [id, this.#isRunning(id) ? { startOffset: 0, endOffset: log.length, lastEpoch } : 'silent'] as const
       })
-      const known = new Map([[placeKey(TOPIC, 0), { leaderEpoch, states: new Map(states) }]])
+      const known = new Map([[partitionKey(TOPIC, 0), { leaderEpoch, states: new Map(states) }]])
       const options = { config, known, recovery: 'complete' } as const
       this.#write(planElectLeaders(this.image, { election: 'unclean', partitions: null }, options).sets)
     }

@@ -60,14 +60,14 @@ export class ControllerElection {
       return true
     }
     const options = { timers, signal: stopping, canRetry, backoffMs: () => STORE_RETRY_BACKOFF_MS }
-    while (!stopping.aborted) await retry(() => this.#takePart(), options)
+    while (!stopping.aborted) await retry(() => this.#runElectionRound(), options)
   }
 
   /** Serves one term as controller, or waits until the current controller's term ends. */
-  async #takePart(): Promise<void> {
+  async #runElectionRound(): Promise<void> {
     const { store, brokerId, config, timers } = this.#options
-    if (this.#isForOthers(this.#options.watcher.image)) {
-      await this.#until((image) => !this.#isForOthers(image))
+    if (this.#isIneligible(this.#options.watcher.image)) {
+      await this.#until((image) => !this.#isIneligible(image))
       return
     }
     const lease = await store.lease(config().int('broker.session.timeout.ms'))
@@ -93,7 +93,7 @@ export class ControllerElection {
   }
 
   /** Whether this broker is ineligible to be the controller, because it has no authorizer and another serving broker has one. */
-  #isForOthers(image: MetadataImage): boolean {
+  #isIneligible(image: MetadataImage): boolean {
     const { brokerId, config } = this.#options
     if (config().hasAuthorizer) return false
     return image.sessions.keys().some((id) => id !== brokerId && isEligible(image, id) && controlsAccess(image, id))
@@ -105,7 +105,7 @@ export class ControllerElection {
    */
   #deposed(epoch: number): AbortSignal {
     const deposed = new AbortController()
-    const isOver = (image: MetadataImage): boolean => image.controllerEpoch !== epoch || this.#isForOthers(image)
+    const isOver = (image: MetadataImage): boolean => image.controllerEpoch !== epoch || this.#isIneligible(image)
     this.#options.watcher.until(isOver, { signal: this.#options.stopping }).then(
       () => deposed.abort(),
       () => deposed.abort(),

@@ -545,6 +545,6 @@ async function secondController({ store, config, timers }: ControllerFixture) {
   const shared = { store, watcher, features, config, random, clock: timers, timers, logger, onFailure }
   const options = { ...shared, brokerId: 2, replicaLogs: equalLogs }
   const controller = new Controller(options)
-  controller.stand()
+  controller.joinElection()
   return { watcher, controller }
 }

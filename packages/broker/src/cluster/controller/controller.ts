@@ -39,12 +39,12 @@ import {
   type MutationOptions,
   notController,
   type Outcome,
-  type PaidOptions,
   type ProducerIdBlock,
+  type QuotaEntityOptions,
   type ScramChange,
   timedOut,
 } from '../commands/controller-client.ts'
-import { type Bill, type MutationQuotaEntity, type Paused, withPause } from '../commands/mutation-quota.ts'
+import { type MutationQuotaEntity, type Paused, type QuotaUsage, withPause } from '../commands/mutation-quota.ts'
 import type {
   AlteredPartition,
   AlteredReassignment,
@@ -90,7 +90,7 @@ export interface ControllerOptions extends WithProbes {
   /** Whether the file system is case-insensitive. Default: false. */
   readonly ignoresCase?: boolean
   /** Charges a client's quota for the partitions of one request. If omitted, there are no quotas. */
-  readonly billOf?: (quotaEntity: MutationQuotaEntity) => Bill
+  readonly usageOf?: (quotaEntity: MutationQuotaEntity) => QuotaUsage
   /** Returns the broker configuration, including the dynamic settings of the latest image. */
   readonly config: () => BrokerConfig
   /** Queries brokers for the state of their replicas' logs, before an unclean recovery or election. */
@@ -135,7 +135,7 @@ export class Controller implements ControllerClient, AsyncDisposable {
   }
 
   /** Starts participating in controller elections. Called once, when this broker is, or is about to be, reachable by other brokers. */
-  stand(): void {
+  joinElection(): void {
     this.#electing = this.#election.run().catch((error) => this.#failed(error))
   }
 
@@ -154,19 +154,19 @@ export class Controller implements ControllerClient, AsyncDisposable {
   }
 
   createTopics(commands: readonly CreateTopic[], options: MutationOptions): Promise<Outcome<CreatedTopic>[]> {
-    return this.#charging(options, (bill) =>
+    return this.#withMutationQuota(options, (bill) =>
       this.#operate(commands, (image) => planCreateTopics(image, commands, this.#planning(bill)), options),
     )
   }
 
-  deleteTopics(ids: readonly Uuid[], options: PaidOptions = {}): Promise<Outcome<Paused | null>[]> {
-    return this.#charging(options, (bill) =>
+  deleteTopics(ids: readonly Uuid[], options: QuotaEntityOptions = {}): Promise<Outcome<Paused | null>[]> {
+    return this.#withMutationQuota(options, (bill) =>
       this.#operate(ids, (image) => ids.map((id) => planDeleteTopic(image, id, bill))),
     )
   }
 
   createPartitions(commands: readonly CreatePartitions[], options: MutationOptions): Promise<Outcome<Paused | null>[]> {
-    return this.#charging(options, (bill) => {
+    return this.#withMutationQuota(options, (bill) => {
       const planning = this.#planning(bill)
       const plan = (image: MetadataImage) => planCreatePartitions(image, commands, planning)
       return this.#operate(commands, plan, options)
@@ -268,11 +268,11 @@ export class Controller implements ControllerClient, AsyncDisposable {
   }
 
   /** Runs an operation that is charged to the client's mutation quota. The throttle time is computed after the operation has completed. */
-  async #charging<Success>(
-    { quotaEntity }: PaidOptions,
-    operate: (bill: Bill | undefined) => Promise<Outcome<Success>[]>,
+  async #withMutationQuota<Success>(
+    { quotaEntity }: QuotaEntityOptions,
+    operate: (bill: QuotaUsage | undefined) => Promise<Outcome<Success>[]>,
   ): Promise<Outcome<Success>[]> {
-    const bill = quotaEntity && this.#options.billOf?.(quotaEntity)
+    const bill = quotaEntity && this.#options.usageOf?.(quotaEntity)
     const outcomes = await operate(bill)
     return bill === undefined ? outcomes : withPause(outcomes, bill.pauseMs)
   }
@@ -292,7 +292,7 @@ export class Controller implements ControllerClient, AsyncDisposable {
     { validateOnly }: MutationOptions = { validateOnly: false },
   ): Promise<Outcome<Success>[]> {
     if (this.#operationsWaiting >= OPERATIONS_WAITING_MAX) return commands.map(timedOut)
-    return this.#inTurn(async () => {
+    return this.#serialized(async () => {
       if (this.#writer.isStale && !(await this.#writer.catchUpInTime())) return commands.map(timedOut)
       const term = this.#term
       if (term === null) return commands.map(notController)
@@ -304,7 +304,7 @@ export class Controller implements ControllerClient, AsyncDisposable {
     })
   }
 
-  #inTurn<Result>(operation: () => Promise<Result>): Promise<Result> {
+  #serialized<Result>(operation: () => Promise<Result>): Promise<Result> {
     this.#operationsWaiting += 1
     const result = this.#lastOperation.then(operation).finally(() => {
       this.#operationsWaiting -= 1
@@ -349,7 +349,7 @@ export class Controller implements ControllerClient, AsyncDisposable {
       ended,
       writer: this.#writer,
       stopping: this.#stop.signal,
-      inTurn: (operation) => this.#inTurn(operation),
+      inTurn: (operation) => this.#serialized(operation),
       electUncleanly: (partitions, recovery) => this.#electUncleanly(partitions, { recovery, ended }),
       onFailure: (error) => this.#failed(error),
     })
@@ -406,7 +406,7 @@ export class Controller implements ControllerClient, AsyncDisposable {
     return { config: config(), nowMs: clock.wallMs(), newId: () => newUuid(random) }
   }
 
-  #planning(bill?: Bill): PlanningContext {
+  #planning(bill?: QuotaUsage): PlanningContext {
     const { config, random, ignoresCase = false } = this.#options
     const planning = {
       config: config(),

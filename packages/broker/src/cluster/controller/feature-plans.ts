@@ -54,18 +54,18 @@ function problemOf({ name, level, direction }: FeatureUpdate, { image, feature, 
   if (feature === undefined) return 'the feature is not supported'
   const { minVersion, maxVersion } = feature
   if (level < minVersion || level > maxVersion) return `the supported levels are ${minVersion} to ${maxVersion}`
-  const unable = unableBroker(image, name, level)
+  const unable = unsupportingBroker(image, name, level)
   if (unable !== null) return unable
   const current = image.features.levels.get(name) ?? 0
   if (level < current && direction === 'upgrade')
     return `the current level is ${current}, and no downgrade was requested`
   if (level > current && direction !== 'upgrade')
     return `the current level is ${current}, and a downgrade was requested`
-  return lossyDowngrade(feature, level, current) ?? unmetNeed(feature, level, proposed)
+  return lossyDowngrade(feature, level, current) ?? unmetDependency(feature, level, proposed)
 }
 
 /** Describes a broker that does not support the level, or returns null. A broker that does not list the feature supports only level 0. */
-function unableBroker(image: MetadataImage, name: string, level: number): string | null {
+function unsupportingBroker(image: MetadataImage, name: string, level: number): string | null {
   for (const id of image.brokers.keys()) {
     const [min, max] = rangesOf(image, id).get(name) ?? [0, 0]
     if (level < min || level > max) return `broker ${id} supports only ${min === max ? min : `${min} to ${max}`}`
@@ -79,7 +79,7 @@ function lossyDowngrade({ metadataChanges = [] }: SupportedFeature, level: numbe
   return crossed === undefined ? null : `metadata may already use the format introduced by level ${crossed}`
 }
 
-function unmetNeed({ needs }: SupportedFeature, level: number, proposed: Levels): string | null {
+function unmetDependency({ needs }: SupportedFeature, level: number, proposed: Levels): string | null {
   if (needs === undefined || level === 0 || (proposed.get(needs.name) ?? 0) >= needs.level) return null
   return `it requires ${needs.name} at level ${needs.level}`
 }

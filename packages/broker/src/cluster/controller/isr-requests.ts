@@ -17,7 +17,7 @@ interface IsrRequest {
 }
 
 const WAITING_MAX = 1000
-const GATHERING_MS = 50
+const LINGER_MS = 50
 
 export class IsrRequests {
   readonly #options: IsrRequestsOptions
@@ -32,11 +32,11 @@ export class IsrRequests {
     if (this.#waiting.length >= WAITING_MAX) return Promise.resolve(new ProtocolError('REQUEST_TIMED_OUT'))
     const done = deferred<Outcome<AlteredPartition[]>>()
     this.#waiting.push({ request, done })
-    if (this.#waiting.length === 1) this.#options.timers.after(GATHERING_MS, () => void this.#alterGathered())
+    if (this.#waiting.length === 1) this.#options.timers.after(LINGER_MS, () => void this.#alterBatch())
     return done.promise
   }
 
-  async #alterGathered(): Promise<void> {
+  async #alterBatch(): Promise<void> {
     const gathered = this.#waiting
     this.#waiting = []
     try {

@@ -11,7 +11,7 @@ import {
   planElectLeaders,
   uncleanQueries,
 } from './leader-election-plans.ts'
-import { placeKey } from './replica-logs.ts'
+import { partitionKey } from './replica-logs.ts'
 
 const CONFIG = loadConfig({ overrides: {} }).config
 
@@ -78,7 +78,7 @@ function elect(image: MetadataImage, elections: ElectLeaders) {
   const log = { startOffset: 0, endOffset: 9, lastEpoch: 3 }
   const known = new Map(
     queries.map(({ topicId, index, leaderEpoch, brokerIds }) => {
-      return [placeKey(topicId, index), { leaderEpoch, states: new Map(brokerIds.map((id) => [id, log])) }]
+      return [partitionKey(topicId, index), { leaderEpoch, states: new Map(brokerIds.map((id) => [id, log])) }]
     }),
   )
   const { sets, success } = planElectLeaders(image, elections, { config: CONFIG, known })
@@ -144,7 +144,7 @@ test('an unclean election chooses the replica with the most complete log, and de
     [2, { startOffset: 0, endOffset: 900, lastEpoch: 3 }],
     [3, { startOffset: 0, endOffset: 1000, lastEpoch: 3 }],
   ])
-  const known = new Map([[placeKey(TOPIC_ID, 0), { leaderEpoch: 4, states }]])
+  const known = new Map([[partitionKey(TOPIC_ID, 0), { leaderEpoch: 4, states }]])
   const { sets, success } = planElectLeaders(
     image,
     { election: 'unclean', partitions: PLACES },
@@ -160,7 +160,7 @@ test('an unclean election chooses the replica with the most complete log, and de
 test('replica log information becomes stale if the leader epoch changes or a replica comes back online', () => {
   const before = clusterImage([{ leader: -1, isr: [] }], { fenced: [3] })
   const states = new Map([1, 2].map((id) => [id, { startOffset: 0, endOffset: 9, lastEpoch: 3 }]))
-  const known = new Map([[placeKey(TOPIC_ID, 0), { leaderEpoch: 4, states }]])
+  const known = new Map([[partitionKey(TOPIC_ID, 0), { leaderEpoch: 4, states }]])
   const queryOf = (image: MetadataImage) => uncleanQueries(image, PLACES, CONFIG)[0]!
   const isStillValid = (image: MetadataImage) => isResponseValid(queryOf(image), queryOf(before))
   assert.ok(isStillValid(before))

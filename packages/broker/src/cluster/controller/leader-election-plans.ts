@@ -16,7 +16,7 @@ import {
 } from '@ottla/metadata'
 import type { ErrorName } from '@ottla/protocol'
 import type { ElectedPartition, ElectLeaders } from '../commands/controller-client.ts'
-import { type LivenessOptions, mayComeBack } from './liveness-plans.ts'
+import { type LivenessOptions, mayRejoinSoon } from './liveness-plans.ts'
 import { changePartition, type ElectionRules, lastKnownElrOf, possibleLeaders } from './partition-change.ts'
 import { editPartitions, electionRules, PartitionChanges } from './partition-writes.ts'
 import type { Plan } from './plan.ts'
@@ -25,13 +25,13 @@ import {
   describeReplicas,
   type KnownReplicas,
   mostComplete,
-  placeKey,
+  partitionKey,
   type ReplicaStates,
   recovered,
 } from './replica-logs.ts'
 
 type Election = ElectLeaders['election']
-type Places = NonNullable<ElectLeaders['partitions']>
+type RequestedPartitions = NonNullable<ElectLeaders['partitions']>
 
 /**
  * The recovery mode, which determines the replica that may be elected after the replica logs are compared:
@@ -83,7 +83,7 @@ export function planElectLeaders(
     if (topic === undefined || partition === undefined) return { error: 'UNKNOWN_TOPIC_OR_PARTITION' }
     const isAsWanted = election === 'unclean' || partition.leader === partition.replicas[0]
     if (hasLeader(image, partition) && isAsWanted) return { error: 'ELECTION_NOT_NEEDED' }
-    const states = known.get(placeKey(topic.id, index))
+    const states = known.get(partitionKey(topic.id, index))
     const { next, replicas } = electedBy(election, partition, { rules: rulesOf(topic), states, recovery })
     const logDescription = replicas === undefined ? {} : { replicas }
     if (next === partition || next.leader === NO_LEADER) return { error: NO_LEADER_ERRORS[election], ...logDescription }
@@ -114,7 +114,11 @@ export function planBalanceLeaders(image: MetadataImage, config: BrokerConfig): 
  * Returns the log queries that an unclean election must send to the live replicas of the given partitions, or of all partitions if null. A
  * partition that is listed twice gets only one query, because brokers reject duplicate partitions.
  */
-export function uncleanQueries(image: MetadataImage, partitions: Places | null, config: BrokerConfig): ReplicaQuery[] {
+export function uncleanQueries(
+  image: MetadataImage,
+  partitions: RequestedPartitions | null,
+  config: BrokerConfig,
+): ReplicaQuery[] {
   const rulesOf = electionRules(image, config)
   const queries = new Map<PartitionImage, ReplicaQuery>()
   for (const { topic: name, index } of partitions ?? allPartitions(image)) {
@@ -151,7 +155,7 @@ export function dueElections(image: MetadataImage, options: LivenessOptions): Du
     return leaderless.flatMap((partition) => {
       const rules = rulesOf(topic)
       const { index, leaderEpoch, replicas } = partition
-      const isUnclean = rules.allowsUnclean && !replicas.some((id) => mayComeBack(image, id, options))
+      const isUnclean = rules.allowsUnclean && !replicas.some((id) => mayRejoinSoon(image, id, options))
       const needsOperator = !rules.allowsUnclean && possibleLeaders(partition).length === 0
       const isDue = isUnclean || needsOperator || lastKnownElrOf(partition).some(rules.isEligible)
       if (!isDue || !needsUnclean(partition, rules)) return []
@@ -206,7 +210,7 @@ function electedBy(
   return { next: changePartition(partition, { uncleanLeader }, rules), replicas }
 }
 
-function allPartitions(image: MetadataImage): Places {
+function allPartitions(image: MetadataImage): RequestedPartitions {
   return [...image.topicsByName.values()].flatMap(({ name, partitions }) =>
     partitions.map(({ index }) => ({ topic: name, index })),
   )

@@ -59,7 +59,7 @@ export function planLiveness(image: MetadataImage, options: LivenessOptions): Ch
   // A broker must leave the ISR and ELR of partitions whose data it has lost before it is unfenced.
   if (changes.length > 0) return changes
   for (const broker of image.brokers.values()) {
-    if (broker.fenced && isReady(image, broker)) return planReturn(image, broker, options)
+    if (broker.fenced && isReady(image, broker)) return planUnfence(image, broker, options)
   }
   return planInternalReplicas(image, options)
 }
@@ -152,7 +152,7 @@ function isGone(image: MetadataImage, broker: BrokerRegistration, options: Liven
  * Whether a broker that cannot lead now may be about to come back, because the controller was only just elected or the broker is being
  * unfenced.
  */
-export function mayComeBack(image: MetadataImage, brokerId: number, options: LivenessOptions): boolean {
+export function mayRejoinSoon(image: MetadataImage, brokerId: number, options: LivenessOptions): boolean {
   const broker = image.brokers.get(brokerId)
   if (broker === undefined || isEligible(image, brokerId)) return false
   return image.sessions.has(brokerId) ? isReady(image, broker) : !isGone(image, broker, options)
@@ -167,7 +167,7 @@ function isReady(image: MetadataImage, broker: BrokerRegistration): boolean {
  * Unfences a broker that has come back online. First, the single-replica partitions that the broker still leads get a new leader epoch,
  * because the broker may have lost records that were not fsynced, and consumers detect such a truncation only through the epoch (KIP-320).
  */
-function planReturn(image: MetadataImage, broker: BrokerRegistration, { config }: LivenessOptions): ChangeSet[] {
+function planUnfence(image: MetadataImage, broker: BrokerRegistration, { config }: LivenessOptions): ChangeSet[] {
   const eligible = (id: number): boolean => id === broker.id || isEligible(image, id)
   const rulesOf = electionRules(image, config, eligible)
   const renewed = editPartitions(image, (partition, topic) => {
@@ -226,7 +226,7 @@ function edit(image: MetadataImage, options: LivenessOptions): PartitionEdit {
     const isr = partition.isr.filter((id) => eligible.has(id))
     if (partition.replicas.length === 1) {
       // A sole replica is elected even if it has lost records. Keep it as the leader while its broker starts, to save a metadata write.
-      const keepsLeader = mayComeBack(image, partition.leader, options)
+      const keepsLeader = mayRejoinSoon(image, partition.leader, options)
       return keepsLeader ? partition : changePartition(partition, { isr }, rulesOf(topic))
     }
     const lost = withLosses.filter(({ intactLogs }) => intactLogs?.get(topic.id)?.has(partition.index) !== true)

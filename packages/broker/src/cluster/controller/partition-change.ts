@@ -209,7 +209,7 @@ function electLeader(
   if (inSync.includes(before.leader)) return { ...sets, leader: before.leader }
   if (inSync.length > 0) return { ...sets, leader: inSync[0]! }
   const eligible = isr.length === 0 ? live.find((id) => elr.includes(id)) : undefined
-  const alone = eligible ?? onlyChoice(sets, live) ?? live.find((id) => id === change.recoveredLeader)
+  const alone = eligible ?? soleCandidate(sets, live) ?? live.find((id) => id === change.recoveredLeader)
   if (alone !== undefined) return leadsAlone(alone, sets)
   const unclean = live.find((id) => id === change.uncleanLeader)
   // Clear the ELR and the last known ELR. Records that exist only on those replicas are now discarded, so they must not be elected later.
@@ -218,7 +218,7 @@ function electLeader(
 }
 
 /** Returns the last known ELR member if it is the only candidate and the only live replica, so that there are no logs to compare. */
-function onlyChoice({ isr, elr, lastKnownElr }: Sets, live: readonly number[]): number | undefined {
+function soleCandidate({ isr, elr, lastKnownElr }: Sets, live: readonly number[]): number | undefined {
   const isOnly = isr.length === 0 && elr.length === 0 && live.length === 1 && sameSet(lastKnownElr, live)
   return isOnly ? live[0] : undefined
 }

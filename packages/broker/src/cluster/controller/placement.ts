@@ -73,7 +73,7 @@ export function placeReplicas(brokers: readonly PlaceableBroker[], request: Plac
   const held = new Tally(existing.flat())
   const led = new Tally(existing.map(([leader]) => leader!))
   const successors = new Successors(existing)
-  const fromStart = turned(circle, start)
+  const fromStart = rotated(circle, start)
   const placed: number[][] = []
   for (let first = 0; first < count; first += circle.length) {
     const shift = Math.floor((start + first) / circle.length)
@@ -148,13 +148,13 @@ function followerOrder(leader: PlaceableBroker, circle: readonly PlaceableBroker
   const racks = [...Map.groupBy(circle, (broker) => broker.rack).values()]
   const ownRack = racks.findIndex((members) => members.includes(leader))
   const column = racks[ownRack]!.indexOf(leader)
-  const [own, ...others] = turned(racks, ownRack).map((members) => turned(members, column))
+  const [own, ...others] = rotated(racks, ownRack).map((members) => rotated(members, column))
   const deepest = Math.max(...racks.map((members) => members.length))
-  const inTurn = [...turned(others, Math.floor(shift / deepest)), own!.slice(1)]
-  return inTurn.flatMap((members) => turned(members, shift))
+  const inTurn = [...rotated(others, Math.floor(shift / deepest)), own!.slice(1)]
+  return inTurn.flatMap((members) => rotated(members, shift))
 }
 
-function turned<Item>(items: readonly Item[], by: number): readonly Item[] {
+function rotated<Item>(items: readonly Item[], by: number): readonly Item[] {
   const first = items.length === 0 ? 0 : by % items.length
   return [...items.slice(first), ...items.slice(0, first)]
 }

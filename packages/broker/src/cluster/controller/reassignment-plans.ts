@@ -78,7 +78,7 @@ export function planAlterReassignments(
     const assignment = replicas === null ? reverted(partition) : reassigned(partition, replicas)
     checkLeaving(partition, assignment)
     const next = changePartition(partition, { assignment }, rulesOf(topic))
-    if (next !== partition) changes.set(topic.id, fitting(next))
+    if (next !== partition) changes.set(topic.id, checkedSize(next))
   }
   const success = partitions.map(({ topic, index, replicas }) => {
     const outcome = attempt(() => alter({ topic, index, replicas }))
@@ -140,7 +140,7 @@ function checkLeaving({ leader, replicas, isr }: PartitionImage, next: Assignmen
   throw badAssignment(`Cannot change the assignment: it would remove all in-sync replicas (${isr.join(', ')})`)
 }
 
-function fitting(partition: PartitionImage): PartitionImage {
+function checkedSize(partition: PartitionImage): PartitionImage {
   if (partitionBytesMax(partition.replicas) <= PARTITION_BYTES_MAX) return partition
   throw badAssignment(
     `The partition would have too many replicas (${partition.replicas.length}) to fit in the metadata store`,

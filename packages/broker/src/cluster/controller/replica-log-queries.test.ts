@@ -7,7 +7,7 @@ import { type ErrorName, errorCode } from '@ottla/protocol'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { clusterImage, TOPIC_ID } from '../../testing/plan-image.ts'
 import { ReplicaLogQueries, type ReplicaQuery } from './replica-log-queries.ts'
-import { type KnownReplicas, placeKey, type ReplicaLog } from './replica-logs.ts'
+import { type KnownReplicas, partitionKey, type ReplicaLog } from './replica-logs.ts'
 
 const EPOCH = 4
 const QUERY: ReplicaQuery = {
@@ -67,7 +67,7 @@ async function fixture(...responses: ScriptedResponse[]) {
       const [known, ...more] = await this.answers([QUERY], runMs)
       assert.ok(known !== undefined, `no response within ${runMs} ms`)
       assert.equal(more.length, 0)
-      const { leaderEpoch, states } = known.get(placeKey(TOPIC_ID, 0))!
+      const { leaderEpoch, states } = known.get(partitionKey(TOPIC_ID, 0))!
       assert.deepEqual([leaderEpoch, states.get(1)], [EPOCH, OWN])
       return states.get(2)
     },
@@ -128,7 +128,7 @@ test('the query for a partition does not wait for a broker that has no replica o
   const all = await w.answers([QUERY, own], 50)
   assert.deepEqual(
     all.map((known) => [...known.keys()]),
-    [[placeKey(TOPIC_ID, 1)]],
+    [[partitionKey(TOPIC_ID, 1)]],
   )
 })
 

@@ -16,7 +16,13 @@ import { BrokerConnection } from '@ottla/client/connection'
 import { endpointOf, isEligible, type MetadataImage, type Uuid } from '@ottla/metadata'
 import { errorName, ProtocolError, type ResponseOf } from '@ottla/protocol'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
-import { type KnownReplicas, placeKey, type ReplicaLog, type ReplicaState, type ReplicaStates } from './replica-logs.ts'
+import {
+  type KnownReplicas,
+  partitionKey,
+  type ReplicaLog,
+  type ReplicaState,
+  type ReplicaStates,
+} from './replica-logs.ts'
 
 export interface ReplicaQuery {
   readonly topicId: Uuid
@@ -50,8 +56,8 @@ const VERSION_MIN = 4
 /** The maximum number of partitions in one request. */
 const PARTITIONS_MAX = 1000
 /** The initial retry backoff, which doubles each time. */
-const AGAIN_MS = 100
-const AGAIN_MS_MAX = 1000
+const RETRY_BACKOFF_MS = 100
+const RETRY_BACKOFF_MS_MAX = 1000
 /** The timeout of one connection attempt, and of one request. */
 const ATTEMPT_MS = 2000
 
@@ -102,7 +108,7 @@ export class ReplicaLogQueries {
     const { timers, image } = this.#options
     let connection: BrokerConnection | null = null
     let left = queries
-    for (let pauseMs = AGAIN_MS; !signal.aborted && isEligible(image(), brokerId); ) {
+    for (let pauseMs = RETRY_BACKOFF_MS; !signal.aborted && isEligible(image(), brokerId); ) {
       try {
         if (brokerId !== this.#options.brokerId) connection ??= await this.#connect(brokerId, signal)
         left = await this.#queryOnce(brokerId, left, { connection, collector, signal })
@@ -113,7 +119,7 @@ export class ReplicaLogQueries {
       }
       if (left.length === 0) break
       await pause(pauseMs, { timers, signal })
-      pauseMs = Math.min(pauseMs * 2, AGAIN_MS_MAX)
+      pauseMs = Math.min(pauseMs * 2, RETRY_BACKOFF_MS_MAX)
     }
     await connection?.[Symbol.asyncDispose]()
   }
@@ -173,21 +179,21 @@ class StateCollector {
   constructor(queries: readonly ReplicaQuery[]) {
     for (const { topicId, index, leaderEpoch, brokerIds } of queries) {
       const states = new Map(brokerIds.map((id) => [id, 'silent' as ReplicaState]))
-      this.#open.set(placeKey(topicId, index), { leaderEpoch, states, awaited: new Set(brokerIds) })
+      this.#open.set(partitionKey(topicId, index), { leaderEpoch, states, awaited: new Set(brokerIds) })
     }
   }
 
   /** Records a replica's state. A replica with a failed log remains pending, because the log may be reopened shortly. */
   note(brokerId: number, query: ReplicaQuery, state: ReplicaState): void {
     if (state === 'silent') return
-    this.#open.get(placeKey(query.topicId, query.index))?.states.set(brokerId, state)
+    this.#open.get(partitionKey(query.topicId, query.index))?.states.set(brokerId, state)
     if (state !== 'failed') this.close(brokerId, [query])
   }
 
   /** Stops waiting for the broker. */
   close(brokerId: number, queries: readonly ReplicaQuery[]): void {
     for (const { topicId, index } of queries) {
-      const key = placeKey(topicId, index)
+      const key = partitionKey(topicId, index)
       const known = this.#open.get(key)
       known?.awaited.delete(brokerId)
       if (known === undefined || known.awaited.size > 0) continue

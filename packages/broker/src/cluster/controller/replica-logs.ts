@@ -30,10 +30,10 @@ export interface ReplicaStates {
   readonly states: ReadonlyMap<number, ReplicaState>
 }
 
-/** The replica states of each partition, keyed by `placeKey`. */
+/** The replica states of each partition, keyed by `partitionKey`. */
 export type KnownReplicas = ReadonlyMap<string, ReplicaStates>
 
-export function placeKey(topicId: Uuid, index: number): string {
+export function partitionKey(topicId: Uuid, index: number): string {
   return `${index}/${topicId}`
 }
 

@@ -42,7 +42,7 @@ import {
 } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'
 import type { CreatedTopic, CreatePartitions, CreateTopic } from '../commands/controller-client.ts'
-import { type Bill, charge } from '../commands/mutation-quota.ts'
+import { charge, type QuotaUsage } from '../commands/mutation-quota.ts'
 import { defaultReplicas, withDefaultMinInSync } from './default-replicas.ts'
 import { isProtected, protectionError } from './deletion-protection.ts'
 import { checkInternalGrowth, checkInternalPolicy, withInternalPolicy } from './internal-topics.ts'
@@ -71,7 +71,7 @@ export interface PlanningContext {
   /** Returns a random integer in the range [0, `below`). */
   readonly random: (below: number) => number
   /** The quota that is charged for the partitions. As in Kafka, validate-only requests are charged too. */
-  readonly bill?: Bill
+  readonly bill?: QuotaUsage
 }
 
 type Outcome<Success> = Plan<Success> | ProtocolError
@@ -306,11 +306,11 @@ function creation(topic: Pick<TopicImage, 'id' | 'name' | 'configs' | 'partition
     ],
     deletes: [],
   }
-  return headLast(head, documentSet(id, partitions, { firstIndex: 0, known: [] }))
+  return withTopicDocumentLast(head, documentSet(id, partitions, { firstIndex: 0, known: [] }))
 }
 
 /** Uses one commit if everything fits. Otherwise the topic document, which makes the partitions visible, is written last. */
-function headLast(head: ChangeSet, documents: ChangeSet): ChangeSet[] {
+function withTopicDocumentLast(head: ChangeSet, documents: ChangeSet): ChangeSet[] {
   const whole: ChangeSet = {
     ifRevision: [...documents.ifRevision, ...head.ifRevision],
     puts: [...documents.puts, ...head.puts],
@@ -351,7 +351,7 @@ function removalOf(id: Uuid, documents: readonly PartitionsDocument[]): ChangeSe
   return { ifRevision, puts: [], deletes: ifRevision.map(({ key }) => key) }
 }
 
-export function planDeleteTopic(image: MetadataImage, id: Uuid, bill?: Bill): Outcome<null> {
+export function planDeleteTopic(image: MetadataImage, id: Uuid, bill?: QuotaUsage): Outcome<null> {
   const topic = image.topicsById.get(id)
   if (topic === undefined) return new ProtocolError('UNKNOWN_TOPIC_ID', 'This server does not host this topic ID.')
   if (isProtected(topic.configs)) return protectionError(`delete "${topic.name}"`)
@@ -459,5 +459,5 @@ function growth(image: MetadataImage, topic: TopicImage, added: readonly Partiti
   }
   // First remove the documents of an earlier, unfinished CreatePartitions, which would otherwise become part of the expanded topic.
   const left = known.filter(({ first }) => first > last.first && !written.has(partitionsKey(id, first)))
-  return [...splitChangeSet(removalOf(id, left)), ...headLast(head, documents)]
+  return [...splitChangeSet(removalOf(id, left)), ...withTopicDocumentLast(head, documents)]
 }

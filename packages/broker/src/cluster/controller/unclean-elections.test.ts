@@ -8,7 +8,7 @@ import type { ControllerOptions } from './controller.ts'
 import { MetadataWriter } from './metadata-writer.ts'
 import { Reconciler } from './reconciler.ts'
 import type { ReplicaQuery } from './replica-log-queries.ts'
-import { type KnownReplicas, placeKey } from './replica-logs.ts'
+import { type KnownReplicas, partitionKey } from './replica-logs.ts'
 
 type ReplicaLogs = ControllerOptions['replicaLogs']
 const PARTITIONS = [{ topic: 't', index: 0 }]
@@ -38,7 +38,7 @@ function responsesTo(queries: readonly ReplicaQuery[]): KnownReplicas {
   return new Map(
     queries.map(({ topicId, index, leaderEpoch, brokerIds }) => {
       const states = new Map(brokerIds.map((id) => [id, { startOffset: 0, endOffset: 10 * id, lastEpoch: 4 }]))
-      return [placeKey(topicId, index), { leaderEpoch, states }]
+      return [partitionKey(topicId, index), { leaderEpoch, states }]
     }),
   )
 }

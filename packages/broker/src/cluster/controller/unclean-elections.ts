@@ -15,7 +15,7 @@ import { isResponseValid, planElectLeaders, type Recovery, uncleanQueries } from
 import type { PartitionChangeCounters } from './partition-change-counters.ts'
 import type { Plan } from './plan.ts'
 import type { ReplicaLogQueries, ReplicaQuery } from './replica-log-queries.ts'
-import { placeKey } from './replica-logs.ts'
+import { partitionKey } from './replica-logs.ts'
 
 export interface UncleanElectionOptions {
   readonly recovery: Recovery
@@ -51,7 +51,7 @@ export async function electUncleanly(
   for (let queries = left(); queries.length > 0 && !ended.aborted; queries = again()) {
     for await (const known of replicaLogs.query(queries, { deadlineMs, signal: ended })) {
       if (ended.aborted) break
-      const responded = queries.filter(({ topicId, index }) => known.has(placeKey(topicId, index)))
+      const responded = queries.filter(({ topicId, index }) => known.has(partitionKey(topicId, index)))
       const isPastDeadline = recovery === 'unclean' && clock.monotonicMs() >= deadlineMs
       const outcomes = await operate((newest) => {
         const valid = isPastDeadline ? responded : stillValid(responded, uncleanQueries(newest, responded, config()))

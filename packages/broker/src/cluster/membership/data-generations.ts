@@ -30,7 +30,7 @@ const INTERVAL_MS = 60_000
 const RETRY_MS = 500
 
 /** The subset of the log directory interface that this module uses. */
-export interface NotingDirectory {
+export interface GenerationDirectory {
   readonly id: Uuid
   readonly path: string
   /** Writes the generation durably to the directory. Rejects with DiskError. Calls must not overlap. */
@@ -45,7 +45,7 @@ export interface DataGenerationsOptions {
   readonly watcher: MetadataWatcher
   readonly timers: Timers
   readonly logger: Logger
-  readonly directories: readonly NotingDirectory[]
+  readonly directories: readonly GenerationDirectory[]
   /** Returns the paths of the missing log directories that partitions are waiting for, keyed by directory id. */
   readonly missing: () => ReadonlyMap<Uuid, string>
 }
@@ -65,10 +65,10 @@ export class DataGenerations implements AsyncDisposable {
    * disposed.
    */
   async begin(): Promise<void> {
-    const started = this.#rise()
+    const started = this.#advanceGeneration()
     // Ignore a failure of the first generation bump here, because the caller receives that error.
     this.#running = started.then(
-      () => this.#keepRising(),
+      () => this.#advanceLoop(),
       () => undefined,
     )
     await started
@@ -79,14 +79,14 @@ export class DataGenerations implements AsyncDisposable {
     await this.#running
   }
 
-  async #keepRising(): Promise<void> {
+  async #advanceLoop(): Promise<void> {
     const { timers, watcher, logger } = this.#options
     const { signal } = this.#stop
     try {
       for (;;) {
         await timers.sleep(this.#isNoted ? INTERVAL_MS : RETRY_MS, { signal })
         // As long as this is the only broker, no other replica can have newer data, so the generation need not increase.
-        if (watcher.image.brokers.size > 1 || !this.#isNoted) await this.#rise()
+        if (watcher.image.brokers.size > 1 || !this.#isNoted) await this.#advanceGeneration()
       }
     } catch (error) {
       if (signal.aborted) return
@@ -104,7 +104,7 @@ export class DataGenerations implements AsyncDisposable {
    * Uses the store's revision as the next generation. The revision exceeds the last generation, because publishing that generation
    * increased the revision.
    */
-  async #rise(): Promise<void> {
+  async #advanceGeneration(): Promise<void> {
     const { revision } = this.#options.watcher.image
     this.#isNoted = await this.#note(revision)
     if (this.#isNoted) await this.#publish(revision)

@@ -122,7 +122,7 @@ export class Registration implements AsyncDisposable {
   async leave(timeoutMs: number): Promise<void> {
     const { watcher, timers, broker } = this.#options
     this.#isStopping = true
-    if (this.session.lease === null || !leadsForOthers(watcher.image, broker.id)) return
+    if (this.session.lease === null || !hasTransferableLeadership(watcher.image, broker.id)) return
     const enough = deferred<void>()
     const timer = timers.after(timeoutMs, enough.resolve)
     const moved = this.#untilMoved().catch(() => undefined)
@@ -134,7 +134,7 @@ export class Registration implements AsyncDisposable {
   async #untilMoved(): Promise<void> {
     const { watcher, broker } = this.#options
     await this.#writeSessionKey()
-    await watcher.until((image) => !leadsForOthers(image, broker.id), { signal: this.#stop.signal })
+    await watcher.until((image) => !hasTransferableLeadership(image, broker.id), { signal: this.#stop.signal })
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -361,7 +361,7 @@ function registrationOf(image: MetadataImage, broker: RegisterBroker): BrokerReg
 }
 
 /** Whether the broker leads a partition that another broker could lead. */
-function leadsForOthers(image: MetadataImage, brokerId: number): boolean {
+function hasTransferableLeadership(image: MetadataImage, brokerId: number): boolean {
   for (const topic of image.topicsById.values()) {
     for (const { leader, isr } of topic.partitions) {
       if (leader === brokerId && isr.some((id) => id !== brokerId && isEligible(image, id))) return true

@@ -9,12 +9,12 @@ import {
   type CommitRequest,
   encodeController,
   encodeSession,
-  encodeSilentReport,
+  encodeUnresponsiveReport,
   type Lease,
   type MetadataImage,
   type PartitionImage,
   sessionKey,
-  silentReportKey,
+  unresponsiveReportKey,
 } from '@ottla/metadata'
 import { clusterImage } from '../../testing/plan-image.ts'
 import { planUnresponsiveLeader, UnresponsiveLeaders } from './unresponsive-leaders.ts'
@@ -41,7 +41,10 @@ class Fixture {
   }
 
   addReport(by: number, unresponsiveId: number): void {
-    this.put(silentReportKey(unresponsiveId, by), encodeSilentReport(this.image.sessions.get(unresponsiveId)!.revision))
+    this.put(
+      unresponsiveReportKey(unresponsiveId, by),
+      encodeUnresponsiveReport(this.image.sessions.get(unresponsiveId)!.revision),
+    )
   }
 
   get deleted(): readonly string[] | null {
@@ -54,7 +57,7 @@ test('revokes the session of a leader that all followers report as unresponsive,
   fixture.addReport(2, 1)
   assert.equal(fixture.deleted, null, 'one report is not enough, because the follower itself may be isolated')
   fixture.addReport(3, 1)
-  assert.deepEqual(fixture.deleted, [sessionKey(1), silentReportKey(1, 2), silentReportKey(1, 3)])
+  assert.deepEqual(fixture.deleted, [sessionKey(1), unresponsiveReportKey(1, 2), unresponsiveReportKey(1, 3)])
 })
 
 test('a revocation commits only if the session, the controller epoch and the reports are unchanged', () => {
@@ -67,8 +70,8 @@ test('a revocation commits only if the session, the controller epoch and the rep
   assert.deepEqual(ifRevision, [
     { key: sessionKey(1), revision: sessions.get(1)!.revision },
     { key: CONTROLLER_KEY, revision: controllerEpoch },
-    { key: silentReportKey(1, 2), revision: silentReports.get(silentReportKey(1, 2))!.revision },
-    { key: silentReportKey(1, 3), revision: silentReports.get(silentReportKey(1, 3))!.revision },
+    { key: unresponsiveReportKey(1, 2), revision: silentReports.get(unresponsiveReportKey(1, 2))!.revision },
+    { key: unresponsiveReportKey(1, 3), revision: silentReports.get(unresponsiveReportKey(1, 3))!.revision },
   ])
   assert.ok(deletes.includes(CONTROLLER_KEY), 'the controller term ends together with the session')
 })
@@ -82,9 +85,9 @@ test('revoking a session requires reports from a majority of the followers, and 
   fixture.addReport(4, 1)
   assert.deepEqual(fixture.deleted, [
     sessionKey(1),
-    silentReportKey(1, 2),
-    silentReportKey(1, 3),
-    silentReportKey(1, 4),
+    unresponsiveReportKey(1, 2),
+    unresponsiveReportKey(1, 3),
+    unresponsiveReportKey(1, 4),
   ])
 })
 
@@ -154,7 +157,7 @@ test('a follower reports an unresponsive leader once per session, and withdraws 
   unresponsiveLeaders.withdraw(1)
   assert.equal(committed.length, 0)
   unresponsiveLeaders.report(1)
-  const key = silentReportKey(1, 2)
+  const key = unresponsiveReportKey(1, 2)
   assert.deepEqual(
     committed.map(({ puts, lease: tiedTo }) => [puts[0]!.key, tiedTo]),
     [[key, own]],
@@ -180,7 +183,7 @@ test('a stale report that is committed after the leader has recovered is deleted
     await time.settle()
     assert.deepEqual(
       committed.map(({ deletes }) => deletes),
-      [[], [silentReportKey(1, 2)]],
+      [[], [unresponsiveReportKey(1, 2)]],
     )
   }
 })
@@ -221,7 +224,7 @@ test('a follower that reported the leader attempts the session revocation once, 
   await Promise.resolve()
   conflicting.unresponsiveLeaders.publish(fixture.image)
   assert.equal(conflicting.committed.length, 2)
-  fixture.put(silentReportKey(1, 2), null)
+  fixture.put(unresponsiveReportKey(1, 2), null)
   const bystander = reports(fixture)
   bystander.unresponsiveLeaders.publish(fixture.image)
   assert.deepEqual(bystander.committed, [])

@@ -11,13 +11,13 @@
 import type { Logger } from '@ottla/base/logging'
 import {
   type CommitRequest,
-  encodeSilentReport,
+  encodeUnresponsiveReport,
   isEligible,
   type Lease,
   type MetadataImage,
   type MetadataStore,
   type MetadataWatcher,
-  silentReportKey,
+  unresponsiveReportKey,
 } from '@ottla/metadata'
 import { planRevocation } from './session-revocation.ts'
 
@@ -54,9 +54,9 @@ export class UnresponsiveLeaders {
     const lease = this.#options.lease()
     const session = image.sessions.get(leaderId)
     if (session === undefined || lease?.isLive() !== true) return
-    const key = silentReportKey(leaderId, brokerId)
+    const key = unresponsiveReportKey(leaderId, brokerId)
     if (image.silentReports.get(key)?.sessionRevision === session.revision) return
-    const puts = [{ key, value: encodeSilentReport(session.revision) }]
+    const puts = [{ key, value: encodeUnresponsiveReport(session.revision) }]
     // The leader may have responded meanwhile, and the image may contain the report before the commit resolves.
     const check = (): void => {
       if (!this.#unresponsive.has(leaderId)) this.withdraw(leaderId)
@@ -67,7 +67,7 @@ export class UnresponsiveLeaders {
   /** Called when the leader responds again, or this broker no longer follows it. */
   withdraw(leaderId: number): void {
     this.#unresponsive.delete(leaderId)
-    const key = silentReportKey(leaderId, this.#options.brokerId)
+    const key = unresponsiveReportKey(leaderId, this.#options.brokerId)
     if (this.#options.watcher.image.silentReports.has(key)) {
       void this.#write(leaderId, { ifRevision: [], puts: [], deletes: [key] })
     }
@@ -77,7 +77,7 @@ export class UnresponsiveLeaders {
   publish(image: MetadataImage): void {
     if (image.silentReports.size === 0) return
     for (const [leaderId, session] of image.sessions) {
-      if (!image.silentReports.has(silentReportKey(leaderId, this.#options.brokerId))) continue
+      if (!image.silentReports.has(unresponsiveReportKey(leaderId, this.#options.brokerId))) continue
       // The report was written after the leader had recovered. Remove it, because it would otherwise be counted together with later
       // reports.
       if (!this.#unresponsive.has(leaderId)) {
@@ -130,7 +130,7 @@ export function planUnresponsiveLeader(image: MetadataImage, leaderId: number): 
   if (session === undefined) return null
   const followers = followersOf(image, leaderId)
   const votes = [...followers].flatMap((id) => {
-    const key = silentReportKey(leaderId, id)
+    const key = unresponsiveReportKey(leaderId, id)
     const report = image.silentReports.get(key)
     return report?.sessionRevision === session.revision ? [{ key, revision: report.revision }] : []
   })

@@ -70,7 +70,7 @@ export function undescribedGroup(
   return { errorCode: code, errorMessage: message, groupId, ...nothing }
 }
 
-interface Doomed {
+interface DeletionContext {
   readonly groups: ReadonlyMap<string, AnyGroup>
   readonly offsets: GroupOffsets
   /** Returns the step that writes the group's own tombstones and cancels its timers. */
@@ -78,7 +78,11 @@ interface Doomed {
 }
 
 /** Deletes the group with all its offsets. */
-export function deleteGroup({ groups, offsets, removal }: Doomed, groupId: string, ticket: Ticket<DeletedGroup>): Step {
+export function deleteGroup(
+  { groups, offsets, removal }: DeletionContext,
+  groupId: string,
+  ticket: Ticket<DeletedGroup>,
+): Step {
   const group = groups.get(groupId)
   const error = deletionError(group)
   const responses = [respond(ticket, { groupId, errorCode: errorCode(error ?? 'NONE') })]

@@ -59,7 +59,7 @@ export class GroupCoordinator extends Coordinator<GroupMachine> {
   }
 
   /** Whether both the broker's settings and the cluster's features enable KIP-848. */
-  get speaksConsumerProtocol(): boolean {
+  get supportsConsumerProtocol(): boolean {
     return this.settings('').consumerProtocolEnabled
   }
 

@@ -245,7 +245,7 @@ export class GroupMachine implements Machine {
     if (group?.isEmpty() === false) {
       return withErrorResponse(call.ticket, () => {
         const upgraded = upgrade(parts, { call, present: group }, nowMs)
-        this.#groups.keepOnceWritten(upgraded.group)
+        this.#groups.registerOnFirstRecord(upgraded.group)
         return upgraded.step
       })
     }
@@ -258,7 +258,7 @@ export class GroupMachine implements Machine {
     const { groupId, memberEpoch } = call.request
     const group = this.#groups.get(groupId)
     if (group === undefined && memberEpoch === 0) {
-      return this.#groups.keepOnceWritten(this.#groups.newShareGroup(groupId)).heartbeat(call)
+      return this.#groups.registerOnFirstRecord(this.#groups.newShareGroup(groupId)).heartbeat(call)
     }
     return this.ofShareGroup(groupId, call.ticket, (known) => known.heartbeat(call))
   }
@@ -279,7 +279,7 @@ export class GroupMachine implements Machine {
   /** Handles an operator's request to alter the offsets of a share group. As in Kafka, this creates the group if it does not exist. */
   alterShares(groupId: string, partitions: TopicPartitions, ticket: Ticket<Omit<Initialization, 'groupId'>>): Step {
     if (this.#groups.get(groupId) === undefined) {
-      return this.#groups.keepOnceWritten(this.#groups.newShareGroup(groupId)).beginAlteration(partitions, ticket)
+      return this.#groups.registerOnFirstRecord(this.#groups.newShareGroup(groupId)).beginAlteration(partitions, ticket)
     }
     return this.ofShareGroup(groupId, ticket, (known) => known.beginAlteration(partitions, ticket))
   }
@@ -358,7 +358,7 @@ export class GroupMachine implements Machine {
    */
   #withNewGroup(group: AnyGroup, joined: Step, replaced: AnyGroup | undefined): Step {
     if (joined.records.length === 0) return joined
-    this.#groups.keepOnceWritten(group)
+    this.#groups.registerOnFirstRecord(group)
     if (replaced === undefined) return joined
     const { records, cancelled } = removal(replaced)
     return { ...joined, records: [...records, ...joined.records], cancelled: [...cancelled, ...joined.cancelled] }

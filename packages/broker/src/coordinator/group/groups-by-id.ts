@@ -23,7 +23,7 @@ const GROUP_ENDS: ReadonlySet<GroupRecord['type']> = new Set([
 ])
 
 /** A group's ListGroups entry before uncommitted records changed it, or null if the group did not exist. */
-interface Before {
+interface CommittedListing {
   readonly listed: ListedGroup | null
 }
 
@@ -34,9 +34,9 @@ export class Groups {
   readonly #byId = new Map<string, AnyGroup>()
   /** The group created by the current step. A step and its records are handled in one event loop turn, so there is at most one. */
   #created: AnyGroup | null = null
-  readonly #uncommitted = new Uncommitted<Before>()
+  readonly #uncommitted = new Uncommitted<CommittedListing>()
   /** Uncommitted changes by group id. `endOf` is the high watermark that commits the current members, ignoring offset records. */
-  readonly uncommitted: Pick<Uncommitted<Before>, 'committed' | 'takeOver' | 'endOf'> = this.#uncommitted
+  readonly uncommitted: Pick<Uncommitted<CommittedListing>, 'committed' | 'takeOver' | 'endOf'> = this.#uncommitted
 
   constructor(environment: GroupEnvironment, watch: TopicWatch, initializeShares: ShareGroupParts['initialize']) {
     this.#environment = environment
@@ -70,7 +70,7 @@ export class Groups {
    * Registers a group that a request has created. The group is added when its first record is applied: in this event loop turn, or never if
    * the log rejects the record.
    */
-  keepOnceWritten<G extends AnyGroup>(group: G): G {
+  registerOnFirstRecord<G extends AnyGroup>(group: G): G {
     this.#created = group
     return group
   }
@@ -81,7 +81,7 @@ export class Groups {
       groupId,
       environment: this.#environment,
       watch: this.#watch,
-      keepOnceWritten: (successor) => this.keepOnceWritten(successor),
+      registerOnFirstRecord: (successor) => this.registerOnFirstRecord(successor),
     }
   }
 

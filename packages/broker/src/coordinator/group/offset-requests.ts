@@ -10,7 +10,7 @@ import type { TxnOffsetCommit } from '@ottla/protocol/apis/28-txn-offset-commit.
 import type { OffsetDelete } from '@ottla/protocol/apis/47-offset-delete.ts'
 import {
   type CoordinatorRecord,
-  rejectedAlive,
+  rejectAndStartTimers,
   respond,
   respondWithError,
   type StateRead,
@@ -84,10 +84,10 @@ export function commitOffsets(owner: OffsetOwner, { request, caller, ticket }: C
   const metadataLengthMax = owner.environment.settings(groupId).offsetMetadataBytesMax
   const { records, reply } = owner.offsets.commit({ groupId, topics, retentionTimeMs, metadataLengthMax, check }, nowMs)
   const responses = [respond(ticket, reply)]
-  return step({ records, timers, responses, rejected: rejectedAlive({ responses }, timers) })
+  return step({ records, timers, responses, rejected: rejectAndStartTimers({ responses }, timers) })
 }
 
-interface Sent {
+interface RequestedCommit {
   readonly groupId: string
   readonly topics: CommitTopics
   /** Identifies the sender within the group. */
@@ -98,10 +98,10 @@ interface Sent {
 }
 
 /** Rejects a stale duplicate of a commit, which would rewind the group's offsets. Clients retry a commit that fails with this error. */
-function staleCommitError({ staleRequests, offsets }: OffsetOwner, sent: Sent): ErrorName | null {
+function staleCommitError({ staleRequests, offsets }: OffsetOwner, sent: RequestedCommit): ErrorName | null {
   const { groupId, topics, by, caller, producerId } = sent
-  const wouldGoBack = offsets.wouldGoBack(groupId, topics, producerId)
-  const isRejected = staleRequests.isRejected(JSON.stringify(['commit', groupId, ...by]), caller, wouldGoBack)
+  const wouldRewind = offsets.wouldRewind(groupId, topics, producerId)
+  const isRejected = staleRequests.isRejected(JSON.stringify(['commit', groupId, ...by]), caller, wouldRewind)
   return isRejected ? 'COORDINATOR_LOAD_IN_PROGRESS' : null
 }
 
@@ -124,7 +124,7 @@ export function commitInTransaction(
   const { records, reply } = owner.offsets.commit(commit, nowMs)
   const responses = [respond(ticket, reply)]
   const transaction = { producerId, epoch: producerEpoch, guard }
-  return step({ records, transaction, timers, responses, rejected: rejectedAlive({ responses }, timers) })
+  return step({ records, transaction, timers, responses, rejected: rejectAndStartTimers({ responses }, timers) })
 }
 
 /** Returns a response with the same error for all partitions. */

@@ -158,12 +158,12 @@ export class GroupOffsets {
   }
 
   /** Whether any of these offsets is lower than the partition's committed offset, or than its offset in the producer's open transaction. */
-  wouldGoBack(groupId: string, topics: CommitTopics, producerId = NO_PRODUCER): boolean {
+  wouldRewind(groupId: string, topics: CommitTopics, producerId = NO_PRODUCER): boolean {
     const table = producerId === NO_PRODUCER ? this.#committed : this.#pending.get(producerId)?.offsets
     return topics.some(({ name, topicId, partitions }) =>
       partitions.some(({ partitionIndex, committedOffset }) => {
         const known = table?.get(groupId, name, partitionIndex)
-        return known !== undefined && committedOffset < known.offset && !isOfAnother(known, topicId)
+        return known !== undefined && committedOffset < known.offset && !isOfDeletedTopic(known, topicId)
       }),
     )
   }
@@ -177,7 +177,7 @@ export class GroupOffsets {
       partitions: partitionIndexes.map((partitionIndex) => {
         if (requireStable && this.isUnstable(groupId, name, partitionIndex)) return unstable(partitionIndex)
         const committed = this.#read(groupId, reading, [name, partitionIndex])
-        return committed === undefined || isOfAnother(committed, topicId)
+        return committed === undefined || isOfDeletedTopic(committed, topicId)
           ? nothingFetched(partitionIndex)
           : fetched(partitionIndex, committed)
       }),
@@ -191,7 +191,7 @@ export class GroupOffsets {
   fetchAll(groupId: string, topicIdOf: (name: string) => Uuid, requireStable: boolean): FetchedTopics {
     return [...this.#readAll(groupId, this.reading(groupId, requireStable))].flatMap(([name, partitions]) => {
       const topicId = topicIdOf(name)
-      const own = [...partitions].filter(([, committed]) => !isOfAnother(committed, topicId))
+      const own = [...partitions].filter(([, committed]) => !isOfDeletedTopic(committed, topicId))
       const visible = own.map(([partitionIndex, committed]) =>
         requireStable && this.isUnstable(groupId, name, partitionIndex)
           ? unstable(partitionIndex)
@@ -244,7 +244,7 @@ export class GroupOffsets {
   *tombstonesOfTopics(gone: ReadonlyMap<string, number>): Generator<CoordinatorRecord> {
     const groupIds = new Set([...this.#committed.groupIds(), ...this.#openTransactions.keys()])
     for (const groupId of groupIds) {
-      for (const [topic, partition] of this.#placesOf(groupId, gone)) {
+      for (const [topic, partition] of this.#deletedPartitionsOf(groupId, gone)) {
         yield groupTombstone('offsetCommit', { group: groupId, topic, partition })
       }
     }
@@ -330,7 +330,10 @@ export class GroupOffsets {
     }
   }
 
-  *#placesOf(groupId: string, gone: ReadonlyMap<string, number>): Generator<[topic: string, partition: number]> {
+  *#deletedPartitionsOf(
+    groupId: string,
+    gone: ReadonlyMap<string, number>,
+  ): Generator<[topic: string, partition: number]> {
     const isGone = (table: OffsetTable, [topic, partition]: [topic: string, partition: number]): boolean =>
       gone.has(topic) && table.get(groupId, topic, partition)!.sequence < gone.get(topic)!
     for (const place of places(this.#committed, groupId)) if (isGone(this.#committed, place)) yield place
@@ -375,7 +378,7 @@ function commitRecord(
 }
 
 /** Whether the offset belongs to a deleted topic whose name has been reused. */
-function isOfAnother({ topicId }: CommittedOffset, requestedId: Uuid): boolean {
+function isOfDeletedTopic({ topicId }: CommittedOffset, requestedId: Uuid): boolean {
   return topicId !== requestedId && topicId !== ZERO_UUID && requestedId !== ZERO_UUID
 }
 

@@ -10,16 +10,16 @@ import { BrokerConnection } from '@ottla/client/connection'
 import { type AnyApi, errorCode, type RequestInputOf, type ResponseOf } from '@ottla/protocol'
 import { MARKER_TIMEOUT_MS } from '../../partition/partition-transactions.ts'
 
-export interface BrokerLinesOptions {
+export interface BrokerConnectionsOptions {
   readonly network: Network
   readonly clock: Clock
   readonly timers: Timers
   readonly clientId: string
   /** Returns undefined while the broker's address is unknown. */
-  readonly addressOf: (brokerId: number) => Place | undefined
+  readonly addressOf: (brokerId: number) => HostAndPort | undefined
 }
 
-interface Place {
+interface HostAndPort {
   readonly host: string
   readonly port: number
   /**
@@ -42,12 +42,12 @@ interface CachedConnection {
 }
 
 export class BrokerConnections implements AsyncDisposable {
-  readonly #options: BrokerLinesOptions
+  readonly #options: BrokerConnectionsOptions
   /** Keyed by `connectionKey`. */
   readonly #connections = new Map<string, CachedConnection>()
   #isDisposed = false
 
-  constructor(options: BrokerLinesOptions) {
+  constructor(options: BrokerConnectionsOptions) {
     this.#options = options
   }
 
@@ -58,7 +58,7 @@ export class BrokerConnections implements AsyncDisposable {
     try {
       const connection = await line.opened
       const response = await connection.request(api, request, { timeoutMs: REQUEST_TIMEOUT_MS })
-      if (isTakenForClient(response))
+      if (wasTreatedAsClient(response))
         throw new Error(`Broker ${brokerId} did not authenticate this connection as an inter-broker connection`)
       return response
     } catch (error) {
@@ -112,7 +112,7 @@ export class BrokerConnections implements AsyncDisposable {
  * learned that the other broker enforces access control, in which case this broker sent no proof of cluster membership (peer-network.ts). A
  * producer that received this response would abandon its transaction.
  */
-function isTakenForClient(response: object): boolean {
+function wasTreatedAsClient(response: object): boolean {
   return 'errorCode' in response && response.errorCode === errorCode('CLUSTER_AUTHORIZATION_FAILED')
 }
 

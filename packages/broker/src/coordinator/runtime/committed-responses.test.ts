@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import type { ProtocolError } from '@ottla/protocol'
 import type { LeaderRole } from '../../partition/leader/leader-role.ts'
-import { CommittedResponses, GIVEN_AT_ONCE_MAX } from './committed-responses.ts'
+import { CommittedResponses, RESPONSES_PER_TURN_MAX } from './committed-responses.ts'
 import { respond } from './state-machine.ts'
 
 /** `confirmations` has a callback for each step that waits for a leadership confirmation. */
@@ -24,11 +24,11 @@ function fixture({ hasLease }: { hasLease: boolean }) {
 
 test('spreads a step’s responses over several event loop turns, even if the state machine is unloaded in between', () => {
   const { time, committed, outcomes, responses } = fixture({ hasLease: true })
-  const names = Array.from({ length: 2 * GIVEN_AT_ONCE_MAX + 1 }, (_, member) => `m${member}`)
+  const names = Array.from({ length: 2 * RESPONSES_PER_TURN_MAX + 1 }, (_, member) => `m${member}`)
   committed.send(responses(...names))
-  assert.equal(outcomes.length, GIVEN_AT_ONCE_MAX)
+  assert.equal(outcomes.length, RESPONSES_PER_TURN_MAX)
   committed.rejectAll()
-  for (const count of [2 * GIVEN_AT_ONCE_MAX, names.length]) {
+  for (const count of [2 * RESPONSES_PER_TURN_MAX, names.length]) {
     time.turn()
     assert.equal(outcomes.length, count)
   }
@@ -55,10 +55,10 @@ test('without a broker session, sends a response only if leadership is confirmed
 
 test('spreads the responses released by one leadership confirmation over several event loop turns', () => {
   const { time, confirmations, committed, outcomes, responses } = fixture({ hasLease: false })
-  for (let step = 0; step <= GIVEN_AT_ONCE_MAX; step++) committed.send(responses(`a${step}`))
+  for (let step = 0; step <= RESPONSES_PER_TURN_MAX; step++) committed.send(responses(`a${step}`))
   for (const done of confirmations) done(true)
   time.turn()
-  assert.equal(outcomes.length, GIVEN_AT_ONCE_MAX)
+  assert.equal(outcomes.length, RESPONSES_PER_TURN_MAX)
   time.turn()
-  assert.equal(outcomes.length, GIVEN_AT_ONCE_MAX + 1)
+  assert.equal(outcomes.length, RESPONSES_PER_TURN_MAX + 1)
 })

@@ -10,7 +10,7 @@ import { PARKED_STEPS_MAX, rejectResponses } from './parked-responses.ts'
 import type { PendingResponse } from './state-machine.ts'
 
 /** The maximum number of responses that one step, or one confirmation, sends in one event loop turn. */
-export const GIVEN_AT_ONCE_MAX = 200
+export const RESPONSES_PER_TURN_MAX = 200
 
 export interface CommittedResponsesOptions {
   readonly partition: Pick<Partition, 'leaderRole'>
@@ -27,7 +27,7 @@ export class CommittedResponses {
 
   constructor(options: CommittedResponsesOptions) {
     this.#options = options
-    this.#later = new PerTurnQueue({ perTurnMax: GIVEN_AT_ONCE_MAX, timers: options.timers })
+    this.#later = new PerTurnQueue({ perTurnMax: RESPONSES_PER_TURN_MAX, timers: options.timers })
   }
 
   /** `decidedMs` is the monotonic time at which the responses were computed. */
@@ -60,7 +60,7 @@ export class CommittedResponses {
    */
   #give(responses: readonly PendingResponse[]): void {
     for (const [index, response] of responses.entries()) {
-      if (index < GIVEN_AT_ONCE_MAX) response.give()
+      if (index < RESPONSES_PER_TURN_MAX) response.give()
       else this.#later.add(() => response.give())
     }
   }

@@ -585,6 +585,6 @@ test('disposing the coordinator completes every request and cancels every timer'
   assert.deepEqual(fixture.coordinator.ledPartitions(), [])
   fixture.disk.releaseSyncs()
   await fixture.stop()
-  assert.equal(fixture.partitions.closedWhole, true)
+  assert.equal(fixture.partitions.closedCleanly, true)
   assert.equal(fixture.time.pendingTimers, 0)
 })

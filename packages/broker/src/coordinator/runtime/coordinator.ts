@@ -33,7 +33,7 @@ const SLOW_LOAD_MS = 1000
 /** The delay before a state machine is reloaded after a bug, because the same bug may recur immediately. */
 const RELOAD_DELAY_MS = 1000
 /** The backoff before retrying a log that could not be read. Each attempt begins at the start of the log. */
-const READ_AGAIN_MS = 5000
+const READ_RETRY_MS = 5000
 /**
  * The maximum number of concurrent partition loads. Each holds a block of its log in memory, and more concurrency would not speed up
  * decoding.
@@ -62,7 +62,7 @@ export interface CoordinatorSettings {
   readonly appendsUnderMinIsr: boolean
 }
 
-interface Tenure<M extends Machine> {
+interface CoordinatorShard<M extends Machine> {
   readonly index: number
   readonly topicId: Uuid
   /** The latest leader epoch of the tenure. */
@@ -84,7 +84,7 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
   readonly #options: CoordinatorOptions<M>
   readonly #jobs: SlicedJobs
   readonly #loadSemaphore = new Semaphore({ permitsMax: LOADS_MAX })
-  readonly #tenures = new Map<number, Tenure<M>>()
+  readonly #shards = new Map<number, CoordinatorShard<M>>()
   readonly #loads = new Set<Promise<void>>()
   #image: MetadataImage = emptyImage
   #isDisposed = false
@@ -103,12 +103,12 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
     if (this.#isDisposed) return
     const before = this.#image
     this.#image = image
-    for (const tenure of [...this.#tenures.values()]) if (!this.#continues(tenure)) this.#end(tenure)
+    for (const tenure of [...this.#shards.values()]) if (!this.#continues(tenure)) this.#end(tenure)
     const change = imageChange(before, image)
-    for (const { runner } of [...this.#tenures.values()]) runner?.imageChanged(change)
+    for (const { runner } of [...this.#shards.values()]) runner?.imageChanged(change)
     const topic = image.topicsByName.get(this.#options.topicName)
     for (const { index, leader, leaderEpoch } of topic?.partitions ?? []) {
-      if (leader === this.#options.brokerId && !this.#tenures.has(index)) this.#begin(index, topic!.id, leaderEpoch)
+      if (leader === this.#options.brokerId && !this.#shards.has(index)) this.#begin(index, topic!.id, leaderEpoch)
     }
   }
 
@@ -117,7 +117,7 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
    * partition was published.
    */
   opened(partition: Partition): void {
-    const tenure = this.#tenures.get(partition.index)
+    const tenure = this.#shards.get(partition.index)
     if (tenure?.topicId !== partition.topicId || !partition.isLeader) return
     // If the state is `loading`, the old, failed log is still being read; `#loadFailed` then continues with the new log.
     if (tenure.state === 'opening' || tenure.state === 'failed') this.#load(tenure, partition)
@@ -187,7 +187,7 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
    */
   notify(key: string, event: (machine: M, nowMs: number) => Step): void {
     const partition = this.topic.partitionOf(key)
-    if (partition !== undefined) this.#tenures.get(partition.index)?.runner?.notify(event)
+    if (partition !== undefined) this.#shards.get(partition.index)?.runner?.notify(event)
   }
 
   /** Returns the state machine for a read that cannot wait, or null if `read` would wait or reject. */
@@ -198,28 +198,28 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
 
   /** The loaded state machines. Their state may include uncommitted records. */
   *machines(): Generator<M> {
-    for (const { runner } of this.#tenures.values()) if (runner) yield runner.machine
+    for (const { runner } of this.#shards.values()) if (runner) yield runner.machine
   }
 
   /** For tests and the simulator: asserts the invariants that hold between event loop turns. */
   verify(): void {
-    for (const { runner } of this.#tenures.values()) runner?.verify()
+    for (const { runner } of this.#shards.values()) runner?.verify()
   }
 
   /** The partitions that this broker leads, whether loaded or not, in no particular order. */
   ledPartitions(): number[] {
-    return [...this.#tenures.keys()]
+    return [...this.#shards.keys()]
   }
 
   isLoading(partitionIndex: number): boolean {
-    const state = this.#tenures.get(partitionIndex)?.state
+    const state = this.#shards.get(partitionIndex)?.state
     return state === 'opening' || state === 'loading'
   }
 
   /** Fails all pending requests with NOT_COORDINATOR. Nothing is appended afterwards. Idempotent. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#isDisposed = true
-    for (const tenure of [...this.#tenures.values()]) this.#end(tenure)
+    for (const tenure of [...this.#shards.values()]) this.#end(tenure)
     await Promise.all(this.#loads)
   }
 
@@ -232,7 +232,7 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
 
   #runnerAt(index: number): MachineRunner<M> | ErrorName {
     if (this.#isDisposed) return 'COORDINATOR_NOT_AVAILABLE'
-    const tenure = this.#tenures.get(index)
+    const tenure = this.#shards.get(index)
     if (tenure === undefined || tenure.state === 'failed') return 'NOT_COORDINATOR'
     // Another broker may be the coordinator by now, with members and offsets that this state lacks, so even an "unknown member" error could
     // be wrong.
@@ -241,19 +241,19 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
   }
 
   /** Whether the tenure continues in the new image, possibly in the next leader epoch. */
-  #continues(tenure: Tenure<M>): boolean {
+  #continues(tenure: CoordinatorShard<M>): boolean {
     const { index, topicId, leaderEpoch } = tenure
     const topic = this.#image.topicsByName.get(this.#options.topicName)
     const image = topic?.id === topicId ? topic.partitions[index] : undefined
     if (image?.leader !== this.#options.brokerId) return false
     if (image.leaderEpoch === leaderEpoch) return true
-    if (image.leaderEpoch !== leaderEpoch + 1 || !this.#hasItsLog(tenure)) return false
+    if (image.leaderEpoch !== leaderEpoch + 1 || !this.#isLeaderOfSameLog(tenure)) return false
     tenure.leaderEpoch = image.leaderEpoch
     return true
   }
 
   /** Whether this broker is still the leader, with the same log that was loaded or is being loaded. */
-  #hasItsLog({ index, topicId, state, partition }: Tenure<M>): boolean {
+  #isLeaderOfSameLog({ index, topicId, state, partition }: CoordinatorShard<M>): boolean {
     if (partition === null || (state !== 'active' && state !== 'loading')) return false
     return partition.isLeader && !partition.isOffline && this.#options.partitions.find(topicId, index) === partition
   }
@@ -261,21 +261,21 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
   #begin(index: number, topicId: Uuid, leaderEpoch: number): void {
     const ended = new AbortController()
     const nothing = { runner: null, partition: null, reload: null }
-    const tenure: Tenure<M> = { index, topicId, leaderEpoch, ended, state: 'opening', ...nothing }
-    this.#tenures.set(index, tenure)
+    const tenure: CoordinatorShard<M> = { index, topicId, leaderEpoch, ended, state: 'opening', ...nothing }
+    this.#shards.set(index, tenure)
     const partition = this.#options.partitions.find(topicId, index)
     // A partition that is still waiting for a new leader epoch is loaded later, when its tenure in that epoch begins.
     if (partition?.isLeader === true) this.#load(tenure, partition)
   }
 
-  #end(tenure: Tenure<M>): void {
-    this.#tenures.delete(tenure.index)
+  #end(tenure: CoordinatorShard<M>): void {
+    this.#shards.delete(tenure.index)
     tenure.ended.abort()
     tenure.reload?.cancel()
     tenure.runner?.end('resigned')
   }
 
-  #load(tenure: Tenure<M>, partition: Partition): void {
+  #load(tenure: CoordinatorShard<M>, partition: Partition): void {
     tenure.reload?.cancel()
     tenure.state = 'loading'
     tenure.partition = partition
@@ -287,7 +287,7 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
     void loaded.then(() => this.#loads.delete(loaded))
   }
 
-  #loadFailed(tenure: Tenure<M>, partition: Partition, error: unknown): void {
+  #loadFailed(tenure: CoordinatorShard<M>, partition: Partition, error: unknown): void {
     tenure.state = 'failed'
     const newest = this.#options.partitions.find(tenure.topicId, tenure.index)
     // The log failed and was reopened while it was being read.
@@ -298,14 +298,14 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
     )
     // Some disk errors are transient, such as too many open files. Retry, because no other broker can serve the groups until the next
     // election.
-    if (error instanceof DiskError && !partition.isOffline) this.#loadLater(tenure, partition, READ_AGAIN_MS)
+    if (error instanceof DiskError && !partition.isOffline) this.#loadLater(tenure, partition, READ_RETRY_MS)
   }
 
-  #loadLater(tenure: Tenure<M>, partition: Partition, afterMs: number): void {
+  #loadLater(tenure: CoordinatorShard<M>, partition: Partition, afterMs: number): void {
     tenure.reload = this.#options.timers.after(afterMs, () => this.#load(tenure, partition))
   }
 
-  async #tryLoad(tenure: Tenure<M>, partition: Partition): Promise<void> {
+  async #tryLoad(tenure: CoordinatorShard<M>, partition: Partition): Promise<void> {
     const beganMs = this.#options.clock.monotonicMs()
     const machine = this.#options.makeMachine(tenure.index)
     const { signal } = tenure.ended
@@ -324,7 +324,7 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
     this.#activate(tenure, partition, machine)
   }
 
-  #activate(tenure: Tenure<M>, partition: Partition, machine: M): void {
+  #activate(tenure: CoordinatorShard<M>, partition: Partition, machine: M): void {
     const runner = new MachineRunner<M>({
       ...this.#options,
       partition,
@@ -340,7 +340,7 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
     if (tenure.runner === runner) tenure.state = 'active'
   }
 
-  #ended(tenure: Tenure<M>, partition: Partition, end: RunnerEnd): void {
+  #ended(tenure: CoordinatorShard<M>, partition: Partition, end: RunnerEnd): void {
     const wasActive = tenure.state === 'active'
     tenure.runner = null
     tenure.state = 'failed'
@@ -350,7 +350,7 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
     this.#loadLater(tenure, partition, RELOAD_DELAY_MS)
   }
 
-  #loggerOf({ index }: Tenure<M>): Logger {
+  #loggerOf({ index }: CoordinatorShard<M>): Logger {
     return this.#options.logger.child({ topic: this.#options.topicName, partition: index })
   }
 }

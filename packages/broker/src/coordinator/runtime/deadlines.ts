@@ -158,7 +158,7 @@ export class Deadlines {
     this.#byKey.delete(deadline.timer.key)
     const last = this.#heap.pop()!
     if (last === deadline) return
-    this.#place(last, deadline.slot)
+    this.#setSlot(last, deadline.slot)
     this.#up(last)
     this.#down(last)
   }
@@ -183,11 +183,11 @@ export class Deadlines {
 
   #swap(left: Deadline, right: Deadline): void {
     const { slot } = left
-    this.#place(left, right.slot)
-    this.#place(right, slot)
+    this.#setSlot(left, right.slot)
+    this.#setSlot(right, slot)
   }
 
-  #place(deadline: Deadline, slot: number): void {
+  #setSlot(deadline: Deadline, slot: number): void {
     this.#heap[slot] = deadline
     deadline.slot = slot
   }

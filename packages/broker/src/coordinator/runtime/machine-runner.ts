@@ -111,7 +111,7 @@ export class MachineRunner<M extends Machine> {
     })
     this.#deadlines = new Deadlines({
       ...options,
-      onDue: (timer) => this.#handle('timer', () => dueAgain(timer.fire(this.#nowMs()), timer)),
+      onDue: (timer) => this.#handle('timer', () => retryTimerOnRejection(timer.fire(this.#nowMs()), timer)),
     })
     this.#stateEndOffset = options.partition.logEndOffset
     this.#partition.waiters.add(this)
@@ -384,7 +384,7 @@ export class MachineRunner<M extends Machine> {
  * Retries a timer's event until the log accepts its records, because no client would retry it. Otherwise, a member whose session expires
  * while the partition is under min ISR would keep its partitions indefinitely.
  */
-export function dueAgain(due: Step, timer: TimerStart): Step {
+export function retryTimerOnRejection(due: Step, timer: TimerStart): Step {
   if (due.records.length === 0 || due.rejected !== null) return due
   return {
     ...due,

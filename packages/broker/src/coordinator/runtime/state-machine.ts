@@ -178,7 +178,10 @@ export function respondWithError(ticket: Ticket<never>, error: ProtocolError): P
  * Returns a `rejected` callback that sends the error to the callers but still starts the timers, because the request shows that its member
  * is alive.
  */
-export function rejectedAlive({ responses }: Pick<Step, 'responses'>, timers: readonly TimerStart[]): Step['rejected'] {
+export function rejectAndStartTimers(
+  { responses }: Pick<Step, 'responses'>,
+  timers: readonly TimerStart[],
+): Step['rejected'] {
   return (error) =>
     step({ responses: responses.map(({ ticket }) => respondWithError(ticket, new ProtocolError(error))), timers })
 }

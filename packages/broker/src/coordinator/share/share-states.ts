@@ -45,7 +45,7 @@ const PAUSE_MS = 50
 const PAUSE_MS_MAX = 1000
 const ATTEMPTS_MAX = 20
 /** The maximum number of partitions per request. */
-const GATHERED_MAX = 200
+const BATCH_PARTITIONS_MAX = 200
 /** How long the simulator delays a write when it injects the `share-write-delayed` fault. */
 const DELAYED_WRITE_MS = 300
 
@@ -61,7 +61,7 @@ type LocalHandler<A extends AnyApi, Fields> = (
 ) => Promise<StatesResponse<Fields>>
 
 /** Operations that are batched into one request. */
-interface Gathered {
+interface RequestBatch {
   readonly topics: Map<string, Map<number, object>>
   count: number
   readonly response: Promise<StatesResponse<unknown>>
@@ -71,7 +71,7 @@ interface Gathered {
 export class ShareStates implements Disposable {
   readonly #options: ShareStatesOptions
   readonly #stopped = new AbortController()
-  readonly #gathered = new Map<string, Gathered>()
+  readonly #batches = new Map<string, RequestBatch>()
 
   constructor(options: ShareStatesOptions) {
     this.#options = options
@@ -149,10 +149,10 @@ export class ShareStates implements Disposable {
     const leader = (await coordinator.topic.coordinatingPartitionOf(coordinatorKey(id)))?.leader ?? NO_LEADER
     if (leader === NO_LEADER) throw new ProtocolError('COORDINATOR_NOT_AVAILABLE')
     const key = `${api.key} ${leader} ${groupId}`
-    let gathered = this.#gathered.get(key)
-    const isFull = gathered === undefined || gathered.count >= GATHERED_MAX
+    let gathered = this.#batches.get(key)
+    const isFull = gathered === undefined || gathered.count >= BATCH_PARTITIONS_MAX
     if (isFull || gathered?.topics.get(topicId)?.has(partition) === true) {
-      gathered = this.#gather({ api, handle }, { key, leader, groupId })
+      gathered = this.#addToBatch({ api, handle }, { key, leader, groupId })
     }
     getOrInsert(gathered!.topics, topicId, () => new Map()).set(partition, fields)
     gathered!.count++
@@ -169,17 +169,17 @@ export class ShareStates implements Disposable {
   }
 
   /** Adds the operation to a request that is sent at the end of the event loop turn. */
-  #gather<A extends AnyApi, Fields>(
+  #addToBatch<A extends AnyApi, Fields>(
     { api, handle }: { readonly api: A; readonly handle: LocalHandler<A, Fields> },
     { key, leader, groupId }: { readonly key: string; readonly leader: number; readonly groupId: string },
-  ): Gathered {
+  ): RequestBatch {
     const { brokerId, coordinator, lines, timers } = this.#options
-    const topics: Gathered['topics'] = new Map()
+    const topics: RequestBatch['topics'] = new Map()
     const { promise, resolve, reject } = deferred<StatesResponse<unknown>>()
-    const gathered: Gathered = { topics, count: 0, response: promise }
-    this.#gathered.set(key, gathered)
+    const gathered: RequestBatch = { topics, count: 0, response: promise }
+    this.#batches.set(key, gathered)
     timers.soon(() => {
-      if (this.#gathered.get(key) === gathered) this.#gathered.delete(key)
+      if (this.#batches.get(key) === gathered) this.#batches.delete(key)
       const rows = Array.from(topics, ([topicId, requested]) => ({
         topicId,
         partitions: Array.from(requested, ([partition, fields]) => ({ partition, ...fields })),

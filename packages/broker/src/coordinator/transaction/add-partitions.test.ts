@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { errorName } from '@ottla/protocol'
 import { clusterImage } from '../../testing/plan-image.ts'
-import { enlist } from './add-partitions.ts'
+import { addPartitionsToTransactions } from './add-partitions.ts'
 
 test('rejects only the partition that is unknown to the coordinator, and adds the other partitions', async () => {
   const added: string[] = []
@@ -19,7 +19,7 @@ test('rejects only the partition that is unknown to the coordinator, and adds th
       { name: 't', partitions: [0, 7] },
     ]
     const transaction = { transactionalId: 'app', producerId: 7, producerEpoch: 0, verifyOnly, topics }
-    const { resultsByTransaction } = await enlist(
+    const { resultsByTransaction } = await addPartitionsToTransactions(
       { transactions, image: () => clusterImage([{}]) },
       { transactions: [transaction] },
     )

@@ -6,27 +6,30 @@
 
 import type { MetadataImage } from '@ottla/metadata'
 import { type ErrorName, errorCode, ProtocolError } from '@ottla/protocol'
-import type { EnlistmentRequest, EnlistmentResponse } from './enlistments.ts'
+import type { AddPartitionsToTxnRequest, AddPartitionsToTxnResponse } from './enlistments.ts'
 import type { TransactionCoordinator } from './transaction-coordinator.ts'
 
-type RequestedTransaction = NonNullable<EnlistmentRequest['transactions']>[number]
+type RequestedTransaction = NonNullable<AddPartitionsToTxnRequest['transactions']>[number]
 type RequestedTopics = RequestedTransaction['topics']
-type TopicResults = EnlistmentResponse['resultsByTransaction'][number]['topicResults']
+type TopicResults = AddPartitionsToTxnResponse['resultsByTransaction'][number]['topicResults']
 
-export interface EnlistingParts {
+export interface AddPartitionsParts {
   readonly transactions: Pick<TransactionCoordinator, 'addPartitions' | 'verifyPartitions'>
   readonly image: () => MetadataImage
 }
 
-export async function enlist(parts: EnlistingParts, request: EnlistmentRequest): Promise<EnlistmentResponse> {
+export async function addPartitionsToTransactions(
+  parts: AddPartitionsParts,
+  request: AddPartitionsToTxnRequest,
+): Promise<AddPartitionsToTxnResponse> {
   const results = (request.transactions ?? []).map(async (requested) => ({
     transactionalId: requested.transactionalId,
-    topicResults: await enlistOne(parts, requested),
+    topicResults: await addToTransaction(parts, requested),
   }))
   return { errorCode: 0, resultsByTransaction: await Promise.all(results) }
 }
 
-async function enlistOne(parts: EnlistingParts, requested: RequestedTransaction): Promise<TopicResults> {
+async function addToTransaction(parts: AddPartitionsParts, requested: RequestedTransaction): Promise<TopicResults> {
   const { topicsByName } = parts.image()
   const exists = (topic: string, index: number): boolean => topicsByName.get(topic)?.partitions[index] !== undefined
   const errorOf = await decide(parts, requested, exists)
@@ -37,7 +40,7 @@ async function enlistOne(parts: EnlistingParts, requested: RequestedTransaction)
 
 /** Returns the result for each partition that exists. */
 async function decide(
-  { transactions }: EnlistingParts,
+  { transactions }: AddPartitionsParts,
   { transactionalId, producerId, producerEpoch: epoch, topics, verifyOnly }: RequestedTransaction,
   exists: (topic: string, index: number) => boolean,
 ): Promise<(topic: string, index: number) => ErrorName> {

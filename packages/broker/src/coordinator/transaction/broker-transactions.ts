@@ -14,11 +14,11 @@ import type { ControllerClient } from '../../cluster/commands/controller-client.
 import type { ProducerIds } from '../../cluster/commands/producer-ids.ts'
 import type { GroupCoordinator } from '../group/group-coordinator.ts'
 import type { BrokerConnections } from '../runtime/broker-connections.ts'
-import { enlist } from './add-partitions.ts'
-import { Enlistments } from './enlistments.ts'
+import { addPartitionsToTransactions } from './add-partitions.ts'
+import { AddPartitionsManager } from './enlistments.ts'
 import { LeaderTransactions } from './leader-transactions.ts'
 import { TransactionCoordinator, type TransactionCoordinatorOptions } from './transaction-coordinator.ts'
-import { markPartitions } from './write-markers.ts'
+import { appendMarkers } from './write-markers.ts'
 
 export interface TransactionsOptions extends WithProbes {
   readonly brokerId: number
@@ -45,16 +45,16 @@ export class Transactions {
       ...options,
       finalized: () => transactionVersion(image().features),
       writeMarkers: (id, request) =>
-        id === brokerId ? markPartitions(options, request) : lines.send(id, WriteTxnMarkers, request),
+        id === brokerId ? appendMarkers(options, request) : lines.send(id, WriteTxnMarkers, request),
     })
-    const enlistments = new Enlistments({
+    const enlistments = new AddPartitionsManager({
       coordinatorOf: (transactionalId) => {
         const leader = this.coordinator.topic.partitionOf(transactionalId)?.leader ?? NO_LEADER
         return leader === NO_LEADER ? null : leader
       },
       send: (id, request) =>
         id === brokerId
-          ? enlist({ transactions: this.coordinator, image }, request)
+          ? addPartitionsToTransactions({ transactions: this.coordinator, image }, request)
           : lines.send(id, AddPartitionsToTxn, request),
     })
     this.leader = new LeaderTransactions({

@@ -134,7 +134,7 @@ function fenceAndAbort(
 ): Decision<never> {
   const isOwner = expected !== null && isOwned(present, expected)
   if (expected !== null && !isOwner) return rejected('PRODUCER_FENCED')
-  const next = raisedAbort(present, { ...context, lastEpoch: isOwner ? present.epoch : NO_EPOCH })
+  const next = abortWithEpochBump(present, { ...context, lastEpoch: isOwner ? present.epoch : NO_EPOCH })
   return { kind: 'changed', next, reply: { error: 'CONCURRENT_TRANSACTIONS' } }
 }
 
@@ -143,11 +143,11 @@ function fenceAndAbort(
  * treated as a retry and receives the new epoch.
  */
 export function timedOut(present: Transaction, context: Pick<DecisionContext, 'nowMs' | 'finalized'>): Transaction {
-  return raisedAbort(present, { ...context, lastEpoch: context.finalized === 2 ? present.epoch : NO_EPOCH })
+  return abortWithEpochBump(present, { ...context, lastEpoch: context.finalized === 2 ? present.epoch : NO_EPOCH })
 }
 
 /** Aborts on the coordinator's initiative. A producer at `lastEpoch` may obtain the bumped epoch; with NO_EPOCH, it is fenced. */
-function raisedAbort(
+function abortWithEpochBump(
   present: Transaction,
   { nowMs, finalized, lastEpoch }: Pick<DecisionContext, 'nowMs' | 'finalized'> & { readonly lastEpoch: number },
 ): Transaction {
@@ -192,7 +192,7 @@ export function decideAddPartitions(
   return { kind: 'changed', next, reply: null }
 }
 
-export interface PartitionPlace {
+export interface TopicPartition {
   readonly topic: string
   readonly index: number
 }
@@ -267,7 +267,7 @@ function decideEndByEpoch(
   if (isRetry && isComplete(present)) return decideRetry(present, outcome, context)
   if (!isOwned(present, { producerId, epoch })) return rejected('PRODUCER_FENCED')
   if (present.state !== 'Ongoing' && outcome === 'commit') return rejected('INVALID_TXN_STATE')
-  return endAndRaise(present, outcome, context)
+  return endWithEpochBump(present, outcome, context)
 }
 
 function decidePreparedRetry(
@@ -279,7 +279,9 @@ function decidePreparedRetry(
   const next = nextIdentity(present)
   // The epoch above EPOCH_MAX is used only to fence a producer and is never issued to a client, so `decideRetry` obtains a new producer id.
   if (!isRetry || next.epoch > EPOCH_MAX) return rejected('CONCURRENT_TRANSACTIONS')
-  return present.state === prepared(outcome) ? { kind: 'answered', reply: next } : rejected(otherwiseEnded(outcome))
+  return present.state === prepared(outcome)
+    ? { kind: 'answered', reply: next }
+    : rejected(conflictingOutcomeError(outcome))
 }
 
 function decideRetry(
@@ -288,7 +290,7 @@ function decideRetry(
   { newProducerId, nowMs }: DecisionContext,
 ): Decision<ProducerIdAndEpoch> {
   if (present.state !== completed(outcome)) {
-    return rejected(otherwiseEnded(outcome))
+    return rejected(conflictingOutcomeError(outcome))
   }
   if (present.epoch <= EPOCH_MAX) return { kind: 'answered', reply: identityOf(present) }
   // The epoch that fenced the producer is never issued to a client (KAFKA-20090), so the next transaction needs a new producer id.
@@ -308,11 +310,11 @@ function decideRetry(
  * Returns the error for an EndTxn that conflicts with the transaction's outcome. A commit after a timeout abort gets PRODUCER_FENCED, as in
  * Kafka since KAFKA-20785, because INVALID_TXN_STATE permanently stops a Kafka Streams thread.
  */
-function otherwiseEnded(wanted: EndRequest['outcome']): ErrorName {
+function conflictingOutcomeError(wanted: EndRequest['outcome']): ErrorName {
   return wanted === 'commit' ? 'PRODUCER_FENCED' : 'INVALID_TXN_STATE'
 }
 
-function endAndRaise(
+function endWithEpochBump(
   present: Transaction,
   outcome: EndRequest['outcome'],
   { nowMs, newProducerId }: DecisionContext,

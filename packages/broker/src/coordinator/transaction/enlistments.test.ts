@@ -3,21 +3,21 @@ import { test } from 'node:test'
 import { deferred } from '@ottla/base'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { errorCode } from '@ottla/protocol'
-import { type EnlistmentRequest, type EnlistmentResponse, Enlistments } from './enlistments.ts'
+import { AddPartitionsManager, type AddPartitionsToTxnRequest, type AddPartitionsToTxnResponse } from './enlistments.ts'
 
 const CHECK = { transactionalId: 'a', producerId: 9, epoch: 1, topic: 't', index: 0, verifyOnly: false }
 /** Used only to run pending promise callbacks. */
 const time = new FakeTime()
 
 function fixture() {
-  const requests: EnlistmentRequest[] = []
-  const responses: PromiseWithResolvers<EnlistmentResponse>[] = []
-  const enlistments = new Enlistments({
+  const requests: AddPartitionsToTxnRequest[] = []
+  const responses: PromiseWithResolvers<AddPartitionsToTxnResponse>[] = []
+  const enlistments = new AddPartitionsManager({
     coordinatorOf: (id) => (id === 'nowhere' ? null : 1),
     send: (_broker, request) => {
       requests.push(request)
-      const response = deferred<EnlistmentResponse>()
-      responses.push(response as PromiseWithResolvers<EnlistmentResponse>)
+      const response = deferred<AddPartitionsToTxnResponse>()
+      responses.push(response as PromiseWithResolvers<AddPartitionsToTxnResponse>)
       return response.promise
     },
   })

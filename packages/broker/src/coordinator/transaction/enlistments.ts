@@ -11,8 +11,11 @@ import { type ErrorName, errorName, type RequestInputOf, type ResponseOf } from 
 import type { AddPartitionsToTxn } from '@ottla/protocol/apis/24-add-partitions-to-txn.ts'
 import type { ProducerIdAndEpoch } from './decisions.ts'
 
-export type EnlistmentRequest = RequestInputOf<typeof AddPartitionsToTxn>
-export type EnlistmentResponse = Pick<ResponseOf<typeof AddPartitionsToTxn>, 'errorCode' | 'resultsByTransaction'>
+export type AddPartitionsToTxnRequest = RequestInputOf<typeof AddPartitionsToTxn>
+export type AddPartitionsToTxnResponse = Pick<
+  ResponseOf<typeof AddPartitionsToTxn>,
+  'errorCode' | 'resultsByTransaction'
+>
 
 export interface PartitionCheck extends ProducerIdAndEpoch {
   readonly transactionalId: string
@@ -22,11 +25,11 @@ export interface PartitionCheck extends ProducerIdAndEpoch {
   readonly verifyOnly: boolean
 }
 
-export interface EnlistmentsOptions {
+export interface AddPartitionsManagerOptions {
   /** Returns the broker that coordinates the transactional id, or null if there currently is none. */
   readonly coordinatorOf: (transactionalId: string) => number | null
   /** Sends the request to a broker, which may be this one. Rejects if there is no response. */
-  readonly send: (brokerId: number, request: EnlistmentRequest) => Promise<EnlistmentResponse>
+  readonly send: (brokerId: number, request: AddPartitionsToTxnRequest) => Promise<AddPartitionsToTxnResponse>
 }
 
 /** The maximum number of transactions in one request. */
@@ -48,11 +51,11 @@ interface Destination {
   isDue: boolean
 }
 
-export class Enlistments {
-  readonly #options: EnlistmentsOptions
+export class AddPartitionsManager {
+  readonly #options: AddPartitionsManagerOptions
   readonly #destinations = new Map<number, Destination>()
 
-  constructor(options: EnlistmentsOptions) {
+  constructor(options: AddPartitionsManagerOptions) {
     this.#options = options
   }
 
@@ -126,7 +129,7 @@ function transactionRow({ transactionalId, producerId, epoch, verifyOnly, topics
   }
 }
 
-function completeAll(entries: readonly Entry[], { errorCode, resultsByTransaction }: EnlistmentResponse): void {
+function completeAll(entries: readonly Entry[], { errorCode, resultsByTransaction }: AddPartitionsToTxnResponse): void {
   const results = new Map(resultsByTransaction.map((result) => [result.transactionalId, result.topicResults]))
   for (const entry of entries) {
     const errors = new Map<string, ErrorName>()

@@ -27,9 +27,9 @@ test('a delayed batch cannot reopen a transaction that a newer coordinator has e
     baseSequence: 3,
     protocol: 'added',
   }
-  assert.equal(transactions.enlistAtOnce(partition, delayed), null)
-  await assert.rejects(transactions.enlist(partition, delayed), { error: 'COORDINATOR_NOT_AVAILABLE' })
+  assert.equal(transactions.addOrVerifyAtOnce(partition, delayed), null)
+  await assert.rejects(transactions.addOrVerify(partition, delayed), { error: 'COORDINATOR_NOT_AVAILABLE' })
   coordinatorEpoch = 4
-  assert.equal(transactions.enlistAtOnce(partition, delayed), guard)
-  assert.equal(await transactions.enlist(partition, delayed), guard)
+  assert.equal(transactions.addOrVerifyAtOnce(partition, delayed), guard)
+  assert.equal(await transactions.addOrVerify(partition, delayed), guard)
 })

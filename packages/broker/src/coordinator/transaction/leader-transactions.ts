@@ -7,7 +7,7 @@ import type { Timers } from '@ottla/base/time'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import type { TransactionGuard } from '../../partition/leader/transaction-guards.ts'
 import type { Partition } from '../../partition/partition.ts'
-import type { Enlistments, PartitionCheck } from './enlistments.ts'
+import type { AddPartitionsManager, PartitionCheck } from './enlistments.ts'
 
 /**
  * The client's transaction protocol, as derived from its request:
@@ -27,7 +27,7 @@ export interface TransactionalWrite {
 }
 
 export interface LeaderTransactionsOptions {
-  readonly enlistments: Pick<Enlistments, 'send'>
+  readonly enlistments: Pick<AddPartitionsManager, 'send'>
   /** Whether this broker coordinates the transaction itself, and can confirm synchronously that it includes the partition. */
   readonly isKnownIn: (check: PartitionCheck) => boolean
   /** The epoch of the transaction's coordinator, according to this broker's metadata. */
@@ -53,11 +53,11 @@ export class LeaderTransactions {
   }
 
   /**
-   * The synchronous form of `enlist`. Returns null if a request to the coordinator is needed. On this path, one connection's batches for
-   * several partitions are appended in one event loop turn, and fsynced together.
+   * The synchronous form of `addOrVerify`. Returns null if a request to the coordinator is needed. On this path, one connection's batches
+   * for several partitions are appended in one event loop turn, and fsynced together.
    */
-  enlistAtOnce(partition: Partition, write: TransactionalWrite): TransactionGuard | 'none needed' | null {
-    if (this.#needsNone(write)) return 'none needed'
+  addOrVerifyAtOnce(partition: Partition, write: TransactionalWrite): TransactionGuard | 'none needed' | null {
+    if (this.#skipsVerification(write)) return 'none needed'
     if (this.#hasNewerCoordinator(partition, write)) return null
     return this.#options.isKnownIn(partitionCheckOf(partition, write))
       ? partition.transactions.guard(guardOf(write))
@@ -68,8 +68,8 @@ export class LeaderTransactions {
    * Resolves with the verification guard that allows the append. Call this before awaiting anything else, so that the guard detects a
    * transaction that ends in the meantime. Rejects with the ProtocolError to return to the producer.
    */
-  async enlist(partition: Partition, write: TransactionalWrite): Promise<TransactionGuard | 'none needed'> {
-    if (this.#needsNone(write)) return 'none needed'
+  async addOrVerify(partition: Partition, write: TransactionalWrite): Promise<TransactionGuard | 'none needed'> {
+    if (this.#skipsVerification(write)) return 'none needed'
     const { retryMs, retryMsMax } = this.#options.settings()
     const isByLeader = write.protocol === 'by leader'
     const guard = partition.transactions.guard(guardOf(write))
@@ -96,7 +96,7 @@ export class LeaderTransactions {
     return partition.transactions.markerEpochOf(producerId) > this.#options.coordinatorEpochOf(transactionalId)
   }
 
-  #needsNone({ protocol }: TransactionalWrite): boolean {
+  #skipsVerification({ protocol }: TransactionalWrite): boolean {
     return protocol !== 'by leader' && !this.#options.settings().verifies
   }
 }

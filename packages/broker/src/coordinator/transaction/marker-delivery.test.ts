@@ -139,10 +139,10 @@ test('a coordinator that has been replaced stops retrying markers for unavailabl
   const { time, state, deliver, delivery } = fixture({ t: [-1] })
   deliver(ended('a', { t: [0] }))
   await time.run(1_000)
-  assert.notEqual(delivery.leftOf('a'), null)
+  assert.notEqual(delivery.pendingPartitionsOf('a'), null)
   state.isCoordinator = false
   await time.run(100)
-  assert.equal(delivery.leftOf('a'), null)
+  assert.equal(delivery.pendingPartitionsOf('a'), null)
 })
 
 test('once all markers are written, reports the partitions in which the producer has already begun its next transaction', async () => {
@@ -176,6 +176,6 @@ test('reports which partitions of an ended transaction are still waiting for the
   const { time, deliver, delivery } = fixture({ t: [1, -1], u: [1] })
   deliver(ended('a', { t: [0, 1], u: [0] }))
   await time.run(5)
-  assert.deepEqual(delivery.leftOf('a'), new Map([['t', new Set([1])]]))
-  assert.equal(delivery.leftOf('none'), null)
+  assert.deepEqual(delivery.pendingPartitionsOf('a'), new Map([['t', new Set([1])]]))
+  assert.equal(delivery.pendingPartitionsOf('none'), null)
 })

@@ -15,7 +15,7 @@ import type { Clock, Timers } from '@ottla/base/time'
 import { type MetadataImage, NO_LEADER } from '@ottla/metadata'
 import { errorName, type RequestInputOf, type ResponseInputOf } from '@ottla/protocol'
 import type { WriteTxnMarkers } from '@ottla/protocol/apis/27-write-txn-markers.ts'
-import type { PartitionPlace } from './decisions.ts'
+import type { TopicPartition } from './decisions.ts'
 import { isPrepared, type Transaction, type TransactionPartitions, type TransactionVersion } from './transaction.ts'
 
 export type MarkersRequest = RequestInputOf<typeof WriteTxnMarkers>
@@ -49,8 +49,8 @@ const REQUESTS_MAX = 10
 
 interface Delivery extends EndedTransaction {
   /** The partitions whose marker has not been written yet, keyed by `partitionKey`. */
-  readonly left: Map<string, PartitionPlace>
-  readonly nextOpenAt: PartitionPlace[]
+  readonly left: Map<string, TopicPartition>
+  readonly nextOpenAt: TopicPartition[]
   readonly beganMs: number
   readonly over: PromiseWithResolvers<void>
   isOver: boolean
@@ -103,7 +103,7 @@ export class MarkerDelivery implements Disposable {
   }
 
   /** Returns the partitions whose marker is still pending, or null if no markers are being sent for the transactional id. */
-  leftOf(transactionalId: string): TransactionPartitions | null {
+  pendingPartitionsOf(transactionalId: string): TransactionPartitions | null {
     const delivery = this.#deliveries.get(transactionalId)
     return delivery === undefined ? null : byTopic(delivery.left.values())
   }
@@ -130,10 +130,10 @@ export class MarkerDelivery implements Disposable {
     for (const delivery of [...this.#deliveries.values()]) this.#remove(delivery)
   }
 
-  #route(delivery: Delivery, partitions: readonly PartitionPlace[]): void {
+  #route(delivery: Delivery, partitions: readonly TopicPartition[]): void {
     const image = this.#options.image()
     const markers = new Map<number, Marker>()
-    const leaderless: PartitionPlace[] = []
+    const leaderless: TopicPartition[] = []
     for (const partition of partitions) {
       const leader = image.topicsByName.get(partition.topic)?.partitions[partition.index]?.leader
       if (leader === undefined) this.#marked(delivery, partition)
@@ -149,7 +149,7 @@ export class MarkerDelivery implements Disposable {
     this.#endIfMarked(delivery)
   }
 
-  #routeLater(delivery: Delivery, partitions: readonly PartitionPlace[]): void {
+  #routeLater(delivery: Delivery, partitions: readonly TopicPartition[]): void {
     this.#options.timers.after(RETRY_MS, () => {
       if (delivery.isOver) return
       // Check locally whether this broker is still the coordinator. The partitions would report a coordinator change, but they may be
@@ -204,7 +204,7 @@ export class MarkerDelivery implements Disposable {
     for (const { name, partitions } of result?.topics ?? []) {
       for (const row of partitions) rows.set(partitionKey(name, row.partitionIndex), row)
     }
-    const again: PartitionPlace[] = []
+    const again: TopicPartition[] = []
     for (const [topic, indexes] of topics) {
       for (const index of indexes) {
         const row = rows.get(partitionKey(topic, index))
@@ -219,7 +219,7 @@ export class MarkerDelivery implements Disposable {
     this.#endIfMarked(delivery)
   }
 
-  #marked(delivery: Delivery, { topic, index }: PartitionPlace): void {
+  #marked(delivery: Delivery, { topic, index }: TopicPartition): void {
     delivery.left.delete(partitionKey(topic, index))
   }
 
@@ -263,7 +263,7 @@ function markerRow({ delivery, topics }: Marker): MarkersRequest['markers'][numb
   }
 }
 
-function byTopic(places: Iterable<PartitionPlace>): TransactionPartitions {
+function byTopic(places: Iterable<TopicPartition>): TransactionPartitions {
   const partitions = new Map<string, Set<number>>()
   for (const { topic, index } of places) getOrInsert(partitions, topic, () => new Set()).add(index)
   return partitions

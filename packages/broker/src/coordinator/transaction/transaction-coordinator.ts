@@ -17,7 +17,7 @@ import type {
 } from './decisions.ts'
 import { MarkerDelivery, type MarkerDeliveryOptions } from './marker-delivery.ts'
 import { isPrepared, type Transaction, type TransactionVersion } from './transaction.ts'
-import { TransactionMachine, type Undecided } from './transaction-machine.ts'
+import { type RetryReason, TransactionMachine } from './transaction-machine.ts'
 
 export const TRANSACTION_TOPIC = '__transaction_state'
 
@@ -125,7 +125,7 @@ export class TransactionCoordinator extends Coordinator<TransactionMachine> {
       stored(transactions.get(transactionalId)),
     )
     if (transaction === undefined || !isPrepared(transaction)) return transaction
-    return { ...transaction, partitions: this.#markers.leftOf(transactionalId) ?? transaction.partitions }
+    return { ...transaction, partitions: this.#markers.pendingPartitionsOf(transactionalId) ?? transaction.partitions }
   }
 
   /**
@@ -151,7 +151,7 @@ export class TransactionCoordinator extends Coordinator<TransactionMachine> {
    */
   async #decided<Reply>(
     { transactionalId, waitMs }: { readonly transactionalId: string; readonly waitMs: number },
-    operation: (newProducerId: number | null) => Operation<TransactionMachine, Reply | Undecided>,
+    operation: (newProducerId: number | null) => Operation<TransactionMachine, Reply | RetryReason>,
   ): Promise<Reply> {
     let newProducerId: number | null = null
     for (let attempts = 1; ; attempts++) {

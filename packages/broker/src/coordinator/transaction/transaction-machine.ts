@@ -7,8 +7,8 @@
  * progress of the markers is not stored. A new coordinator resends all markers of a prepared transaction, and a duplicate marker has no
  * effect on a partition.
  *
- * The record that completes a transaction is therefore not needed for safety. It is written `STORED_AFTER_MS` later, or not at all if the
- * next transaction has written its own record by then.
+ * The record that completes a transaction is therefore not needed for safety. It is written `COMPLETION_DELAY_MS` later, or not at all if
+ * the next transaction has written its own record by then.
  */
 
 import { assert } from '@ottla/base'
@@ -73,15 +73,15 @@ export interface TransactionMachineOptions extends WithProbes {
 }
 
 /** What the caller must do before it retries; see `Decision`. */
-export type Undecided = 'needs producer id' | 'markers in flight'
+export type RetryReason = 'needs producer id' | 'markers in flight'
 
 /**
  * The interval at which marker delivery is restarted for a prepared transaction. The first attempt fails if the decision is not committed
  * in time, or if the partition is under min ISR. Consumers are blocked until the markers are written.
  */
-const PREPARED_AGAIN_MS = 1_000
+const MARKER_RETRY_MS = 1_000
 /** The delay before the completion record of a transaction is written. Once it is stored, the transaction's markers are never resent. */
-const STORED_AFTER_MS = 500
+const COMPLETION_DELAY_MS = 500
 /** The `transaction.timeout.ms` of a two-phase commit, which the coordinator never aborts. */
 const NO_TIMEOUT_MS = 2_147_483_647
 
@@ -114,9 +114,9 @@ export class TransactionMachine implements Machine {
   loaded(): Step {
     const prepared = [...this.#transactions.values()].filter(isPrepared)
     return step({
-      responses: prepared.map((transaction) => this.#handOn(transaction)),
+      responses: prepared.map((transaction) => this.#startMarkerDelivery(transaction)),
       timers: [
-        ...prepared.map((transaction) => this.#againLater(transaction)),
+        ...prepared.map((transaction) => this.#markerRetryTimer(transaction)),
         this.#nextTimeouts(),
         this.#nextExpiry(),
       ],
@@ -148,11 +148,11 @@ export class TransactionMachine implements Machine {
 
   initProducerId(
     request: InitProducerIdRequest & { readonly newProducerId: number | null },
-    ticket: Ticket<ProducerIdAndEpoch | Undecided>,
+    ticket: Ticket<ProducerIdAndEpoch | RetryReason>,
     nowMs: number,
   ): Step {
     const context = this.#context(nowMs, request.newProducerId)
-    return this.#carryOut(
+    return this.#applyDecision(
       decideInitProducerId(this.#transactions.get(request.transactionalId), request, context),
       ticket,
     )
@@ -160,11 +160,11 @@ export class TransactionMachine implements Machine {
 
   addPartitions(
     request: AddPartitionsRequest & { readonly transactionalId: string },
-    ticket: Ticket<null | Undecided>,
+    ticket: Ticket<null | RetryReason>,
     nowMs: number,
   ): Step {
     const present = this.#transactions.get(request.transactionalId)
-    return this.#carryOut(decideAddPartitions(present, request, { nowMs }), ticket)
+    return this.#applyDecision(decideAddPartitions(present, request, { nowMs }), ticket)
   }
 
   /** Returns a predicate that checks whether a partition is in the producer's transaction, or an error that applies to all partitions. */
@@ -176,11 +176,11 @@ export class TransactionMachine implements Machine {
 
   end(
     request: EndRequest & { readonly transactionalId: string; readonly newProducerId: number | null },
-    ticket: Ticket<ProducerIdAndEpoch | Undecided>,
+    ticket: Ticket<ProducerIdAndEpoch | RetryReason>,
     nowMs: number,
   ): Step {
     const context = this.#context(nowMs, request.newProducerId)
-    return this.#carryOut(decideEnd(this.#transactions.get(request.transactionalId), request, context), ticket)
+    return this.#applyDecision(decideEnd(this.#transactions.get(request.transactionalId), request, context), ticket)
   }
 
   /**
@@ -193,10 +193,10 @@ export class TransactionMachine implements Machine {
     if (next !== null) return this.#change(next, [])
     const completed = complete(transaction, nowMs)
     this.#transactions.set(completed.transactionalId, completed)
-    return step({ timers: [this.#storedLater(completed)] })
+    return step({ timers: [this.#completionTimer(completed)] })
   }
 
-  #carryOut<Reply>(decision: Decision<Reply>, ticket: Ticket<Reply | Undecided>): Step {
+  #applyDecision<Reply>(decision: Decision<Reply>, ticket: Ticket<Reply | RetryReason>): Step {
     switch (decision.kind) {
       case 'refused':
         return step({ responses: [rejection(ticket, decision.error)] })
@@ -220,8 +220,8 @@ export class TransactionMachine implements Machine {
     if (next.partitions.size === 0) return step({ records: [this.#record(complete(next, next.updatedMs))], responses })
     return step({
       records: [this.#record(next)],
-      responses: [...responses, this.#handOn(next)],
-      timers: [this.#againLater(next)],
+      responses: [...responses, this.#startMarkerDelivery(next)],
+      timers: [this.#markerRetryTimer(next)],
     })
   }
 
@@ -234,7 +234,7 @@ export class TransactionMachine implements Machine {
    * earlier response may already have triggered the markers. They must not be written again, because that would end the next transaction of
    * a producer whose epoch does not change.
    */
-  #handOn({ transactionalId, producerId, epoch, startMs }: Transaction): PendingResponse {
+  #startMarkerDelivery({ transactionalId, producerId, epoch, startMs }: Transaction): PendingResponse {
     const resolve = (): void => {
       const present = this.#transactions.get(transactionalId)
       if (present === undefined || !isPrepared(present)) return
@@ -245,25 +245,25 @@ export class TransactionMachine implements Machine {
     return respond({ resolve, reject: () => undefined }, null)
   }
 
-  #againLater(transaction: Transaction): TimerStart {
+  #markerRetryTimer(transaction: Transaction): TimerStart {
     const fire = (): Step => {
       const present = this.#transactions.get(transaction.transactionalId)
       if (present === undefined || !isPrepared(present)) return step()
-      return step({ responses: [this.#handOn(present)], timers: [this.#againLater(present)] })
+      return step({ responses: [this.#startMarkerDelivery(present)], timers: [this.#markerRetryTimer(present)] })
     }
-    const afterMs = this.#options.probes?.knob('transaction.prepared-again-ms') ?? PREPARED_AGAIN_MS
-    return { key: againKey(transaction), afterMs, fire }
+    const afterMs = this.#options.probes?.knob('transaction.prepared-again-ms') ?? MARKER_RETRY_MS
+    return { key: markerRetryKey(transaction), afterMs, fire }
   }
 
   /**
    * Returns the timer that writes the completion record. If a power failure loses that record, the prepare record is again the last one,
    * and the markers are resent.
    */
-  #storedLater(completed: Transaction): TimerStart {
+  #completionTimer(completed: Transaction): TimerStart {
     const fire = (): Step =>
       this.#isPresent(completed) ? step({ records: [this.#record(completed)], areRecordsRepeatable: true }) : step()
-    const afterMs = this.#options.probes?.knob('transaction.stored-after-ms') ?? STORED_AFTER_MS
-    return { key: againKey(completed), afterMs, fire }
+    const afterMs = this.#options.probes?.knob('transaction.stored-after-ms') ?? COMPLETION_DELAY_MS
+    return { key: markerRetryKey(completed), afterMs, fire }
   }
 
   #nextTimeouts(afterMs = this.#options.settings().timeoutCheckMs): TimerStart {
@@ -287,8 +287,11 @@ export class TransactionMachine implements Machine {
     }
     return step({
       records: records.taken,
-      responses: prepared.map((transaction) => this.#handOn(transaction)),
-      timers: [...prepared.map((transaction) => this.#againLater(transaction)), this.#nextTimeouts(records.nextMs)],
+      responses: prepared.map((transaction) => this.#startMarkerDelivery(transaction)),
+      timers: [
+        ...prepared.map((transaction) => this.#markerRetryTimer(transaction)),
+        this.#nextTimeouts(records.nextMs),
+      ],
       rejected: () => step({ timers: [this.#nextTimeouts()] }),
     })
   }
@@ -320,7 +323,7 @@ export class TransactionMachine implements Machine {
   }
 }
 
-function againKey({ transactionalId }: Transaction): string {
+function markerRetryKey({ transactionalId }: Transaction): string {
   return `prepared ${transactionalId}`
 }
 

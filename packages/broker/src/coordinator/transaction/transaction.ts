@@ -70,7 +70,7 @@ export function isComplete({ state }: Transaction): boolean {
 }
 
 /** The valid previous states of each state. */
-const COMES_FROM: Readonly<Record<TransactionState, readonly TransactionState[]>> = {
+const VALID_PREVIOUS_STATES: Readonly<Record<TransactionState, readonly TransactionState[]>> = {
   Empty: ['Empty', 'CompleteCommit', 'CompleteAbort'],
   Ongoing: ['Empty', 'Ongoing', 'CompleteCommit', 'CompleteAbort'],
   PrepareCommit: ['Ongoing'],
@@ -91,7 +91,7 @@ export function assertChange(present: Transaction | undefined, next: Transaction
   )
   if (present === undefined)
     return assert(state === 'Empty', `Transaction "${transactionalId}" must start in state Empty`)
-  const isAllowed = COMES_FROM[state].includes(present.state)
+  const isAllowed = VALID_PREVIOUS_STATES[state].includes(present.state)
   assert(isAllowed, `Invalid state transition of transaction "${transactionalId}" from ${present.state} to ${state}`)
   const isSameProducer = producerId === present.producerId
   assert(!isSameProducer || epoch >= present.epoch, `The epoch of "${transactionalId}" must not decrease`)

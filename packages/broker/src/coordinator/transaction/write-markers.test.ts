@@ -3,9 +3,9 @@ import { test } from 'node:test'
 import { errorName } from '@ottla/protocol'
 import { assignOffset, buildEndTransactionBatch } from '@ottla/protocol/records'
 import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
-import { PromisedWaiter } from '../../partition/leader/offset-waiters.ts'
+import { PromiseWaiter } from '../../partition/leader/offset-waiters.ts'
 import { NOW_MS, PartitionsFixture } from '../../testing/partitions-fixture.ts'
-import { type MarkingParts, markPartitions } from './write-markers.ts'
+import { appendMarkers, type MarkingParts } from './write-markers.ts'
 
 const PRODUCER = { producerId: 7, producerEpoch: 1 }
 
@@ -22,7 +22,7 @@ test('WriteTxnMarkers returns NOT_LEADER_OR_FOLLOWER while a newly elected leade
   const parts = { image, partitions: one.partitions } as unknown as MarkingParts
   const marker = { ...PRODUCER, coordinatorEpoch: 0, transactionResult: true, transactionVersion: 2 }
   const topics = [{ name: 't', partitionIndexes: [0] }]
-  const { markers } = await one.until(markPartitions(parts, { markers: [{ ...marker, topics }] }))
+  const { markers } = await one.until(appendMarkers(parts, { markers: [{ ...marker, topics }] }))
   assert.equal(errorName(markers[0]!.topics[0]!.partitions[0]!.errorCode), 'NOT_LEADER_OR_FOLLOWER')
   one.disk.releaseSyncs()
   await one.until(cutting)
@@ -35,7 +35,7 @@ function sendMarker(one: PartitionsFixture, producerEpoch: number): { outcome: s
   const topics = [{ name: 't', partitionIndexes: [0] }]
   const marker = { ...PRODUCER, producerEpoch, coordinatorEpoch: 0, transactionResult: true, transactionVersion: 2 }
   const sent = { outcome: null as string | null }
-  void markPartitions(parts, { markers: [{ ...marker, topics }] }).then(({ markers }) => {
+  void appendMarkers(parts, { markers: [{ ...marker, topics }] }).then(({ markers }) => {
     const { errorCode, hasNextBegun } = markers[0]!.topics[0]!.partitions[0]!
     sent.outcome = `${errorName(errorCode)}${hasNextBegun ? ', next has begun' : ''}`
   })
@@ -93,7 +93,7 @@ test('a duplicate batch with acks=1 is not acknowledged before the original batc
   await one.open([{ id: 'T' }])
   const buffer = testBatch({ ...PRODUCER, baseSequence: 0 })
   const partition = one.find('T')
-  const waiter = new PromisedWaiter()
+  const waiter = new PromiseWaiter()
   const request = { buffer, at: 0, end: buffer.length, acks: 1, timeoutMs: 0 } as const
   partition.append(request)
   partition.append({ ...request, waiter })

@@ -5,11 +5,11 @@
 import { assert } from '@ottla/base'
 import type { MetadataImage, Uuid } from '@ottla/metadata'
 import { type ErrorName, errorCode, ProtocolError } from '@ottla/protocol'
-import { PromisedWaiter } from '../../partition/leader/offset-waiters.ts'
+import { PromiseWaiter } from '../../partition/leader/offset-waiters.ts'
 import type { TransactionMarker } from '../../partition/leader/partition-requests.ts'
 import type { Partition } from '../../partition/partition.ts'
 import { type GroupCoordinator, OFFSETS_TOPIC } from '../group/group-coordinator.ts'
-import type { PartitionPlace } from './decisions.ts'
+import type { TopicPartition } from './decisions.ts'
 import type { MarkersRequest, MarkersResponse } from './marker-delivery.ts'
 
 export interface MarkingParts {
@@ -19,7 +19,7 @@ export interface MarkingParts {
 }
 
 /** Writes the markers, and returns the results in request order. All markers are appended before the function returns. */
-export async function markPartitions(parts: MarkingParts, { markers }: MarkersRequest): Promise<MarkersResponse> {
+export async function appendMarkers(parts: MarkingParts, { markers }: MarkersRequest): Promise<MarkersResponse> {
   const waiting: Promise<unknown>[] = []
   const rows = markers.map((requested) => {
     const { producerId, producerEpoch: epoch, coordinatorEpoch, transactionResult, transactionVersion = 0 } = requested
@@ -40,7 +40,7 @@ export async function markPartitions(parts: MarkingParts, { markers }: MarkersRe
   return { markers: rows }
 }
 
-async function resultAt(parts: MarkingParts, { topic, index }: PartitionPlace, marker: TransactionMarker) {
+async function resultAt(parts: MarkingParts, { topic, index }: TopicPartition, marker: TransactionMarker) {
   const topicId = parts.image().topicsByName.get(topic)?.id
   const partition = topicId === undefined ? undefined : parts.partitions.find(topicId, index)
   if (partition === undefined) return { errorCode: errorCode('UNKNOWN_TOPIC_OR_PARTITION') }
@@ -65,7 +65,7 @@ async function resultAt(parts: MarkingParts, { topic, index }: PartitionPlace, m
 async function mark({ groups }: MarkingParts, partition: Partition, requested: TransactionMarker): Promise<unknown> {
   const marker = partition.transactions.marking(requested)
   if (partition.topicName === OFFSETS_TOPIC) return await groups.endTransaction(partition.index, marker)
-  const waiter = new PromisedWaiter()
+  const waiter = new PromiseWaiter()
   const result = partition.transactions.end(marker, -1, { waiter })
   if (result.kind !== 'refused') return await waiter.whenSafe
   if (result.error === 'INVALID_PRODUCER_EPOCH') await partition.transactions.whenSafe()

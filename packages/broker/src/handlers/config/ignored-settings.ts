@@ -1,6 +1,6 @@
 /** Logs each setting that was accepted but has no effect in Ottla, so that the operator does not rely on it. */
 import type { Logger } from '@ottla/base/logging'
-import { ignoredBecause, topicSettingIgnoredBecause } from '@ottla/config'
+import { reasonIgnored, reasonTopicSettingIgnored } from '@ottla/config'
 
 export interface AcceptedSettings {
   readonly type: string
@@ -10,7 +10,7 @@ export interface AcceptedSettings {
 
 export function logIgnoredSettings(logger: Logger, { type, name, settings }: AcceptedSettings): void {
   if (type !== 'broker' && type !== 'topic') return
-  const reasonOf = type === 'broker' ? ignoredBecause : topicSettingIgnoredBecause
+  const reasonOf = type === 'broker' ? reasonIgnored : reasonTopicSettingIgnored
   for (const setting of settings) {
     const reason = setting.value === null ? null : reasonOf(setting.name, setting.value)
     if (reason !== null)

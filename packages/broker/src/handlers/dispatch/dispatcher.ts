@@ -29,7 +29,7 @@ import { ConnectionCloseError } from '../request/connection-close.ts'
 import type { Handled } from '../request/context.ts'
 import type { LazyApi, ServedApi } from '../request/served-api.ts'
 import { ChangeLog, isChange } from './change-log.ts'
-import { DividedRequests, requestElementsMax, WHOLE_MAX } from './divided-requests.ts'
+import { RequestSplitter, requestElementsMax, WHOLE_MAX } from './divided-requests.ts'
 import { RateLimitedLog } from './limited-lines.ts'
 import { PIPELINED, type Pipelining } from './pipelined-requests.ts'
 import { RejectionLog, type TopicNameOf } from './rejection-log.ts'
@@ -130,7 +130,7 @@ export class RequestDispatcher {
   readonly #changes: ChangeLog
   /** Null if quotas are not enforced. */
   readonly #quotas: RequestQuotas | null
-  readonly #divided: DividedRequests
+  readonly #splitter: RequestSplitter
   readonly #clusterPartitions: () => number
   readonly #routes: (Route | undefined)[] = []
   readonly #reader = new Reader(Buffer.alloc(0))
@@ -144,7 +144,7 @@ export class RequestDispatcher {
     this.#errorLog = new RateLimitedLog(options, 'failed requests')
     this.#changes = new ChangeLog(options)
     this.#quotas = options.quotas === undefined ? null : new RequestQuotas(options.quotas)
-    this.#divided = new DividedRequests(options)
+    this.#splitter = new RequestSplitter(options)
     this.#clusterPartitions = options.clusterPartitions
     for (const served of options.served) {
       const { api, versions } = served
@@ -306,7 +306,7 @@ export class RequestDispatcher {
     let admitsNext = false
     try {
       // Split a very large request into chunks. This returns null for almost all requests, which are small enough to handle at once.
-      const divided = this.#divided.handle({ served: route.served, context, client, request, elements })
+      const divided = this.#splitter.handle({ served: route.served, context, client, request, elements })
       admitsNext = divided === null && route.pipelining?.admitsNext(request) === true
       reply = divided ?? route.served.handle(context, request)
     } catch (error) {

@@ -46,7 +46,7 @@ const OF_MEMBERS: ReadonlySet<string> = new Set(['SyncGroup', 'LeaveGroup', 'Sha
 export const WHOLE_MAX = 4_000
 const WHOLE_PER_PARTITION = 4
 
-interface Division {
+interface SplitRule {
   /** The names of the request's array fields that are split, in order. */
   readonly requestFields: readonly string[]
   /** The name of a nested array field that may also need to be split, or null if there is none. */
@@ -61,44 +61,44 @@ interface Division {
  * How the requests of each API are split. `topics.partitions` means that both the list of topics and the partitions of each topic are
  * split.
  */
-const DIVISIONS: { readonly [api: string]: Division } = {
-  ListOffsets: division(['topics.partitions'], 'topics.partitions'),
-  Metadata: division(['topics'], 'topics'),
+const SPLIT_RULES: { readonly [api: string]: SplitRule } = {
+  ListOffsets: splitRule(['topics.partitions'], 'topics.partitions'),
+  Metadata: splitRule(['topics'], 'topics'),
   // Never split the offsets of one group, because a partial result followed by an error could be mistaken for a complete result.
-  OffsetFetch: division(['groups'], 'groups'),
-  FindCoordinator: division(['coordinatorKeys'], 'coordinators'),
-  DescribeGroups: division(['groups'], 'groups'),
-  CreateTopics: { ...division(['topics'], 'topics'), pieceMax: SLOW_PIECE_MAX },
-  DeleteTopics: division(['topics', 'topicNames'], 'responses'),
-  DeleteRecords: division(['topics.partitions'], 'topics.partitions'),
-  OffsetForLeaderEpoch: division(['topics.partitions'], 'topics.partitions'),
-  AddPartitionsToTxn: division(['transactions'], 'resultsByTransaction'),
-  WriteTxnMarkers: division(['markers'], 'markers'),
-  CreateAcls: division(['creations'], 'results'),
-  DeleteAcls: division(['filters'], 'filterResults'),
-  DescribeConfigs: { ...division(['resources'], 'results'), pieceMax: SLOW_PIECE_MAX },
-  AlterConfigs: division(['resources'], 'responses'),
-  IncrementalAlterConfigs: division(['resources'], 'responses'),
-  CreatePartitions: { ...division(['topics'], 'results'), pieceMax: SLOW_PIECE_MAX },
-  DeleteGroups: division(['groupsNames'], 'results'),
-  ElectLeaders: division(['topicPartitions.partitions'], 'replicaElectionResults.partitionResult'),
-  AlterPartitionReassignments: division(['topics.partitions'], 'responses.partitions'),
-  AlterClientQuotas: division(['entries'], 'entries'),
-  DescribeUserScramCredentials: division(['users'], 'results'),
-  AlterUserScramCredentials: division(['deletions', 'upsertions'], 'results'),
-  DescribeProducers: division(['topics.partitionIndexes'], 'topics.partitions'),
-  DescribeTransactions: division(['transactionalIds'], 'transactionStates'),
-  ConsumerGroupDescribe: division(['groupIds'], 'groups'),
-  ShareGroupDescribe: division(['groupIds'], 'groups'),
-  StreamsGroupDescribe: division(['groupIds'], 'groups'),
-  InitializeShareGroupState: division(['topics.partitions'], 'results.partitions'),
-  ReadShareGroupState: division(['topics.partitions'], 'results.partitions'),
-  WriteShareGroupState: division(['topics.partitions'], 'results.partitions'),
-  DeleteShareGroupState: division(['topics.partitions'], 'results.partitions'),
-  ReadShareGroupStateSummary: division(['topics.partitions'], 'results.partitions'),
+  OffsetFetch: splitRule(['groups'], 'groups'),
+  FindCoordinator: splitRule(['coordinatorKeys'], 'coordinators'),
+  DescribeGroups: splitRule(['groups'], 'groups'),
+  CreateTopics: { ...splitRule(['topics'], 'topics'), pieceMax: SLOW_PIECE_MAX },
+  DeleteTopics: splitRule(['topics', 'topicNames'], 'responses'),
+  DeleteRecords: splitRule(['topics.partitions'], 'topics.partitions'),
+  OffsetForLeaderEpoch: splitRule(['topics.partitions'], 'topics.partitions'),
+  AddPartitionsToTxn: splitRule(['transactions'], 'resultsByTransaction'),
+  WriteTxnMarkers: splitRule(['markers'], 'markers'),
+  CreateAcls: splitRule(['creations'], 'results'),
+  DeleteAcls: splitRule(['filters'], 'filterResults'),
+  DescribeConfigs: { ...splitRule(['resources'], 'results'), pieceMax: SLOW_PIECE_MAX },
+  AlterConfigs: splitRule(['resources'], 'responses'),
+  IncrementalAlterConfigs: splitRule(['resources'], 'responses'),
+  CreatePartitions: { ...splitRule(['topics'], 'results'), pieceMax: SLOW_PIECE_MAX },
+  DeleteGroups: splitRule(['groupsNames'], 'results'),
+  ElectLeaders: splitRule(['topicPartitions.partitions'], 'replicaElectionResults.partitionResult'),
+  AlterPartitionReassignments: splitRule(['topics.partitions'], 'responses.partitions'),
+  AlterClientQuotas: splitRule(['entries'], 'entries'),
+  DescribeUserScramCredentials: splitRule(['users'], 'results'),
+  AlterUserScramCredentials: splitRule(['deletions', 'upsertions'], 'results'),
+  DescribeProducers: splitRule(['topics.partitionIndexes'], 'topics.partitions'),
+  DescribeTransactions: splitRule(['transactionalIds'], 'transactionStates'),
+  ConsumerGroupDescribe: splitRule(['groupIds'], 'groups'),
+  ShareGroupDescribe: splitRule(['groupIds'], 'groups'),
+  StreamsGroupDescribe: splitRule(['groupIds'], 'groups'),
+  InitializeShareGroupState: splitRule(['topics.partitions'], 'results.partitions'),
+  ReadShareGroupState: splitRule(['topics.partitions'], 'results.partitions'),
+  WriteShareGroupState: splitRule(['topics.partitions'], 'results.partitions'),
+  DeleteShareGroupState: splitRule(['topics.partitions'], 'results.partitions'),
+  ReadShareGroupStateSummary: splitRule(['topics.partitions'], 'results.partitions'),
 }
 
-function division(requestFields: readonly string[], resultPath: string): Division {
+function splitRule(requestFields: readonly string[], resultPath: string): SplitRule {
   const [outer, innerResults = null] = resultPath.split('.') as [string, string?]
   const inner = requestFields[0]!.split('.')[1] ?? null
   return {
@@ -115,7 +115,9 @@ export function requestElementsMax(
   api: AnyApi,
   { version, partitions }: { version: number; partitions: number },
 ): number {
-  const isDivided = DIVISIONS[api.name]?.requestFields.some((name) => isPresent(api.request.table[name].rules, version))
+  const isDivided = SPLIT_RULES[api.name]?.requestFields.some((name) =>
+    isPresent(api.request.table[name].rules, version),
+  )
   const most =
     isDivided || OF_MEMBERS.has(api.name)
       ? DIVIDED_MAX + DIVIDED_PER_PARTITION * partitions
@@ -135,7 +137,7 @@ export interface LargeRequest {
   readonly elements: number
 }
 
-export class DividedRequests {
+export class RequestSplitter {
   readonly #clock: Clock
   readonly #jobs: SlicedJobs
   #waitingElements = 0
@@ -151,30 +153,30 @@ export class DividedRequests {
    */
   handle(large: LargeRequest): Promise<Reply> | null {
     const { served, request, elements } = large
-    const division = DIVISIONS[served.api.name]
-    if (division === undefined || elements <= division.pieceMax) return null
-    const pieces = piecesOf(division, request)
+    const splitRule = SPLIT_RULES[served.api.name]
+    if (splitRule === undefined || elements <= splitRule.pieceMax) return null
+    const pieces = piecesOf(splitRule, request)
     if (pieces.length < 2) return null
     if (this.#waitingElements + elements > WAITING_ELEMENTS_MAX) {
       throw new ConnectionCloseError(
         `too many large requests in progress: this ${served.api.name} has ${elements} elements`,
       )
     }
-    return this.#handleAll(large, division, pieces)
+    return this.#handleAll(large, splitRule, pieces)
   }
 
-  async #handleAll(large: LargeRequest, division: Division, pieces: readonly Struct[]): Promise<Reply> {
+  async #handleAll(large: LargeRequest, splitRule: SplitRule, pieces: readonly Struct[]): Promise<Reply> {
     this.#waitingElements += large.elements
     try {
       const results: Struct[] = []
       let reply: Struct = {}
       for (const piece of pieces) {
         reply = await this.#handlePiece(large, piece)
-        join(results, (reply[division.resultsField] ?? []) as readonly Struct[], division.innerResults)
+        join(results, (reply[splitRule.resultsField] ?? []) as readonly Struct[], splitRule.innerResults)
         // Stop after a top-level error, such as a missing cluster permission, because the next chunk would fail in the same way.
         if (hasFailed(reply) || large.context.closed.aborted) break
       }
-      return { ...reply, [division.resultsField]: results }
+      return { ...reply, [splitRule.resultsField]: results }
     } finally {
       this.#waitingElements -= large.elements
     }
@@ -208,16 +210,16 @@ function hasFailed({ errorCode: code }: Struct): boolean {
   return code !== undefined && code !== 0
 }
 
-function piecesOf(division: Division, request: Struct): Struct[] {
-  const others = Object.fromEntries(division.requestFields.map((name) => [name, []]))
-  return division.requestFields.flatMap((name) => {
-    const chunks = chunksOf((request[name] ?? []) as readonly unknown[], division)
+function piecesOf(splitRule: SplitRule, request: Struct): Struct[] {
+  const others = Object.fromEntries(splitRule.requestFields.map((name) => [name, []]))
+  return splitRule.requestFields.flatMap((name) => {
+    const chunks = chunksOf((request[name] ?? []) as readonly unknown[], splitRule)
     return chunks.map((elements) => ({ ...request, ...others, [name]: elements }))
   })
 }
 
 /** Splits the array into chunks of about `pieceMax` items. An element with a long inner array spans several chunks. */
-function chunksOf(elements: readonly unknown[], { inner, pieceMax }: Division): unknown[][] {
+function chunksOf(elements: readonly unknown[], { inner, pieceMax }: SplitRule): unknown[][] {
   const chunks: unknown[][] = []
   let left = 0
   const add = (element: unknown, things: number): void => {

@@ -9,7 +9,7 @@
  * anyway. The session of a client that has disconnected therefore receives at most one more notification from each of its partitions.
  */
 import { assert } from '@ottla/base'
-import type { StandingClaim } from '../../partition/leader/leader-epoch-state.ts'
+import type { ImpliedProgress } from '../../partition/leader/leader-epoch-state.ts'
 import type { PartitionListener } from '../../partition/leader/partition-requests.ts'
 import type { Partition } from '../../partition/partition.ts'
 
@@ -50,7 +50,7 @@ interface Fetching {
   wake(): void
 }
 
-export class SessionPartition implements PartitionListener, StandingClaim {
+export class SessionPartition implements PartitionListener, ImpliedProgress {
   requested: FetchPartition
   /**
    * The values that were sent in the last response. An incremental response includes the partition again only if one of them has changed.
@@ -240,16 +240,16 @@ export class SessionPartitions {
     const index = this.#fetching.indexOf(fetch)
     assert(index >= 0, 'A fetch must end only once')
     this.#fetching.splice(index, 1)
-    this.#leaveOnceOver()
+    this.#releaseIfEnded()
   }
 
   /** Called when the session has ended. */
   drop(): void {
     this.#isOver = true
-    this.#leaveOnceOver()
+    this.#releaseIfEnded()
   }
 
-  #leaveOnceOver(): void {
+  #releaseIfEnded(): void {
     if (!this.#isOver || this.#fetching.length > 0) return
     for (const partition of this.#all()) partition.leave()
   }

@@ -8,7 +8,7 @@ import { LEADER } from '../../testing/partition-fixture.ts'
 
 const LAG_MAX_MS = 30_000
 const REPLICATED: PartitionImage = { ...LEADER, replicas: [1, 2], isr: [1, 2] }
-const LED_ELSEWHERE: PartitionImage = { ...REPLICATED, leader: 2 }
+const NOT_LEADER_ERRORS: PartitionImage = { ...REPLICATED, leader: 2 }
 const CONSUMER: FetchParams = { version: 16 }
 const FOLLOWER: FetchParams = { version: 18, follower: 2 }
 
@@ -93,11 +93,11 @@ test('every change to an idle partition is reported in the next response', async
     ['it is removed', LEADER, CONSUMER, gone, 'NOT_LEADER_OR_FOLLOWER'],
     ['its leader may have been replaced', REPLICATED, CONSUMER, (one) => one.abandon(), 'NOT_LEADER_OR_FOLLOWER'],
     ['its log fails', LEADER, CONSUMER, failed, 'KAFKA_STORAGE_ERROR'],
-    ['it is truncated below the fetch offset', LED_ELSEWHERE, CONSUMER, truncate, 'NOT_LEADER_OR_FOLLOWER'],
+    ['it is truncated below the fetch offset', NOT_LEADER_ERRORS, CONSUMER, truncate, 'NOT_LEADER_OR_FOLLOWER'],
   ]
   for (const [what, image, reader, change, expected] of rows) {
     const fixture = await FetchFixture.open({ image })
-    if (image === LED_ELSEWHERE) await fixture.follow(2, 2)
+    if (image === NOT_LEADER_ERRORS) await fixture.follow(2, 2)
     else await fixture.append(10, 2)
     if (image === REPLICATED) await fixture.fetch({ ...FOLLOWER, offset: 2 })
     const { fetch } = await atRest(fixture, reader)

@@ -13,7 +13,7 @@ const LED_HERE: PartitionImage = {
   leaderEpoch: 0,
   partitionEpoch: 0,
 }
-const LED_ELSEWHERE: PartitionImage = { ...LED_HERE, leader: 2 }
+const NOT_LEADER_ERRORS: PartitionImage = { ...LED_HERE, leader: 2 }
 
 function broker(id: number, rack: string, fields: Partial<BrokerRegistration> = {}): BrokerRegistration {
   return brokerOf(id, { rack, ...fields })
@@ -80,7 +80,7 @@ test('a waiting consumer is redirected to the replica in its rack as soon as the
 })
 
 test('a follower serves consumers up to its own high watermark', async () => {
-  const fixture = await FetchFixture.open({ image: LED_ELSEWHERE })
+  const fixture = await FetchFixture.open({ image: NOT_LEADER_ERRORS })
   await fixture.follow(3, 2)
   const { partition } = await fixture.fetch()
   assert.deepEqual([partition.errorCode, partition.highWatermark, (partition.records as Buffer[]).length], [0, 2, 1])
@@ -99,9 +99,9 @@ test('a follower serves consumers up to its own high watermark', async () => {
 })
 
 test('a follower serves a consumer whose last fetched epoch was entirely removed by compaction', async () => {
-  const fixture = await FetchFixture.open({ image: LED_ELSEWHERE })
+  const fixture = await FetchFixture.open({ image: NOT_LEADER_ERRORS })
   await fixture.follow(2, 2)
-  await fixture.publish({ ...LED_ELSEWHERE, leaderEpoch: 2, partitionEpoch: 2 })
+  await fixture.publish({ ...NOT_LEADER_ERRORS, leaderEpoch: 2, partitionEpoch: 2 })
   await fixture.follow(3, 8, 5)
   const { partition, bytes } = await fixture.fetch({ offset: 4, lastFetchedEpoch: 1 })
   assert.deepEqual([partition.errorCode, bytes > 0], [0, true])
@@ -113,7 +113,7 @@ test('a follower serves a consumer whose last fetched epoch was entirely removed
 })
 
 test('a fetch that waits at a follower is woken when the follower’s high watermark advances', async () => {
-  const fixture = await FetchFixture.open({ image: LED_ELSEWHERE })
+  const fixture = await FetchFixture.open({ image: NOT_LEADER_ERRORS })
   await fixture.follow(2, 1)
   const running = fixture.begin({ offset: 1, maxWaitMs: 1000, currentLeaderEpoch: 0 })
   await fixture.log.time.settle()
@@ -122,7 +122,7 @@ test('a fetch that waits at a follower is woken when the follower’s high water
   assert.equal((responseOf(running)!.records as Buffer[]).length, 1)
   const other = fixture.begin({ offset: 2, maxWaitMs: 1000, currentLeaderEpoch: 0 })
   await fixture.log.time.settle()
-  fixture.partition.update({ ...LED_ELSEWHERE, leader: 3, leaderEpoch: 1, partitionEpoch: 1 })
+  fixture.partition.update({ ...NOT_LEADER_ERRORS, leader: 3, leaderEpoch: 1, partitionEpoch: 1 })
   await fixture.log.time.settle()
   assert.equal(errorName(responseOf(other)!.errorCode), 'FENCED_LEADER_EPOCH')
 })
@@ -152,7 +152,7 @@ test('a waiting follower receives a new high watermark immediately if consumers 
 })
 
 test('a leader that was elected while truncating its log validates no offsets until the truncation has finished', async () => {
-  const fixture = await FetchFixture.open({ image: LED_ELSEWHERE, brokers: [broker(1, 'a'), broker(2, 'b')] })
+  const fixture = await FetchFixture.open({ image: NOT_LEADER_ERRORS, brokers: [broker(1, 'a'), broker(2, 'b')] })
   await fixture.follow(2, 1)
   fixture.log.disk.holdSyncs()
   const cutting = fixture.partition.followerRole.truncateToShared({ epoch: 0, endOffset: 1 })

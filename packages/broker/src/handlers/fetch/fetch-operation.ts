@@ -137,7 +137,7 @@ export class FetchOperation implements PartitionFetch {
     while (!(await this.#readAll())) {
       if (remainingMs() <= 0) return
       do await this.#park(remainingMs())
-      while (remainingMs() > 0 && !(await this.#isPromising()))
+      while (remainingMs() > 0 && !(await this.#mayBeSatisfied()))
     }
   }
 
@@ -145,7 +145,7 @@ export class FetchOperation implements PartitionFetch {
    * Whether the changes since the last call may satisfy the fetch. This checks only the partitions that have changed, and retains no
    * records. Without this check, a fetch of a thousand partitions that waits for many bytes would read all of them after each append.
    */
-  async #isPromising(): Promise<boolean> {
+  async #mayBeSatisfied(): Promise<boolean> {
     const moved = this.request.session.partitions.takeMoved()
     if (moved === null || this.isFollower) return true
     this.#hasMoved = false
@@ -215,7 +215,10 @@ export class FetchOperation implements PartitionFetch {
   /** Whether this partition's result alone completes the fetch. */
   #isDue(result: PartitionResult): boolean {
     return (
-      isUrgent(result) || this.#hasMore(result) || this.#owesHighWatermark(result) || isConfirmationDue(this, result)
+      isUrgent(result) ||
+      this.#hasMore(result) ||
+      this.#mustSendHighWatermark(result) ||
+      isConfirmationDue(this, result)
     )
   }
 
@@ -238,7 +241,7 @@ export class FetchOperation implements PartitionFetch {
    * from followers, because a follower serves records only up to its own high watermark. Each high watermark
    * triggers an immediate response only once, because a follower whose log cannot reach that offset would otherwise fetch in a tight loop.
    */
-  #owesHighWatermark({ target, response }: PartitionResult): boolean {
+  #mustSendHighWatermark({ target, response }: PartitionResult): boolean {
     if (!this.isFollower || target.requested.knownHighWatermark < 0 || !this.selectsNearestReplica) return false
     return (
       response.highWatermark > target.requested.knownHighWatermark && response.highWatermark !== target.highWatermark

@@ -21,10 +21,10 @@ export interface PartitionResult {
 }
 
 /** The errors for partitions that exist but are not open on this broker. */
-const ELSEWHERE = new Set((['NOT_LEADER_OR_FOLLOWER', 'KAFKA_STORAGE_ERROR'] as const).map(errorCode))
+const NOT_LOCAL_ERRORS = new Set((['NOT_LEADER_OR_FOLLOWER', 'KAFKA_STORAGE_ERROR'] as const).map(errorCode))
 
 export function isFound({ partition, response }: PartitionResult): boolean {
-  return partition !== null || ELSEWHERE.has(response.errorCode)
+  return partition !== null || NOT_LOCAL_ERRORS.has(response.errorCode)
 }
 
 /** Whether this result requires an immediate response. */

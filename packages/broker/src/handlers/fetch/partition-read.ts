@@ -163,8 +163,8 @@ function readRecords(fetch: PartitionFetch, found: Partition, target: SessionPar
 function readLog(fetch: PartitionFetch, target: SessionPartition, partition: Partition, read: ReadRequest): Reading {
   try {
     const lease = partition.reads.read(read, readerOf(fetch))
-    if (!(lease instanceof Promise)) return passEmptied(fetch, target, partition, { read, lease })
-    const reading = lease.then((loaded) => checkedAgain(fetch, target, partition, { read, lease: loaded }))
+    if (!(lease instanceof Promise)) return skipEmptyBatches(fetch, target, partition, { read, lease })
+    const reading = lease.then((loaded) => revalidateAfterRead(fetch, target, partition, { read, lease: loaded }))
     return reading.catch((error: unknown) => readFailed(fetch, target, partition, error))
   } catch (error) {
     return readFailed(fetch, target, partition, error)
@@ -176,19 +176,19 @@ function readLog(fetch: PartitionFetch, target: SessionPartition, partition: Par
  * and the log was truncated, the records may come from the new leader and diverge from the reader's position (KAFKA-18723). If a
  * DeleteRecords request has completed, the deleted records must not be returned.
  */
-function checkedAgain(
+function revalidateAfterRead(
   fetch: PartitionFetch,
   target: SessionPartition,
   partition: Partition,
   loaded: { read: ReadRequest; lease: ReadLease },
 ): Reading {
-  const rejection = rejectionNow(fetch, partition, target.requested)
-  if (rejection === null) return passEmptied(fetch, target, partition, loaded)
+  const rejection = currentError(fetch, partition, target.requested)
+  if (rejection === null) return skipEmptyBatches(fetch, target, partition, loaded)
   loaded.lease.release()
   return failedResult(target, partition, rejection, target.requested)
 }
 
-function rejectionNow(fetch: PartitionFetch, partition: Partition, requested: FetchPartition): ErrorName | null {
+function currentError(fetch: PartitionFetch, partition: Partition, requested: FetchPartition): ErrorName | null {
   return check(fetch, partition, requested) ?? (isOutOfRange(partition, requested) ? rangeError(partition) : null)
 }
 
@@ -207,7 +207,7 @@ function rangeError({ isLeader }: Partition): ErrorName {
  * received, so a response with only empty batches would stall it at this offset indefinitely. If no batches follow, the empty batches are
  * sent, because other consumers need them to reach the end of the log.
  */
-function passEmptied(
+function skipEmptyBatches(
   fetch: PartitionFetch,
   target: SessionPartition,
   partition: Partition,
@@ -247,14 +247,14 @@ function withAborted(
   }
 }
 
-/** Validates the partition again, as `checkedAgain` does, because the aborted transaction index was read from a file. */
+/** Validates the partition again, as `revalidateAfterRead` does, because the aborted transaction index was read from a file. */
 function withAbortedOf(
   fetch: PartitionFetch,
   target: SessionPartition,
   partition: Partition,
   { read, lease, aborted }: { read: ReadRequest; lease: ReadLease; aborted: AbortedTransaction[] | null },
 ): Reading {
-  const rejection = rejectionNow(fetch, partition, target.requested)
+  const rejection = currentError(fetch, partition, target.requested)
   if (rejection === null && aborted !== null) return resultOf(fetch, target, partition, lease, { aborted })
   lease.release()
   if (rejection !== null) return failedResult(target, partition, rejection, target.requested)
@@ -300,7 +300,7 @@ function check(fetch: PartitionFetch, partition: Partition, requested: FetchPart
   const epochError = partition.checkLeaderEpoch(requested.currentLeaderEpoch)
   if (epochError) return epochError
   const mayRead = partition.isLeader || (!fetch.isFollower && fetch.request.mayReadFollowers)
-  if (!mayRead || isNoFollower(fetch, partition)) return 'NOT_LEADER_OR_FOLLOWER'
+  if (!mayRead || isUnknownReplica(fetch, partition)) return 'NOT_LEADER_OR_FOLLOWER'
   if (partition.isOffline) return storageError(fetch)
   // This replica was elected while it was truncating its log. Its epochs and offsets are not valid until the truncation has finished.
   if (!partition.log.isUsable || partition.logStart.isUnknown) return 'NOT_LEADER_OR_FOLLOWER'
@@ -330,7 +330,7 @@ function mayChooseReplica(fetch: PartitionFetch): boolean {
 }
 
 /** Whether the fetch comes from a broker that is not a follower of this partition. */
-function isNoFollower(fetch: PartitionFetch, partition: Partition): boolean {
+function isUnknownReplica(fetch: PartitionFetch, partition: Partition): boolean {
   const { follower } = fetch.request
   if (follower === null) return false
   const { replicas, leader } = partition.image
@@ -378,7 +378,9 @@ export function isIdle(fetch: PartitionFetch, result: PartitionResult): boolean 
   if (highWatermark !== target.highWatermark || logStartOffset !== target.logStartOffset) return false
   const { follower } = fetch.request
   if (follower === null) return target.requested.fetchOffset >= highWatermark && !mayBeRedirected(fetch, partition)
-  return target.requested.fetchOffset === logEndOffset && partition.leaderRole?.isDoneWith(follower.replicaId) === true
+  return (
+    target.requested.fetchOffset === logEndOffset && partition.leaderRole?.isFollowerIdle(follower.replicaId) === true
+  )
 }
 
 /**

@@ -19,7 +19,7 @@ const LED_HERE: PartitionImage = {
   leaderEpoch: 4,
   partitionEpoch: 4,
 }
-const LED_ELSEWHERE: PartitionImage = { ...LED_HERE, leader: 2, leaderEpoch: 5, partitionEpoch: 5 }
+const NOT_LEADER_ERRORS: PartitionImage = { ...LED_HERE, leader: 2, leaderEpoch: 5, partitionEpoch: 5 }
 const HINT = { leaderId: 2, leaderEpoch: 5 }
 const ENDPOINT = { nodeId: 2, host: 'b2', port: 9092, rack: null }
 const NO_HINT = { leaderId: -1, leaderEpoch: -1 }
@@ -37,7 +37,7 @@ async function produceAt(fixture: FetchFixture, version: number) {
 }
 
 test('a produce to a non-leader returns the current leader and its endpoint for the client’s listener (KIP-951)', async () => {
-  const fixture = await FetchFixture.open({ image: LED_ELSEWHERE, brokers: [broker(1), broker(2)] })
+  const fixture = await FetchFixture.open({ image: NOT_LEADER_ERRORS, brokers: [broker(1), broker(2)] })
   for (const version of [10, 12, 13]) {
     assert.deepEqual(await (await produceAt(fixture, version))(), ['NOT_LEADER_OR_FOLLOWER', HINT, [ENDPOINT]])
   }
@@ -47,7 +47,7 @@ test('a produce to a non-leader returns the current leader and its endpoint for 
 test('Produce returns the current leader even if this broker has no replica of the partition, or its replica was just removed', async () => {
   const fixture = await FetchFixture.open({ image: LED_HERE, brokers: [broker(1), broker(2)] })
   const waiting = await produceAt(fixture, 13)
-  await fixture.publish(LED_ELSEWHERE)
+  await fixture.publish(NOT_LEADER_ERRORS)
   assert.deepEqual(await waiting(), ['NOT_LEADER_OR_FOLLOWER', HINT, [ENDPOINT]])
   fixture.isHere = false
   assert.deepEqual(await (await produceAt(fixture, 13))(), ['NOT_LEADER_OR_FOLLOWER', HINT, [ENDPOINT]])
@@ -58,7 +58,7 @@ test('a produce returns the new leader if leadership changed during the upload o
   const upload = deferred<AppendResult>()
   t.mock.method(fixture.partition, 'append', () => ({ kind: 'storing', result: upload.promise, whenWritable: null }))
   const waiting = await produceAt(fixture, 13)
-  await fixture.publish(LED_ELSEWHERE)
+  await fixture.publish(NOT_LEADER_ERRORS)
   upload.resolve(rejectBatch('NOT_LEADER_OR_FOLLOWER'))
   assert.deepEqual(await waiting(), ['NOT_LEADER_OR_FOLLOWER', HINT, [ENDPOINT]])
 })
@@ -66,13 +66,13 @@ test('a produce returns the new leader if leadership changed during the upload o
 test('the leader hint omits the endpoint if the leader is fenced or lacks the client’s listener', async () => {
   const other = { name: 'OTHER', host: 'x', port: 1, securityProtocol: 'PLAINTEXT' } as const
   for (const fields of [{ listeners: [other] }, { fenced: true }]) {
-    const fixture = await FetchFixture.open({ image: LED_ELSEWHERE, brokers: [broker(1), broker(2, fields)] })
+    const fixture = await FetchFixture.open({ image: NOT_LEADER_ERRORS, brokers: [broker(1), broker(2, fields)] })
     assert.deepEqual(await (await produceAt(fixture, 13))(), ['NOT_LEADER_OR_FOLLOWER', HINT, []])
   }
 })
 
 test('a consumer immediately receives the leader hint with NOT_LEADER_OR_FOLLOWER and FENCED_LEADER_EPOCH', async () => {
-  const fixture = await FetchFixture.open({ image: LED_ELSEWHERE, brokers: [broker(1), broker(2)] })
+  const fixture = await FetchFixture.open({ image: NOT_LEADER_ERRORS, brokers: [broker(1), broker(2)] })
   const fenced = await fixture.fetch({ version: 16, currentLeaderEpoch: 4, maxWaitMs: 1000 })
   assert.deepEqual(
     [errorName(fenced.partition.errorCode), fenced.partition.currentLeader, fenced.response!.nodeEndpoints],
@@ -101,7 +101,7 @@ async function offsetOf(fixture: FetchFixture, timestamp: number, { version = 10
 
 test('a new leader does not return an end offset that could be lower than the previous leader’s end offset (KIP-207)', async () => {
   const [LATEST, EARLIEST, MAX_TIMESTAMP] = [-1, -2, -3]
-  const fixture = await FetchFixture.open({ image: LED_ELSEWHERE })
+  const fixture = await FetchFixture.open({ image: NOT_LEADER_ERRORS })
   await fixture.follow(3, 1)
   await fixture.publish({ ...LED_HERE, leaderEpoch: 6, partitionEpoch: 6 })
   assert.equal(await offsetOf(fixture, LATEST), 'OFFSET_NOT_AVAILABLE')

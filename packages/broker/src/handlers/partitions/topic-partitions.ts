@@ -22,7 +22,7 @@ export interface SeenPartition extends PartitionImage {
   readonly offlineReplica?: number
 }
 
-export function seenHere(
+export function localPartitionView(
   parts: { readonly brokerId: number; readonly partitions: Pick<Partitions, 'find' | 'isOffline'> },
   topicId: string,
   partition: PartitionImage,

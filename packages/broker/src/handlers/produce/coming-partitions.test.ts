@@ -7,7 +7,7 @@ import { call, errorsOf } from '../../testing/admin-fixture.ts'
 import { broker, FetchFixture } from '../../testing/fetch-fixture.ts'
 import { LEADER } from '../../testing/partition-fixture.ts'
 import { produce } from '../00-produce.ts'
-import { ComingPartitions } from './coming-partitions.ts'
+import { PendingPartitions } from './coming-partitions.ts'
 
 /** Produces a record to the topic. The returned object holds the error once the response has arrived. */
 function producing(parts: FetchFixture['parts'], name = 't') {
@@ -60,7 +60,7 @@ test('a produce to an unknown topic refreshes the metadata first, because the lo
   const [known, unknown] = [producing(parts), producing(parts, 'none')]
   await time.run(100)
   assert.deepEqual([known.error, unknown.error], ['NONE', 'UNKNOWN_TOPIC_OR_PARTITION'])
-  const coming = new ComingPartitions(parts)
+  const coming = new PendingPartitions(parts)
   const requested = { name: 'none', topicId: '', byId: false, index: 0 }
   lookups = 0
   const all = Promise.all(Array.from({ length: 50 }, () => coming.arrivalOf(requested, 1)))
@@ -73,7 +73,7 @@ test('a produce to an unknown topic refreshes the metadata first, because the lo
 test('batches waiting for a metadata refresh use bounded memory, and wait at most one second', async () => {
   const fixture = await FetchFixture.open({ brokers: [broker(1), broker(2)] })
   const { time } = fixture.log
-  const coming = new ComingPartitions({ ...fixture.parts, newestImage: () => new Promise(() => {}) })
+  const coming = new PendingPartitions({ ...fixture.parts, newestImage: () => new Promise(() => {}) })
   const requested = { name: 'none', topicId: '', byId: false, index: 0 }
   const waiting = [coming.arrivalOf(requested, 33_000_000), coming.arrivalOf(requested, 1000)]
   assert.ok(waiting.every((arrival) => arrival !== null))

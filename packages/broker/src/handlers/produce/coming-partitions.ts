@@ -29,7 +29,7 @@ const CHECK_INTERVAL_MS = 5
 /** The broker-wide limit on the size of waiting batches. Further batches are rejected immediately. */
 const WAITING_BYTES_MAX = 33_554_432
 
-export class ComingPartitions {
+export class PendingPartitions {
   readonly #parts: Parts
   #waitingBytes = 0
   /** The in-flight metadata store query, and the next query, which is shared by all calls that arrive in the meantime. */

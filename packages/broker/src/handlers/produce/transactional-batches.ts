@@ -59,7 +59,7 @@ export function guardAtOnce(
   first: FirstBatch,
 ): TransactionGuard | 'none needed' | null {
   try {
-    return transactions.enlistAtOnce(partition, writeOf(first))
+    return transactions.addOrVerifyAtOnce(partition, writeOf(first))
   } catch (error) {
     // The error is ignored here, because `verifyTransaction` encounters the same error and reports it.
     if (error instanceof ProtocolError) return null
@@ -78,7 +78,7 @@ export function verifyTransaction(
   const { batch, apiVersion } = first
   const { buffer, at, end } = batch
   const write = writeOf(first)
-  const agreement = transactions.enlist(partition, write).catch((error: unknown) => {
+  const agreement = transactions.addOrVerify(partition, write).catch((error: unknown) => {
     if (error instanceof ProtocolError) return { error: forProducer(error.error, apiVersion) }
     throw error
   })

@@ -87,7 +87,7 @@ export class ClientIdentity {
     this.#authorizations[Symbol.dispose]()
   }
 
-  speakFor({ address, principal }: ForwardedPrincipal): void {
+  impersonate({ address, principal }: ForwardedPrincipal): void {
     this.address = address
     if (principal !== null) this.principal = principal
     this.#authorizations[Symbol.dispose]()
@@ -100,8 +100,8 @@ export class ClientIdentity {
     )
   }
 
-  authorizeSomewhere(operation: AclOperation, type: ResourceType): boolean {
-    return this.isBroker || this.#authorizations.allowsSomewhere(this, operation, type)
+  authorizeByResourceType(operation: AclOperation, type: ResourceType): boolean {
+    return this.isBroker || this.#authorizations.allowsByResourceType(this, operation, type)
   }
 }
 
@@ -158,8 +158,8 @@ export class ClientRequestContext implements RequestContext {
     if (!isAllowed) this.wasDenied = true
     return isAllowed
   }
-  authorizeSomewhere(operation: AclOperation, type: ResourceType): boolean {
-    return this.#client.authorizeSomewhere(operation, type)
+  authorizeByResourceType(operation: AclOperation, type: ResourceType): boolean {
+    return this.#client.authorizeByResourceType(operation, type)
   }
   holdNext(until: Promise<unknown>): void {
     this.hold = until
@@ -181,8 +181,8 @@ export class ClientRequestContext implements RequestContext {
   acceptBroker(brokerId: number): void {
     this.#client.brokerId = brokerId
   }
-  speakFor(caller: ForwardedPrincipal): void {
-    this.#client.speakFor(caller)
+  impersonate(caller: ForwardedPrincipal): void {
+    this.#client.impersonate(caller)
   }
   identify(softwareName: string, softwareVersion: string): void {
     this.#client.softwareName = truncatedText(softwareName, TEXT_LENGTH_MAX)

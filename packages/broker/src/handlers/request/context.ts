@@ -31,7 +31,7 @@ export interface RequestContext {
   /** Records the client software name and version, which ApiVersions v3 and later contain. */
   identify(softwareName: string, softwareVersion: string): void
   /** Records that the client is a service inside a broker, and that it connects on behalf of `caller`. */
-  speakFor(caller: ForwardedPrincipal): void
+  impersonate(caller: ForwardedPrincipal): void
   /** Throttles the client: no further request is read for this many ms after the response, which reports the throttle time. */
   pauseFor(ms: number): void
   /**
@@ -55,7 +55,7 @@ export interface RequestContext {
   /** Whether the client may perform the operation on the resource. The decision is made synchronously from the metadata image. */
   authorize(operation: AclOperation, type: ResourceType, name: string): boolean
   /** Whether the client may perform the operation on any existing or future resource of this type. */
-  authorizeSomewhere(operation: AclOperation, type: ResourceType): boolean
+  authorizeByResourceType(operation: AclOperation, type: ResourceType): boolean
 }
 
 /**

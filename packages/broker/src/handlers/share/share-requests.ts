@@ -8,7 +8,7 @@ import type { Draft, RequestContext } from '../request/context.ts'
 
 const MEMBER_ID_LENGTH_MAX = 36
 const UNKNOWN_PARTITIONS_MAX = 4_000
-const LED_ELSEWHERE = new Set([errorCode('NOT_LEADER_OR_FOLLOWER'), errorCode('FENCED_LEADER_EPOCH')])
+const NOT_LEADER_ERRORS = new Set([errorCode('NOT_LEADER_OR_FOLLOWER'), errorCode('FENCED_LEADER_EPOCH')])
 
 /** The leader field of a partition without an error. Clients read this field only after an error. */
 export const NO_LEADER = { leaderId: 0, leaderEpoch: 0 }
@@ -33,14 +33,14 @@ export function rejectionOf(
   if (groupId === null) return 'INVALID_REQUEST'
   if (!context.authorize('read', 'group', groupId)) return 'GROUP_AUTHORIZATION_FAILED'
   const isMember = memberId !== null && memberId !== '' && memberId.length <= MEMBER_ID_LENGTH_MAX
-  return isMember && !namesTooMany(image(), topics) ? null : 'INVALID_REQUEST'
+  return isMember && !hasTooManyPartitions(image(), topics) ? null : 'INVALID_REQUEST'
 }
 
 /**
  * Whether the request lists so many partitions that most of them cannot exist. Such a request is rejected, because each partition takes
  * time to handle.
  */
-function namesTooMany({ topicsById }: MetadataImage, topics: ShareRequest['topics']): boolean {
+function hasTooManyPartitions({ topicsById }: MetadataImage, topics: ShareRequest['topics']): boolean {
   let [named, known] = [0, 0]
   for (const { topicId, partitions } of topics) {
     named += 1 + partitions.length
@@ -64,7 +64,7 @@ export function replyOf<R extends Row>(
   const hints = new LeaderHints(image(), listener)
   const topics = new Map<string, Draft<R>[]>()
   for (const { topicId, row } of rows) {
-    const leader = LED_ELSEWHERE.has(row.errorCode) ? hints.of(topicId, row.partitionIndex) : undefined
+    const leader = NOT_LEADER_ERRORS.has(row.errorCode) ? hints.of(topicId, row.partitionIndex) : undefined
     if (row.errorCode !== 0) row.currentLeader = leader ?? UNKNOWN_LEADER
     const partitions = topics.get(topicId)
     if (partitions === undefined) topics.set(topicId, [row])

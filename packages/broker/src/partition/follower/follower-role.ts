@@ -22,7 +22,7 @@ import {
 import { RemoteLogError } from '@ottla/storage'
 import type { History } from '../remote/remote-records.ts'
 import type { RemovedTombstones } from '../storage/removed-tombstones.ts'
-import { unlessFailing } from '../storage/unless-failing.ts'
+import { nullOnStorageFailure } from '../storage/unless-failing.ts'
 import type { FetchPosition, FollowingLog, LeaderMarks, LeaderRange, SharedEnd } from './followed-partition.ts'
 import { lossOf, saveLostRecords, type TruncatingReplica, type Truncation } from './lost-records.ts'
 
@@ -95,7 +95,7 @@ export class FollowerRole implements FollowingLog {
     const cleanOffset = rules.compacted ? removedTombstones.cleanOffset : -1
     const position = { fetchOffset, lastFetchedEpoch, logStartOffset, cleanOffset }
     if (!rules.compacted || removedTombstones.endOffset === 0) return position
-    const firstOpenOffset = unlessFailing(() => log.producers.firstUnstableOffset) ?? Infinity
+    const firstOpenOffset = nullOnStorageFailure(() => log.producers.firstUnstableOffset) ?? Infinity
     return firstOpenOffset < fetchOffset ? { ...position, firstOpenOffset } : position
   }
 
@@ -106,8 +106,9 @@ export class FollowerRole implements FollowingLog {
     const isDropped = this.#host.work.inFlight !== null || probes?.buggify('follower.response-dropped')
     if (isDropped && records.length > 0) return
     const wasEmpty = log.logStartOffset === log.logEndOffset
-    if (!wasEmpty && this.#isCleanerThan(leader)) return this.#alone(() => this.#lowerCleanOffset(leader.cleanOffset!))
-    if (this.#isEmptyInside(records[0])) await this.#beginWith(records)
+    if (!wasEmpty && this.#hasHigherCleanOffsetThan(leader))
+      return this.#runExclusive(() => this.#lowerCleanOffset(leader.cleanOffset!))
+    if (this.#startsInsideFirstBatch(records[0])) await this.#beginWith(records)
     else for (const buffer of records) this.#appendAll(buffer)
     if (records.length > 0) probes?.reach('follower.appended')
     if (wasEmpty && records.length > 0) this.#beginCopy(leader)
@@ -116,7 +117,7 @@ export class FollowerRole implements FollowingLog {
     this.observeLeader(leader)
     // Deletes the segments that the leader has deleted. The follower's own retention may delete more.
     if (leader.logStartOffset > this.#host.logStartOffset) {
-      await this.#alone(() => this.#host.advanceLogStart(Math.min(leader.logStartOffset, log.logEndOffset)))
+      await this.#runExclusive(() => this.#host.advanceLogStart(Math.min(leader.logStartOffset, log.logEndOffset)))
     }
   }
 
@@ -134,7 +135,7 @@ export class FollowerRole implements FollowingLog {
   }
 
   /** Whether the current leader has a lower clean offset than the leader from which this replica started replicating. */
-  #isCleanerThan({ cleanOffset = -1 }: LeaderMarks): boolean {
+  #hasHigherCleanOffsetThan({ cleanOffset = -1 }: LeaderMarks): boolean {
     const { log, removedTombstones } = this.#host
     return cleanOffset >= 0 && Math.max(cleanOffset, log.logEndOffset) < removedTombstones.cleanOffset
   }
@@ -164,7 +165,7 @@ export class FollowerRole implements FollowingLog {
   }
 
   truncateToShared({ epoch, endOffset, recoveredEpoch = -1 }: SharedEnd): Promise<void> {
-    return this.#alone(() => {
+    return this.#runExclusive(() => {
       const { log, highWatermark, rules } = this.#host
       // `epoch` is the largest epoch that both logs may share. In this log, that epoch may end earlier than in the leader's log, or the
       // lookup may return a smaller epoch.
@@ -176,7 +177,7 @@ export class FollowerRole implements FollowingLog {
   }
 
   resetTo({ startOffset, tieredStartOffset = null, endOffset, recoveredEpoch = -1 }: LeaderRange): Promise<void> {
-    return this.#alone(async () => {
+    return this.#runExclusive(async () => {
       const { log, leaderEpoch } = this.#host
       const isForeign = log.leaderEpochs.latestEpoch > leaderEpoch
       if (!isForeign && log.logEndOffset > endOffset && endOffset >= log.logStartOffset) {
@@ -203,7 +204,7 @@ export class FollowerRole implements FollowingLog {
   }
 
   /** Runs log changes one at a time. Skips the change if the partition has changed its role before the change starts. */
-  async #alone(change: () => Promise<void>): Promise<void> {
+  async #runExclusive(change: () => Promise<void>): Promise<void> {
     const { work } = this.#host
     while (work.inFlight !== null) await work.inFlight
     if (!this.#host.follows(this)) return
@@ -219,7 +220,7 @@ export class FollowerRole implements FollowingLog {
    * Whether the log is empty and starts inside the first fetched batch. This happens if DeleteRecords has moved the leader's start offset
    * into the batch. A follower appends whole batches, so its log must start at that batch's base offset (KAFKA-6361).
    */
-  #isEmptyInside(records: Buffer | undefined): boolean {
+  #startsInsideFirstBatch(records: Buffer | undefined): boolean {
     const { logStartOffset, logEndOffset } = this.#host.log
     if (records === undefined || logStartOffset !== logEndOffset) return false
     const next = nextBatchAt(records, 0)
@@ -230,7 +231,7 @@ export class FollowerRole implements FollowingLog {
   async #beginWith(records: readonly Buffer[]): Promise<void> {
     // The fetcher reuses the memory of the records as soon as the call has returned.
     const copied = records.map((buffer) => Buffer.from(buffer))
-    await this.#alone(() => this.#beginAt(batchBaseOffset(copied[0]!, 0)))
+    await this.#runExclusive(() => this.#beginAt(batchBaseOffset(copied[0]!, 0)))
     // The replica may now be the leader, or follow another leader, in which case these records are discarded.
     if (!this.#host.follows(this)) return
     for (const buffer of copied) this.#appendAll(buffer)

@@ -74,7 +74,7 @@ const RECONNECT_MAX_MS = 1000
 /**
  * The maximum interval between two fetches from a leader. The quota is also rechecked at this interval, because it may have been raised.
  */
-const UNASKED_MS_MAX = 1000
+const FETCH_INTERVAL_MS_MAX = 1000
 const NO_MEMORY = Buffer.alloc(0)
 /**
  * The minimum size of a response that uses the reusable buffer. Smaller responses, such as empty fetches and those of other APIs, use newly
@@ -225,10 +225,12 @@ export class ReplicaFetcher implements AsyncDisposable {
   async #waitUntilReady(): Promise<boolean> {
     const { quota, clock, timers } = this.#options
     const { count, isHeldBack } = this.#followed
-    const waitMs = isHeldBack ? Math.min(quota.waitMs(clock.monotonicMs()), UNASKED_MS_MAX) : UNASKED_MS_MAX
+    const waitMs = isHeldBack
+      ? Math.min(quota.waitMs(clock.monotonicMs()), FETCH_INTERVAL_MS_MAX)
+      : FETCH_INTERVAL_MS_MAX
     let isOverdue = false
     const end = (): void => {
-      isOverdue = waitMs === UNASKED_MS_MAX
+      isOverdue = waitMs === FETCH_INTERVAL_MS_MAX
       this.#maybeReady.resolve()
     }
     const timer = count === 0 ? null : timers.after(waitMs, end)

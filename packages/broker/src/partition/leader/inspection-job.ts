@@ -6,7 +6,7 @@ import { freeBuffer } from '@ottla/base'
 import type { JobStep, ThreadJob } from '@ottla/base/threads'
 import { batchAttributes, type Codec, codecOf, compressionOf, Scratch } from '@ottla/protocol/records'
 import { type AppendRules, type Inspection, inspectBatch } from './batch-validation.ts'
-import { UnpackedBytes, type UnpackedSoFar } from './unpacked-bytes.ts'
+import { type DecompressionTotals, UnpackedBytes } from './unpacked-bytes.ts'
 
 /** The estimated codec time after which a job ends, so that the requests of other connections can use the worker. */
 const JOB_MS_MAX = 10
@@ -21,7 +21,7 @@ export interface InspectionInput {
   /** Each entry holds exactly one batch. */
   readonly batches: readonly { readonly bytes: Uint8Array; readonly rules: AppendRules }[]
   readonly nowMs: number
-  readonly unpacked: UnpackedSoFar
+  readonly unpacked: DecompressionTotals
 }
 
 export interface InspectionResult {
@@ -30,7 +30,7 @@ export interface InspectionResult {
    * Uint8Array in another thread.
    */
   readonly inspections: readonly Inspection[]
-  readonly unpacked: UnpackedSoFar
+  readonly unpacked: DecompressionTotals
   readonly estimatedMs: number
 }
 

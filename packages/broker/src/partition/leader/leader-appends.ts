@@ -18,7 +18,7 @@ import {
 } from '@ottla/protocol/records'
 import type { Log, ProducerStates, SequenceCheck } from '@ottla/storage'
 import type { DisklessRecords } from '../storage/diskless-records.ts'
-import { isStorageFailure, unlessFailing } from '../storage/unless-failing.ts'
+import { isStorageFailure, nullOnStorageFailure } from '../storage/unless-failing.ts'
 import {
   type AppendRules,
   type BatchRejection,
@@ -201,7 +201,7 @@ export class LeaderAppends {
     // A mirror rejects all batches from producers, so there is no transaction to complete.
     if (this.#leader.rules.isMirror) return { kind: 'appended', baseOffset: log.logEndOffset, logAppendTimeMs: -1 }
     if (acks === -1 && this.#leader.isUnderMinIsr) return rejectBatch('NOT_ENOUGH_REPLICAS')
-    const rejection = unlessFailing(() => markerError(log.producers, marker))
+    const rejection = nullOnStorageFailure(() => markerError(log.producers, marker))
     if (rejection === null) return rejectBatch('KAFKA_STORAGE_ERROR')
     if (rejection !== 'none') return rejectBatch(rejection)
     const { producerId, epoch: producerEpoch, coordinatorEpoch, outcome } = marker
@@ -215,7 +215,7 @@ export class LeaderAppends {
       timestampMs: nowMs,
     })
     const { leaderEpoch } = this.#leader
-    const baseOffset = unlessFailing(() => log.append(batch, 0, { leaderEpoch, appendTimeMs: nowMs }))
+    const baseOffset = nullOnStorageFailure(() => log.append(batch, 0, { leaderEpoch, appendTimeMs: nowMs }))
     if (baseOffset === null || log.isOffline) return rejectBatch('KAFKA_STORAGE_ERROR')
     this.guards.ended(producerId, producerEpoch)
     this.#probes?.reach('transaction.marker-appended')

@@ -34,10 +34,10 @@ export interface FollowerFetch {
   /** The leader's log end offset when the fetch was read. */
   readonly leaderEndOffset: number
   readonly nowMs: number
-  /** See `StandingClaim`. Missing if no response preceded the fetch. */
+  /** See `ImpliedProgress`. Missing if no response preceded the fetch. */
   readonly sentAfterMs?: number
-  /** See `StandingClaim`. Absent if every fetch lists the partition. */
-  readonly claim?: StandingClaim
+  /** See `ImpliedProgress`. Absent if every fetch lists the partition. */
+  readonly claim?: ImpliedProgress
 }
 
 /**
@@ -45,7 +45,7 @@ export interface FollowerFetch {
  * partition, but each of them still confirms that the follower is caught up. Otherwise the follower of a partition that has long been idle
  * would be considered lagging at the next append.
  */
-export interface StandingClaim {
+export interface ImpliedProgress {
   /** The time of the last fetch that confirmed that the follower is caught up; −Infinity if there was none. */
   readonly caughtUpMs: number
   /**
@@ -73,7 +73,7 @@ export interface IsrProposal {
   readonly isr: readonly { readonly id: number; readonly brokerEpoch: number }[]
 }
 
-export interface TermOptions {
+export interface LeaderEpochStateOptions {
   readonly localId: number
   readonly localBrokerEpoch: number
   /** The start offset of this leader epoch. A follower may join the ISR once it has reached this offset. */
@@ -90,9 +90,9 @@ interface Follower {
   caughtUpMs: number
   /** Like `caughtUpMs`, but reset when the follower leaves the ISR, restarts, or loses its log; −Infinity until it catches up again. */
   reachedEndMs: number
-  claim: StandingClaim | undefined
+  claim: ImpliedProgress | undefined
   lastFetchMs: number
-  /** See `StandingClaim`. */
+  /** See `ImpliedProgress`. */
   sentAfterMs: number
   /** The leader's log end offset at the follower's last fetch; Infinity before the first valid fetch. */
   lastLeaderEndOffset: number
@@ -134,7 +134,7 @@ export class LeaderEpochState {
   /** The pending proposal, if any. */
   #proposal: IsrProposal | null = null
 
-  constructor(set: ReplicaSet, options: TermOptions) {
+  constructor(set: ReplicaSet, options: LeaderEpochStateOptions) {
     this.#localId = options.localId
     this.#localBrokerEpoch = options.localBrokerEpoch
     this.#epochStartOffset = options.epochStartOffset

@@ -14,7 +14,7 @@ import type { Log } from '@ottla/storage'
 import type { BrokerSession } from '../../cluster/membership/broker-session.ts'
 import type { ImageFreshness } from '../../cluster/membership/session-confirmation.ts'
 import type { CopiedRange, RemovedTombstones, ReplicaProcess } from '../storage/removed-tombstones.ts'
-import { unlessFailing } from '../storage/unless-failing.ts'
+import { nullOnStorageFailure } from '../storage/unless-failing.ts'
 import { Acknowledgements } from './acknowledgements.ts'
 import type { FetchWaiters } from './fetch-waiters.ts'
 import type { HighWatermark } from './high-watermark.ts'
@@ -280,7 +280,7 @@ export class LeaderRole {
     const { writtenOffset, isCaching } = this.#log
     const syncedOffset = isCaching ? writtenOffset : this.#log.syncedOffset
     const own = { writtenOffset, syncedOffset, firstUnsyncedAcksAll: this.#acknowledgements.firstUnsyncedAcksAll }
-    const next = this.#withoutLosingJoiners(term.highWatermark(own, this.#rules.minInSyncReplicas))
+    const next = this.#cappedByJoiningReplicas(term.highWatermark(own, this.#rules.minInSyncReplicas))
     // Do not commit a possibly stale log tail. After the next election or restart, its records would override the uploaded records.
     if (next > this.#highWatermark.offset && this.#awaitsComparison())
       return this.#cluster.scheduleRecheck(this.advance)
@@ -290,7 +290,7 @@ export class LeaderRole {
   }
 
   /** Limits the next high watermark to the offset of a follower that is about to join the ISR, which could otherwise never catch up. */
-  #withoutLosingJoiners(next: number): number {
+  #cappedByJoiningReplicas(next: number): number {
     if (next <= this.#highWatermark.offset || !this.#term.isAnyOutOfSync) return next
     const joined = this.#term.endOfJoiners(this.#joiningRules)
     // Schedule a recheck, because no fetch will call `advance` if the follower fails or stops fetching.
@@ -331,7 +331,7 @@ export class LeaderRole {
   }
 
   /** Whether the follower is in the ISR and caught up, and everything is committed, so that neither broker has anything to send. */
-  isDoneWith(replicaId: number): boolean {
+  isFollowerIdle(replicaId: number): boolean {
     const { logEndOffset } = this.#log
     if (this.#highWatermark.offset !== logEndOffset) return false
     return this.#term.isr.includes(replicaId) && this.#term.syncedOffsetOf(replicaId) === logEndOffset
@@ -363,7 +363,7 @@ export class LeaderRole {
   #hasMissedMarker({ fetchOffset, firstOpenOffset = -1 }: CopiedRange): boolean {
     if (firstOpenOffset < 0 || firstOpenOffset >= this.#removedTombstones.endOffset) return false
     if (fetchOffset < this.joinOffset) return false
-    return firstOpenOffset < (unlessFailing(() => this.#log.producers.firstOpenOffsetAt(fetchOffset)) ?? -1)
+    return firstOpenOffset < (nullOnStorageFailure(() => this.#log.producers.firstOpenOffsetAt(fetchOffset)) ?? -1)
   }
 
   /** Returns the in-sync followers that can serve a consumer from this offset, most caught-up first. */

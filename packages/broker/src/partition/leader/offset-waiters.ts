@@ -20,7 +20,7 @@ export interface BatchWaiter {
 }
 
 /** A waiter that exposes a promise, for callers that await a single batch. */
-export class PromisedWaiter implements BatchWaiter {
+export class PromiseWaiter implements BatchWaiter {
   #done: Deferred<void> | null = null
 
   /** A promise that settles when the batch satisfies its `acks`; null if the batch already satisfied them when it was appended. */

@@ -2,7 +2,7 @@
 
 import type { WhenFull } from '@ottla/storage'
 import type { BatchRejection, Inspection } from './batch-validation.ts'
-import type { StandingClaim } from './leader-epoch-state.ts'
+import type { ImpliedProgress } from './leader-epoch-state.ts'
 import type { BatchWaiter } from './offset-waiters.ts'
 import type { TransactionGuard } from './transaction-guards.ts'
 
@@ -94,7 +94,7 @@ export interface FollowerProgress {
   readonly brokerEpoch: number
   readonly fetchOffset: number
   readonly logStartOffset: number
-  /** See `StandingClaim`. */
+  /** See `ImpliedProgress`. */
   readonly sentAfterMs?: number
-  readonly claim?: StandingClaim
+  readonly claim?: ImpliedProgress
 }

@@ -6,7 +6,7 @@
 /** The base allowance of every request. */
 const FREE_BYTES = 512 * 1024 * 1024
 /** The additional allowance for each byte of the request's batches. */
-const BYTES_FOR_EACH = 100
+const ALLOWANCE_PER_BYTE = 100
 
 export interface UnpackingLimit {
   /** The maximum decompressed size of the next batch, given its compressed size. At least 1. */
@@ -19,19 +19,19 @@ export interface UnpackingLimit {
  * The total size of the request's batches so far, before and after decompression. It is plain data, so that it can be passed to another
  * thread.
  */
-export interface UnpackedSoFar {
+export interface DecompressionTotals {
   readonly packedBytes: number
   readonly unpackedBytes: number
 }
 
-export const NOTHING_UNPACKED: UnpackedSoFar = { packedBytes: 0, unpackedBytes: 0 }
+export const NOTHING_UNPACKED: DecompressionTotals = { packedBytes: 0, unpackedBytes: 0 }
 
-export class UnpackedBytes implements UnpackingLimit, UnpackedSoFar {
+export class UnpackedBytes implements UnpackingLimit, DecompressionTotals {
   packedBytes: number
   unpackedBytes: number
   readonly #freeBytes: number
 
-  constructor(soFar: UnpackedSoFar, freeBytes = FREE_BYTES) {
+  constructor(soFar: DecompressionTotals, freeBytes = FREE_BYTES) {
     this.packedBytes = soFar.packedBytes
     this.unpackedBytes = soFar.unpackedBytes
     this.#freeBytes = freeBytes
@@ -41,7 +41,7 @@ export class UnpackedBytes implements UnpackingLimit, UnpackedSoFar {
   allowedFor(batchBytes: number): number {
     this.packedBytes += batchBytes
     if (this.unpackedBytes === 0) return Number.POSITIVE_INFINITY
-    return Math.max(1, this.#freeBytes + this.packedBytes * BYTES_FOR_EACH - this.unpackedBytes)
+    return Math.max(1, this.#freeBytes + this.packedBytes * ALLOWANCE_PER_BYTE - this.unpackedBytes)
   }
 
   unpacked(bytes: number): void {

@@ -68,7 +68,7 @@ export class DirectoryHealth implements Disposable {
   async probe(directory: LogDirectory): Promise<boolean> {
     try {
       await directory.probe()
-      directory.works()
+      directory.clearFailure()
     } catch (error) {
       this.#failed(directory, error)
       if (!this.#isOver && this.#isLastLost(directory)) this.#options.onFailure(error)

@@ -39,7 +39,7 @@ const TURN_MS_MAX = 10
  */
 const OFFLINE_RETENTION_MS = 3 * 24 * 60 * 60 * 1000
 /** The error codes that are considered transient. */
-const PASSING_CODES = new Set(['ENOSPC', 'EDQUOT', 'EMFILE', 'ENFILE', 'ENOMEM'])
+const TRANSIENT_CODES = new Set(['ENOSPC', 'EDQUOT', 'EMFILE', 'ENFILE', 'ENOMEM'])
 
 export interface LogCleanerOptions extends WithProbes {
   readonly partitions: {
@@ -277,7 +277,7 @@ export class LogCleaner implements AsyncDisposable {
     this.failures.add()
     const fields = { topic, partition: index, error }
     const code = error instanceof JobError || error instanceof DiskError ? error.code : null
-    if (code !== null && PASSING_CODES.has(code)) {
+    if (code !== null && TRANSIENT_CODES.has(code)) {
       this.#options.logger.warn('Cannot compact a log; retrying later', {
         event: 'cleaner.compaction-postponed',
         ...taskFields('log-cleaner'),

@@ -268,7 +268,7 @@ test('retries failed file deletions at the next startup, even after a clean shut
   await one.time.run(30_000)
   one.disk.failNext({ operation: 'remove', path: `/data/t-0/${'0'.repeat(20)}.log.deleted`, code: 'EIO' })
   await one.stop()
-  assert.ok(one.partitions.closedWhole)
+  assert.ok(one.partitions.closedCleanly)
   one.directories[0]!.endUse(1)
   const left = () => one.disk.list('/data/t-0').filter(({ name }) => name.endsWith('.deleted')).length
   assert.equal(left(), 1)
@@ -470,7 +470,7 @@ test('removes segments whose deletion delay has not elapsed when the broker stop
   await one.stop()
   assert.deepEqual([one.names(), segmentsOf(one)], [['t-0'], ['3.log']])
   assert.equal(one.time.pendingTimers, 0)
-  assert.equal(one.partitions.closedWhole, true)
+  assert.equal(one.partitions.closedCleanly, true)
 })
 
 test('the segment jitter of a log stays the same when other settings change', async () => {

@@ -183,7 +183,7 @@ test('a broker stops within seconds after all its log directories were emptied',
     await one.time.run(SOON_MS)
     assert.match(`${one.failures[0]}`, /"\/data" were removed/, what)
     await one.stop()
-    assert.equal(one.partitions.closedWhole, false)
+    assert.equal(one.partitions.closedCleanly, false)
   }
 })
 
@@ -213,7 +213,7 @@ test('a broker stops if its metadata was removed, even if other log directories 
   await one.disk.removeTree('/first')
   one.disk.makeDirectory('/first')
   one.disk.makeDirectory('/second')
-  one.directories[1]!.works()
+  one.directories[1]!.clearFailure()
   await one.time.run(SOON_MS)
   assert.match(`${one.failures[0]}`, /"\/first" were removed/)
 })

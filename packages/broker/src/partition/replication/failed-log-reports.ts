@@ -31,7 +31,7 @@ export interface FailedLogReportsOptions {
 }
 
 /** The interval between reports of the same failed logs. */
-const REPORT_AGAIN_MS = 1000
+const REPORT_RETRY_MS = 1000
 /** The maximum number of logs in one request. */
 const LOGS_MAX = 5000
 
@@ -74,12 +74,12 @@ export class FailedLogReports implements Disposable {
     const { failedLogs, timers } = this.#options
     const { signal } = this.#stop
     for (let logs = [...failedLogs()]; logs.length > 0 && !signal.aborted; logs = [...failedLogs()]) {
-      const toReport = logs.filter((log) => this.#concernsOthers(log)).map((log) => this.#described(log))
+      const toReport = logs.filter((log) => this.#affectsOtherBrokers(log)).map((log) => this.#described(log))
       // Report all logs each time, so that partitions with no other leader candidate do not starve the rest.
       for (let at = 0; at < toReport.length && !signal.aborted; at += LOGS_MAX) {
         await this.#sendReport(toReport.slice(at, at + LOGS_MAX))
       }
-      await pause(REPORT_AGAIN_MS, { timers, signal })
+      await pause(REPORT_RETRY_MS, { timers, signal })
     }
     this.#reportedLosses.clear()
     this.#isReporting = false
@@ -90,7 +90,7 @@ export class FailedLogReports implements Disposable {
    * outside the ISR, for which no producer waits. But if a replica outside the ISR has lost its files, this is reported at least once, and
    * for as long as the replica is electable.
    */
-  #concernsOthers({ topicId, index, isCopied }: FailedLog): boolean {
+  #affectsOtherBrokers({ topicId, index, isCopied }: FailedLog): boolean {
     const { image, brokerId, isLost } = this.#options
     const partition = partitionOf(image(), topicId, index)
     if (isCopied === true) return partition?.leader === brokerId

@@ -47,7 +47,7 @@ export async function cleanableLog(log: Log, request: CleanableRequest): Promise
   const sources = log.compactableBelow(request.lastStableOffset)
   const parts = partsOf(sources)
   const dirty = parts.filter(({ endOffset }) => endOffset > firstDirtyOffset)
-  const ripe = rules.minLagMs === 0 ? dirty : await ripeAmong(log, dirty, { nowMs, minLagMs: rules.minLagMs })
+  const ripe = rules.minLagMs === 0 ? dirty : await olderThanMinLag(log, dirty, { nowMs, minLagMs: rules.minLagMs })
   const dirtyBytes = bytesOf(ripe)
   if (dirtyBytes === 0) return null
   const cleanBytes = bytesOf(parts.filter(({ baseOffset }) => baseOffset < firstDirtyOffset))
@@ -90,7 +90,7 @@ function firstDirty(log: Log, checkpoint = log.logStartOffset): number {
  * Returns the leading parts of the log that contain no record younger than `minLagMs`. A record with a future timestamp is treated as being
  * as old as the end of its segment. Otherwise it would block the compaction of everything after it until that timestamp is reached.
  */
-async function ripeAmong(
+async function olderThanMinLag(
   log: Log,
   dirty: readonly Part[],
   { nowMs, minLagMs }: { readonly nowMs: number; readonly minLagMs: number },

@@ -12,9 +12,9 @@ import { type Disk, DiskError } from '@ottla/base/disk'
 import { type Logger, taskFields } from '@ottla/base/logging'
 import type { DelayedRemovals, Log } from '@ottla/storage'
 import type { LogDirectory } from './log-directories.ts'
-import { unlessFailing, unlessRejected } from './unless-failing.ts'
+import { nullOnStorageFailure, unlessRejected } from './unless-failing.ts'
 
-export interface GoneDirectory {
+export interface DeletedDirectory {
   readonly directory: LogDirectory
   /** The name within the log directory. */
   readonly name: string
@@ -28,7 +28,7 @@ export interface DeletedDirectoriesOptions {
   readonly removals: DelayedRemovals
   readonly logger: Logger
   /** Whether a new partition has reused the directory name. */
-  readonly isUsed: (gone: GoneDirectory) => boolean
+  readonly isUsed: (gone: DeletedDirectory) => boolean
 }
 
 export class DeletedDirectories {
@@ -43,7 +43,7 @@ export class DeletedDirectories {
   }
 
   /** Starts closing the logs immediately. Resolves when they are closed and the directories renamed. */
-  remove(gone: readonly GoneDirectory[], delayMs: number): Promise<void> {
+  remove(gone: readonly DeletedDirectory[], delayMs: number): Promise<void> {
     const closed = this.#takeNames(gone, { areLogsOpen: true }).then((left) => this.#removeLater(gone, left, delayMs))
     this.#closings = Promise.all([this.#closings, closed])
     return closed
@@ -60,7 +60,7 @@ export class DeletedDirectories {
     await this.#closings
   }
 
-  async #closeLogs(gone: readonly GoneDirectory[]): Promise<void> {
+  async #closeLogs(gone: readonly DeletedDirectory[]): Promise<void> {
     for (const { status, ...outcome } of await Promise.allSettled(gone.map(({ log }) => log?.abandon()))) {
       if (status === 'rejected')
         this.#options.logger.error('Cannot close the log of a deleted partition; removing its files anyway', {
@@ -70,7 +70,7 @@ export class DeletedDirectories {
     }
   }
 
-  #removeLater(gone: readonly GoneDirectory[], left: ReadonlySet<GoneDirectory>, delayMs: number): void {
+  #removeLater(gone: readonly DeletedDirectory[], left: ReadonlySet<DeletedDirectory>, delayMs: number): void {
     this.#options.removals.after(delayMs, async () => {
       const again = [...left].filter((one) => !this.#options.isUsed(one))
       const stillLeft = await this.#takeNames(again, { areLogsOpen: false })
@@ -85,10 +85,10 @@ export class DeletedDirectories {
    * removed. Otherwise a crash could restore a directory under its old name without its topic id.
    */
   async #takeNames(
-    gone: readonly GoneDirectory[],
+    gone: readonly DeletedDirectory[],
     { areLogsOpen }: { readonly areLogsOpen: boolean },
-  ): Promise<ReadonlySet<GoneDirectory>> {
-    const left = new Map<GoneDirectory, DiskError>()
+  ): Promise<ReadonlySet<DeletedDirectory>> {
+    const left = new Map<DeletedDirectory, DiskError>()
     const groups = Map.groupBy(gone, (one) => one.directory)
     await Promise.all(
       Array.from(groups, async ([directory, own]) => {
@@ -111,8 +111,8 @@ export class DeletedDirectories {
 
   async #rename(
     { checkpoints }: LogDirectory,
-    own: readonly GoneDirectory[],
-    left: Map<GoneDirectory, DiskError>,
+    own: readonly DeletedDirectory[],
+    left: Map<DeletedDirectory, DiskError>,
   ): Promise<void> {
     // The flush may fail on a full disk, and the topic may have been deleted to free space. Ignoring the failure is safe, because the
     // checkpoints are written before the name is reused.
@@ -121,21 +121,21 @@ export class DeletedDirectories {
   }
 }
 
-function pathOf({ directory, name }: Pick<GoneDirectory, 'directory' | 'name'>): string {
+function pathOf({ directory, name }: Pick<DeletedDirectory, 'directory' | 'name'>): string {
   return `${directory.path}/${name}`
 }
 
 /**
  * Renames the directory for deletion. Does nothing if it does not exist, because it was removed manually, or renamed by an earlier attempt.
  */
-function rename(disk: Disk, gone: GoneDirectory): void {
+function rename(disk: Disk, gone: DeletedDirectory): void {
   const path = pathOf(gone)
-  if (unlessFailing(() => disk.exists(path)) !== false) disk.rename(path, gone.renamedTo)
+  if (nullOnStorageFailure(() => disk.exists(path)) !== false) disk.rename(path, gone.renamedTo)
 }
 
 async function attempt(
-  gone: readonly GoneDirectory[],
-  left: Map<GoneDirectory, DiskError>,
+  gone: readonly DeletedDirectory[],
+  left: Map<DeletedDirectory, DiskError>,
   act: () => Promise<void>,
 ): Promise<void> {
   try {

@@ -252,6 +252,6 @@ test('a broker can start on a full disk, but assumes possible data loss at the f
   disk.capacityBytes = 0
   const directory = open(disk)
   directory.beginUse({ bootId: 'first', brokerEpoch: 7 })
-  assert.equal(directory.wholeEpoch('first'), null)
+  assert.equal(directory.intactBrokerEpoch('first'), null)
   directory[Symbol.dispose]()
 })

@@ -35,7 +35,7 @@ import {
 import type { Journal, JournalLimits, JournalOptions } from '@ottla/storage/journal'
 import { type MetaProperties, RESERVATION, readMetaProperties, reservedProperties } from './meta-properties.ts'
 import { TruncatedRecords } from './truncated-records.ts'
-import { unlessFailing, unlessRejected } from './unless-failing.ts'
+import { nullOnStorageFailure, unlessRejected } from './unless-failing.ts'
 
 const LOCK = '.lock'
 const CLEAN_SHUTDOWN = '.kafka_cleanshutdown'
@@ -47,7 +47,7 @@ const PROBE = '.ottla-probe'
 /** The size of the probe file, which is roughly that of a typical write. */
 const PROBE_BYTES = 256 * 1024
 /** Errors that are transient, or that an operator can fix while the broker is running. */
-const PASSING_ERRORS: ReadonlySet<string> = new Set(['ENOSPC', 'EDQUOT', 'EROFS', 'EMFILE', 'ENFILE', 'ENOMEM'])
+const TRANSIENT_ERRORS: ReadonlySet<string> = new Set(['ENOSPC', 'EDQUOT', 'EROFS', 'EMFILE', 'ENFILE', 'ENOMEM'])
 
 /** Identifies one broker process, and the machine boot during which it ran. */
 export interface Run {
@@ -62,7 +62,7 @@ type JournalChoice = JournalLimits &
     readonly directories?: readonly LogDirectory[]
   }
 
-const UNTOLD: Run = { bootId: null, brokerEpoch: -1 }
+const UNKNOWN_RUN: Run = { bootId: null, brokerEpoch: -1 }
 
 /** Thrown if the broker cannot use the directory. The message gives the reason and the remedy. */
 export class LogDirectoryError extends Error {
@@ -159,7 +159,7 @@ export class LogDirectory {
    * considered transient.
    */
   get isLost(): boolean {
-    return this.#failure !== null && !PASSING_ERRORS.has(this.#failure.code)
+    return this.#failure !== null && !TRANSIENT_ERRORS.has(this.#failure.code)
   }
 
   /** The node id in `meta.properties`; null if there is none. */
@@ -171,14 +171,14 @@ export class LogDirectory {
   /** Whether `meta.properties` existed and has since been deleted. In that case the other files have been deleted too, or soon will be. */
   get isEmptied(): boolean {
     if (!this.#isIdentified) return false
-    return unlessFailing(() => !this.#disk.exists(`${this.path}/${META_PROPERTIES_NAME}`)) ?? false
+    return nullOnStorageFailure(() => !this.#disk.exists(`${this.path}/${META_PROPERTIES_NAME}`)) ?? false
   }
 
   failed(error: DiskError): void {
     this.#failure = error
   }
 
-  works(): void {
+  clearFailure(): void {
     this.#failure = null
   }
 
@@ -211,7 +211,7 @@ export class LogDirectory {
    * The broker epoch of the previous process, if all its writes have survived: either it closed every log cleanly, or the machine has not
    * rebooted, so the page cache kept the unsynced data. Null if some writes may be lost.
    */
-  wholeEpoch(bootId: string | null): number | null {
+  intactBrokerEpoch(bootId: string | null): number | null {
     const path = `${this.path}/${BOOT}`
     if (this.wasCleanlyStopped || bootId === null || !this.#disk.exists(path)) return this.stoppedEpoch
     const written = this.#disk.readFile(path).toString()
@@ -265,7 +265,7 @@ export class LogDirectory {
   }
 
   /** Removes the clean shutdown marker: see the crash rule at the top of this file. */
-  beginUse(run: Run = UNTOLD): void {
+  beginUse(run: Run = UNKNOWN_RUN): void {
     const paths = [CLEAN_SHUTDOWN, LOG_SUMMARIES_NAME].map((name) => `${this.path}/${name}`)
     const left = paths.filter((path) => this.#disk.exists(path))
     for (const path of left) this.#disk.remove(path)
@@ -279,7 +279,7 @@ export class LogDirectory {
     if (bootId === null) return
     // The write may fail on a full disk. If the file is missing or incomplete, the next start assumes that this process may have lost
     // records.
-    unlessFailing(() => {
+    nullOnStorageFailure(() => {
       const file = this.#disk.open(path, { create: true })
       try {
         file.write(Buffer.from(JSON.stringify({ brokerEpoch, bootId })), 0)
@@ -375,7 +375,7 @@ export class LogDirectory {
  */
 export function stoppedEpochOf(directories: readonly LogDirectory[], bootId: string | null = null): number | null {
   const used = directories.filter(({ nodeId }) => nodeId !== null)
-  const epochs = new Set(used.map((directory) => directory.wholeEpoch(bootId)))
+  const epochs = new Set(used.map((directory) => directory.intactBrokerEpoch(bootId)))
   return epochs.size === 1 ? [...epochs][0]! : null
 }
 
@@ -389,7 +389,7 @@ export function directoryOfBroker(shared: string, id: number): string {
  * partitions of a deleted topic "broker", and rename them.
  */
 function rejectMultiBrokerData(disk: Disk, path: string): void {
-  if (!isOfSeveral(disk, path)) return
+  if (!isMultiBrokerDirectory(disk, path)) return
   throw new LogDirectoryError(
     `Cannot use the data directory "${resolve(path)}" for one broker: it holds the data of several brokers. ` +
       'Start them together with --brokers, or give this broker its own directory with --data.',
@@ -401,7 +401,7 @@ function rejectMultiBrokerData(disk: Disk, path: string): void {
  * would appear to exist without their records.
  */
 export function rejectSingleBrokerData(disk: Disk, path: string): void {
-  if (!disk.exists(`${path}/${META_PROPERTIES_NAME}`) || isOfSeveral(disk, path)) return
+  if (!disk.exists(`${path}/${META_PROPERTIES_NAME}`) || isMultiBrokerDirectory(disk, path)) return
   throw new LogDirectoryError(
     `Cannot use the data directory "${resolve(path)}" for several brokers: it holds the data of one broker. ` +
       'Start that broker without --brokers, or give these brokers their own directory with --data.',
@@ -409,7 +409,7 @@ export function rejectSingleBrokerData(disk: Disk, path: string): void {
 }
 
 /** Whether this is the shared data directory of a formatted multi-broker cluster. */
-export function isOfSeveral(disk: Pick<Disk, 'exists'>, path: string): boolean {
+export function isMultiBrokerDirectory(disk: Pick<Disk, 'exists'>, path: string): boolean {
   return disk.exists(`${directoryOfBroker(path, 1)}/${META_PROPERTIES_NAME}`)
 }
 

@@ -12,7 +12,7 @@ import { possibleLeaders } from '../../cluster/controller/partition-change.ts'
 const NAMED_MAX = 100
 
 /** A partition that has no files on this broker. */
-export interface WantingPartition {
+export interface PartitionWithoutFiles {
   readonly name: string
   readonly image: PartitionImage
   /** `unclean.leader.election.enable` of its topic. */
@@ -63,7 +63,7 @@ export class MissingDirectories {
   }
 
   /** Whether the partition must stay offline because its records may be in a missing directory. */
-  mayHave(key: string, { name, image, mayLoseRecords }: WantingPartition): boolean {
+  mayHave(key: string, { name, image, mayLoseRecords }: PartitionWithoutFiles): boolean {
     const mayBeThere = this.#isStarted ? this.#waiting.has(key) : this.isAny
     if (!mayBeThere || this.#isCopied(image)) return false
     if (!mayLoseRecords) {

@@ -25,7 +25,7 @@ export interface OfflineLogsOptions {
   readonly timers: Timers
   /** Called when a log has gone offline, or its retry has failed. */
   readonly onFailed: () => void
-  /** Called with the keys of all logs that are due. The owner must call `failed` or `cameBack` for each. */
+  /** Called with the keys of all logs that are due. The owner must call `failed` or `markOnline` for each. */
   readonly onDue: (keys: readonly string[]) => void
 }
 
@@ -66,7 +66,7 @@ export class OfflineLogs {
     this.#options.onFailed()
   }
 
-  cameBack(key: string): void {
+  markOnline(key: string): void {
     const failures = this.#failures.get(key)
     if (failures?.isOffline !== true) return
     this.#offlineCount--

@@ -30,9 +30,9 @@ import {
   readPartitionMetadata,
   stampOf,
 } from '@ottla/storage'
-import { DeletedDirectories, type GoneDirectory } from './deleted-directories.ts'
+import { DeletedDirectories, type DeletedDirectory } from './deleted-directories.ts'
 import type { LogDirectory } from './log-directories.ts'
-import { unlessFailing, unlessRejected } from './unless-failing.ts'
+import { nullOnStorageFailure, unlessRejected } from './unless-failing.ts'
 
 /** The reasons for renaming a directory to `-stray`. Its records are always preserved. */
 const STRAY_REASONS = {
@@ -71,7 +71,7 @@ export interface PlaceOptions {
   readonly mayStartEmpty: boolean
 }
 
-export interface GonePartition {
+export interface DeletedPartition {
   readonly partition: PartitionName
   readonly directory: LogDirectory
   /** Null if the log is not open. */
@@ -104,7 +104,7 @@ export class PartitionDirectories {
   constructor(options: PartitionDirectoriesOptions) {
     this.#options = options
     this.#names = new Map(options.directories.map((directory) => [directory, new Set()]))
-    const isUsed = ({ directory, name }: GoneDirectory): boolean =>
+    const isUsed = ({ directory, name }: DeletedDirectory): boolean =>
       this.#placing.has(name) || this.#namesIn(directory).has(name)
     this.#deleted = new DeletedDirectories({ ...options, isUsed })
   }
@@ -127,7 +127,10 @@ export class PartitionDirectories {
    * Returns the log's summary from the last clean shutdown, if its files have not changed since and no other log directory has a directory
    * with the same name. The partition then stays in its log directory. Otherwise returns null.
    */
-  recall(partition: PartitionName, topicId: string): { directory: LogDirectory; summary: LogSummary } | null {
+  cleanShutdownSummary(
+    partition: PartitionName,
+    topicId: string,
+  ): { directory: LogDirectory; summary: LogSummary } | null {
     const name = directoryName(partition)
     const [directory, ...others] = this.#unclaimed.get(name) ?? []
     const log = directory?.remembered.get(name)
@@ -159,7 +162,7 @@ export class PartitionDirectories {
     const { directories } = this.#options
     const name = directoryName(partition)
     this.#unclaimed.delete(name)
-    this.#takeBack(name)
+    this.#undoPlacement(name)
     await Promise.all(directories.map((one) => this.#deleted.left(one, name)))
     const holders = directories.filter((one) => this.#holds(one, name))
     const owners = new Map(holders.map((one) => [one, this.#ownerOf(`${one.path}/${name}`)]))
@@ -207,7 +210,7 @@ export class PartitionDirectories {
    * Whether the partition's log is unchanged since the previous process exited. If not, this process has created it, perhaps partially, or
    * has written to it, and the clean shutdown marker does not apply to it.
    */
-  isAsFound(partition: PartitionName): boolean {
+  isUnchangedSinceStartup(partition: PartitionName): boolean {
     return this.#asFound.has(directoryName(partition))
   }
 
@@ -215,7 +218,7 @@ export class PartitionDirectories {
    * Undoes `place` for a log that could not be opened. The chosen log directory may have failed, and the next attempt may choose
    * another.
    */
-  #takeBack(name: string): void {
+  #undoPlacement(name: string): void {
     const chosen = this.#chosen.get(name)
     if (chosen !== undefined) this.#namesIn(chosen).delete(name)
     this.#chosen.delete(name)
@@ -267,7 +270,7 @@ export class PartitionDirectories {
    * Closes the logs immediately. Their directories are renamed asynchronously, and removed after `delayMs`. Resolves when the logs are
    * closed and the directories renamed.
    */
-  remove(gone: readonly GonePartition[], delayMs: number): Promise<void> {
+  remove(gone: readonly DeletedPartition[], delayMs: number): Promise<void> {
     for (const { directory, partition } of gone) {
       this.#namesIn(directory).delete(directoryName(partition))
       directory.checkpoints.remove(partition.topicName, partition.index)
@@ -276,12 +279,12 @@ export class PartitionDirectories {
   }
 
   /** Returns the topic's partitions that have a directory on this broker, but no open log. Unreadable directories are skipped. */
-  find({ id, name: topicName }: { id: string; name: string }, indexes: readonly number[]): GonePartition[] {
+  find({ id, name: topicName }: { id: string; name: string }, indexes: readonly number[]): DeletedPartition[] {
     return indexes.flatMap((index) => {
       const partition = { topicName, index }
-      this.#takeBack(directoryName(partition))
+      this.#undoPlacement(directoryName(partition))
       const isIts = ({ path }: LogDirectory): boolean => this.#belongsTo(id, `${path}/${directoryName(partition)}`)
-      const directory = this.#options.directories.find((one) => unlessFailing(() => isIts(one)) === true)
+      const directory = this.#options.directories.find((one) => nullOnStorageFailure(() => isIts(one)) === true)
       return directory === undefined ? [] : [{ partition, directory, log: null }]
     })
   }
@@ -295,7 +298,7 @@ export class PartitionDirectories {
     return this.#deleted.close()
   }
 
-  readonly #named = ({ directory, partition, log }: GonePartition): GoneDirectory => {
+  readonly #named = ({ directory, partition, log }: DeletedPartition): DeletedDirectory => {
     const name = directoryName(partition)
     this.#chosen.delete(name)
     const others = this.#unclaimed.get(name)?.filter((one) => one !== directory)
@@ -309,7 +312,7 @@ export class PartitionDirectories {
    */
   #holds(directory: LogDirectory, name: string): boolean {
     const { disk } = this.#options
-    return unlessFailing(() => disk.exists(`${directory.path}/${name}`)) ?? this.#namesIn(directory).has(name)
+    return nullOnStorageFailure(() => disk.exists(`${directory.path}/${name}`)) ?? this.#namesIn(directory).has(name)
   }
 
   #isRemembered({ topicName, index }: PartitionName): boolean {

@@ -13,7 +13,7 @@ import { type Disk, DiskError, type DiskFile, type SyncQueue } from '@ottla/base
 import { endOffsetOf } from '@ottla/protocol/records'
 import { fileName, LOG_SUFFIX, type Log } from '@ottla/storage'
 import type { DisklessRecords } from './diskless-records.ts'
-import { unlessFailing } from './unless-failing.ts'
+import { nullOnStorageFailure } from './unless-failing.ts'
 
 export const TRUNCATED_NAME = '.ottla_truncated'
 export const LOSS_REASONS = ['committed', 'possibly-committed', 'unclean-election'] as const
@@ -85,7 +85,7 @@ export class TruncatedRecords {
       isComplete = await this.#copy(log, { ...options, file })
     } finally {
       file.close()
-      if (!isComplete) unlessFailing(() => this.#disk.remove(file.path))
+      if (!isComplete) nullOnStorageFailure(() => this.#disk.remove(file.path))
     }
     if (isComplete) await this.#disk.replaceName(file.path, options.path)
     return isComplete
@@ -122,7 +122,7 @@ export class TruncatedRecords {
    * not report their free space.
    */
   #requireSpace(bytes: number): void {
-    const usableBytes = unlessFailing(() => this.#disk.space(this.#logDirectory).usableBytes) ?? Infinity
+    const usableBytes = nullOnStorageFailure(() => this.#disk.space(this.#logDirectory).usableBytes) ?? Infinity
     if (usableBytes >= bytes + FREE_BYTES_MIN) return
     const needed = `the copy needs at least ${bytes + FREE_BYTES_MIN}`
     throw new DiskError(`"${this.#logDirectory}" has ${usableBytes} free bytes, but ${needed}`, 'ENOSPC')
@@ -134,7 +134,7 @@ export class TruncatedRecords {
    */
   bytes(): Readonly<Sizes> {
     const scan = this.#scan ?? this.#scanAll()
-    const isUnfinished = unlessFailing(() => {
+    const isUnfinished = nullOnStorageFailure(() => {
       for (let entries = 0; entries < SCANNED_ENTRIES_MAX; entries++) if (scan.next().done) return false
       return true
     })

@@ -2,7 +2,7 @@ import { DiskError } from '@ottla/base/disk'
 import { LogOfflineError } from '@ottla/storage'
 
 /** Returns the result of `act`, or null if the log is offline or the disk fails. Other errors are rethrown. */
-export function unlessFailing<T>(act: () => T): T | null {
+export function nullOnStorageFailure<T>(act: () => T): T | null {
   try {
     return act()
   } catch (error) {
@@ -10,7 +10,7 @@ export function unlessFailing<T>(act: () => T): T | null {
   }
 }
 
-/** Like `unlessFailing`, for a promise. */
+/** Like `nullOnStorageFailure`, for a promise. */
 export function unlessRejected<T>(acting: Promise<T>): Promise<T | null> {
   return acting.catch(nullFor)
 }

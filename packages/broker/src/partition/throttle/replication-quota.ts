@@ -44,14 +44,14 @@ export class ReplicationQuota {
 
   record(bytes: number, nowMs: number): void {
     this.throttledBytes.add(bytes)
-    this.#earn(nowMs)
+    this.#refillCredit(nowMs)
     this.#credit -= bytes
     this.#recordedMs = nowMs
   }
 
   /** The bytes that may be transferred now. If this is 0 or less, nothing may be transferred for `waitMs`. */
   availableBytes(nowMs: number): number {
-    this.#earn(nowMs)
+    this.#refillCredit(nowMs)
     return this.#credit
   }
 
@@ -71,7 +71,7 @@ export class ReplicationQuota {
     return (this.#settings.bytesPerSecond * forMs) / 1000
   }
 
-  #earn(nowMs: number): void {
+  #refillCredit(nowMs: number): void {
     if (this.#isUnlimited) return
     const { windows, windowMs } = this.#settings
     const earned = this.#credit + this.#allowedBytes(nowMs - (this.#creditMs ?? nowMs))

@@ -10,7 +10,7 @@ import { DiskError, type DiskOperation } from '@ottla/base/disk'
 import { batchesIn, batchLastOffset } from '@ottla/protocol/records'
 import type { ReadLease } from '@ottla/storage'
 import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
-import { PromisedWaiter } from '../../partition/leader/offset-waiters.ts'
+import { PromiseWaiter } from '../../partition/leader/offset-waiters.ts'
 import type { AppendResult } from '../../partition/leader/partition-requests.ts'
 import type { Partition } from '../../partition/partition.ts'
 import type { EventName } from './events.ts'
@@ -133,10 +133,10 @@ function appendTo(
   { process }: Scene,
   model: LogModel,
   { source, acks }: { source: Buffer; acks: -1 | 0 | 1 },
-): AppendResult & Pick<PromisedWaiter, 'whenSafe'> {
+): AppendResult & Pick<PromiseWaiter, 'whenSafe'> {
   // Overwrite the buffer after the append, because the broker reuses its read buffer immediately.
   const buffer = Buffer.from(source)
-  const waiter = new PromisedWaiter()
+  const waiter = new PromiseWaiter()
   const result = process.find(model).append({ buffer, at: 0, end: buffer.length, acks, timeoutMs: TIMEOUT_MS, waiter })
   buffer.fill(0xaa)
   assert(result.kind !== 'storing', 'The log must store the records itself, because the topic is not diskless')

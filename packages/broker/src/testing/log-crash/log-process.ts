@@ -13,7 +13,7 @@ import { OpenSegments, TailBudget } from '@ottla/storage'
 // Loads the journal before simulated time begins.
 import '@ottla/storage/testing/log-fixture.ts'
 import { emptyImage, type TopicImage } from '@ottla/metadata'
-import { type Lie, ProcessDisk } from '@ottla/storage/testing/process-disk.ts'
+import { type IgnoredSync, ProcessDisk } from '@ottla/storage/testing/process-disk.ts'
 import type { Partition } from '../../partition/partition.ts'
 import { Partitions } from '../../partition/partitions.ts'
 import { LogDirectory } from '../../partition/storage/log-directories.ts'
@@ -58,7 +58,7 @@ export class LogMachine {
   readonly disk: MemoryDisk
   readonly paths: readonly string[]
   readonly topics: readonly MachineTopic[]
-  readonly lie: Lie | null
+  readonly lie: IgnoredSync | null
   /** Whether the logs use a journal. */
   readonly hasJournal: boolean
   /** A separate random source for the journal, so that no key or incarnation is generated twice. */
@@ -67,7 +67,7 @@ export class LogMachine {
   time = new FakeTime({ wallMs: WALL_MS })
   #renewals = 0
 
-  constructor(seed: string, options: { lie?: Lie | null } = {}) {
+  constructor(seed: string, options: { lie?: IgnoredSync | null } = {}) {
     this.random = seededRandom(`ground ${seed}`)
     this.lie = options.lie ?? null
     this.hasJournal = seededRandom(`journal ${seed}`).below(4) > 0
@@ -290,7 +290,7 @@ export class LogProcess {
     this.machine.disk.releaseSyncs()
     await this.until(this.partitions[Symbol.asyncDispose]())
     const areEmpty = await this.until(Promise.all(this.#directories.map((directory) => directory.closeJournal())))
-    const isWhole = this.partitions.closedWhole && !areEmpty.includes(false) && this.#markEnd()
+    const isWhole = this.partitions.closedCleanly && !areEmpty.includes(false) && this.#markEnd()
     if (this.hasCrashed) throw new ProcessEnded()
     for (const directory of this.#directories) directory[Symbol.dispose]()
     if (isWhole) assert.equal(this.#disk.openFiles, 0, 'Every file is closed')

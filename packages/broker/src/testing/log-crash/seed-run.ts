@@ -9,7 +9,7 @@
 import assert from 'node:assert/strict'
 import { type Random, seededRandom } from '@ottla/base'
 import { LOG_SUFFIX, type Log } from '@ottla/storage'
-import type { Lie } from '@ottla/storage/testing/process-disk.ts'
+import type { IgnoredSync } from '@ottla/storage/testing/process-disk.ts'
 import type { Partition } from '../../partition/partition.ts'
 import { ACTIONS, type Action, releaseLease, type Scene } from './actions.ts'
 import { type EventName, Events } from './events.ts'
@@ -35,7 +35,7 @@ export interface SeedRun {
 /** Runs the test with one seed. If a log violates a guarantee, throws an error with the seed and the end of the transcript. */
 export async function runSeed(
   seed: string,
-  options: { lie?: Lie; onLine?: (line: string) => void } = {},
+  options: { lie?: IgnoredSync; onLine?: (line: string) => void } = {},
 ): Promise<SeedRun> {
   const run = new Run(seed, options)
   try {
@@ -81,7 +81,7 @@ class Run {
   #faults = { sync: false, any: false }
   #processes = 0
 
-  constructor(seed: string, { lie, onLine = () => {} }: { lie?: Lie; onLine?: (line: string) => void }) {
+  constructor(seed: string, { lie, onLine = () => {} }: { lie?: IgnoredSync; onLine?: (line: string) => void }) {
     this.#random = seededRandom(`run ${seed}`)
     this.#moves = seededRandom(`moves ${seed}`)
     this.#machine = new LogMachine(seed, { lie: lie ?? null })

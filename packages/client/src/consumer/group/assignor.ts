@@ -49,7 +49,7 @@ export function inOrder(members: readonly AssignorMember[]): AssignorMember[] {
 }
 
 /** Whether rack-aware assignment can make a difference for these members and partitions. */
-export function racksMatter(
+export function useRackAwareAssignment(
   members: readonly AssignorMember[],
   partitions: readonly ReadonlySet<string>[] | undefined,
 ): boolean {

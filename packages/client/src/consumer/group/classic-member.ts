@@ -54,7 +54,7 @@ export class ClassicMember {
   readonly #protocol: EmbeddedProtocol
   readonly #rejoin: WakeableSleep
   #signal = AbortSignal.abort()
-  #beating = new AbortController()
+  #heartbeatAbort = new AbortController()
   #memberId = ''
   #generation = -1
   #needsJoin = true
@@ -91,7 +91,7 @@ export class ClassicMember {
     } catch (error) {
       if (!signal.aborted) this.#protocol.fail(error instanceof Error ? error : new Error(String(error)))
     } finally {
-      this.#beating.abort()
+      this.#heartbeatAbort.abort()
     }
   }
 
@@ -137,7 +137,7 @@ export class ClassicMember {
   async #round(): Promise<void> {
     const finishing = this.#protocol.beforeJoin()
     if (finishing !== null) await finishing
-    this.#beating.abort()
+    this.#heartbeatAbort.abort()
     this.#confirmedMs = Number.NEGATIVE_INFINITY
     // A heartbeat may have requested a rejoin meanwhile. This join satisfies that request.
     this.#needsJoin = false
@@ -148,7 +148,7 @@ export class ClassicMember {
     if (assignment === null) return
     this.#confirmedMs = sentMs
     this.#failures = 0
-    this.#startBeating()
+    this.#startHeartbeats()
     await this.#protocol.adopt(assignment)
   }
 
@@ -202,15 +202,15 @@ export class ClassicMember {
     return error === 'NONE' ? response.assignment : null
   }
 
-  #startBeating(): void {
-    this.#beating = new AbortController()
-    const signal = AbortSignal.any([this.#beating.signal, this.#signal])
-    this.#beat(signal).catch((error: unknown) => {
+  #startHeartbeats(): void {
+    this.#heartbeatAbort = new AbortController()
+    const signal = AbortSignal.any([this.#heartbeatAbort.signal, this.#signal])
+    this.#heartbeat(signal).catch((error: unknown) => {
       if (!signal.aborted) this.#protocol.fail(error instanceof Error ? error : new Error(String(error)))
     })
   }
 
-  async #beat(signal: AbortSignal): Promise<void> {
+  async #heartbeat(signal: AbortSignal): Promise<void> {
     const {
       coordinator,
       client,

@@ -35,10 +35,10 @@ interface IdentifiedPartition extends GroupPartition {
   readonly topicId: string
 }
 
-const JOIN_EPOCH = 0
-const LEAVE_EPOCH = -1
+const JOIN_GROUP_MEMBER_EPOCH = 0
+const LEAVE_GROUP_MEMBER_EPOCH = -1
 /** The epoch with which a static member leaves temporarily. */
-const LEAVE_FOR_A_WHILE_EPOCH = -2
+const LEAVE_GROUP_STATIC_MEMBER_EPOCH = -2
 /** The heartbeat interval that applies until the coordinator specifies an interval, in ms. */
 const HEARTBEAT_INTERVAL_MS = 3_000
 /** The first version of ConsumerGroupHeartbeat that supports a subscription pattern. */
@@ -54,7 +54,7 @@ export class ConsumerMembership implements Membership {
   readonly #memberId: string
   readonly #due: WakeableSleep
   #signal = AbortSignal.abort()
-  #epoch = JOIN_EPOCH
+  #epoch = JOIN_GROUP_MEMBER_EPOCH
   #intervalMs = HEARTBEAT_INTERVAL_MS
   #owned: readonly IdentifiedPartition[] = []
   #target: readonly IdentifiedPartition[] = []
@@ -82,7 +82,7 @@ export class ConsumerMembership implements Membership {
     this.#signal = signal
     try {
       while (!signal.aborted) {
-        await this.#beat()
+        await this.#heartbeat()
         const { backoff, ports } = this.#options.client
         const againMs = backoffMs(Math.max(1, this.#failures), { backoff, random: ports.random })
         await this.#due.sleep(this.#failures > 0 ? Math.min(againMs, this.#intervalMs) : this.#intervalMs, signal)
@@ -100,7 +100,7 @@ export class ConsumerMembership implements Membership {
   }
 
   async leave({ signal }: { readonly signal: AbortSignal }): Promise<void> {
-    this.#epoch = this.#options.groupInstanceId === null ? LEAVE_EPOCH : LEAVE_FOR_A_WHILE_EPOCH
+    this.#epoch = this.#options.groupInstanceId === null ? LEAVE_GROUP_MEMBER_EPOCH : LEAVE_GROUP_STATIC_MEMBER_EPOCH
     await this.#sendLeave(this.#epoch, signal)
   }
 
@@ -115,7 +115,7 @@ export class ConsumerMembership implements Membership {
     })
   }
 
-  async #beat(): Promise<void> {
+  async #heartbeat(): Promise<void> {
     const { coordinator, lane } = this.#options
     const subscription = this.#subscription
     const { request, sentOwned } = this.#request()
@@ -148,7 +148,7 @@ export class ConsumerMembership implements Membership {
     const { coordinator, groupInstanceId: instanceId } = this.#options
     const subscription = this.#subscription
     const { rebalanceTimeoutMs, serverAssignor, rack: rackId } = this.#options
-    const isAll = this.#sendsFull || this.#epoch === JOIN_EPOCH
+    const isAll = this.#sendsFull || this.#epoch === JOIN_GROUP_MEMBER_EPOCH
     const sentOwned = isAll || this.#sendsOwned ? this.#owned : null
     const isPattern = 'pattern' in subscription
     const request = {
@@ -227,7 +227,7 @@ export class ConsumerMembership implements Membership {
   }
 
   async #onError(error: ReturnType<typeof errorName>, message: string | null): Promise<void> {
-    const isMember = this.#epoch > JOIN_EPOCH
+    const isMember = this.#epoch > JOIN_GROUP_MEMBER_EPOCH
     const isFenced =
       error === 'FENCED_MEMBER_EPOCH' ||
       error === 'UNKNOWN_MEMBER_ID' ||
@@ -248,7 +248,7 @@ export class ConsumerMembership implements Membership {
    * ids.
    */
   async #releaseInstance(): Promise<boolean> {
-    const { errorCode } = await this.#sendLeave(LEAVE_FOR_A_WHILE_EPOCH, this.#signal)
+    const { errorCode } = await this.#sendLeave(LEAVE_GROUP_STATIC_MEMBER_EPOCH, this.#signal)
     // UNKNOWN_MEMBER_ID means that the holder's session has expired meanwhile, so the instance id is also free.
     return ['NONE', 'UNKNOWN_MEMBER_ID'].includes(errorName(errorCode))
   }
@@ -260,7 +260,7 @@ export class ConsumerMembership implements Membership {
 
   async #lose(): Promise<void> {
     this.#losses++
-    this.#epoch = JOIN_EPOCH
+    this.#epoch = JOIN_GROUP_MEMBER_EPOCH
     this.#target = []
     const hadSome = this.#owned.length > 0
     this.#owned = []

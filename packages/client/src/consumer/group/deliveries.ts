@@ -48,7 +48,7 @@ export class Deliveries {
   readonly #current = new Set<Delivery>()
   readonly #timers: Timers
   /** Tracks the application's processing time while no reader is active. */
-  #elsewhere = new Work()
+  #workOutsideReader = new Work()
   /** The partition whose batch was left unfinished when a `for await` loop exited early. */
   #left: OwnedPartition | null = null
   /** The handler calls that have called `leave`. */
@@ -85,7 +85,7 @@ export class Deliveries {
   /** The work that is subject to the processing timeout. */
   get works(): Iterable<Work> {
     if (this.#partitions.areAllPaused) return []
-    return this.areRead ? this.#current : [this.#elsewhere]
+    return this.areRead ? this.#current : [this.#workOutsideReader]
   }
 
   /** The partitions that a handler or a loop is processing. */
@@ -105,7 +105,7 @@ export class Deliveries {
   }
 
   endReading(): void {
-    this.#elsewhere = new Work()
+    this.#workOutsideReader = new Work()
     this.#reader = NO_READER
   }
 
@@ -158,12 +158,12 @@ export class Deliveries {
     if (!isExhausted && !this.#reader.callsHandlers) this.#left = owned
     // Keep tracking the lost partition, because the application may still hold results for a record that will be redelivered.
     if (owned.progress.isLost && delivery.lease.isProcessedLate) this.#partitions.handedOver ??= owned
-    const comesAgain = owned.progress.end(delivery.lease, { isExhausted })
-    if (comesAgain) this.#fetcher.putBack(batch)
+    const retryOrDeadLetter = owned.progress.end(delivery.lease, { isExhausted })
+    if (retryOrDeadLetter) this.#fetcher.putBack(batch)
     owned.release()
     if (delivery.isShown) this.#fetcher.memory.keep(batch)
-    else if (isExhausted && !comesAgain) this.#fetcher.memory.free(batch)
-    if (!comesAgain || delivery.pauseMs === 0) return this.#fetcher.release(batch)
+    else if (isExhausted && !retryOrDeadLetter) this.#fetcher.memory.free(batch)
+    if (!retryOrDeadLetter || delivery.pauseMs === 0) return this.#fetcher.release(batch)
     void this.#releaseAfter(pause(delivery.pauseMs, { timers: this.#timers, signal: owned.beginBackoff() }), batch)
   }
 

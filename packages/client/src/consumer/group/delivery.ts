@@ -104,7 +104,7 @@ export class Delivery extends Work {
 
   /** Marks the records yielded to the `for await` loop as processed. Called when the loop body has ended. */
   confirm(): void {
-    if (this.lease.state !== 'void') this.progress.confirmHanded()
+    if (this.lease.state !== 'void') this.progress.confirmYielded()
   }
 
   /** Marks the previous record yielded to a `for await` loop as processed, and returns the next record. */
@@ -112,7 +112,7 @@ export class Delivery extends Work {
     this.confirm()
     this.progressed()
     const record = this.read()
-    if (record !== null) this.progress.handOut(this.lease, record.offset + 1)
+    if (record !== null) this.progress.markYielded(this.lease, record.offset + 1)
     return record
   }
 

@@ -29,7 +29,7 @@ import {
   type Membership,
   type MembershipHost,
 } from './membership.ts'
-import { isPassing, OffsetCommits } from './offset-commits.ts'
+import { isTransientError, OffsetCommits } from './offset-commits.ts'
 import type { NewOffset } from './offset-requests.ts'
 import type { OwnedPartition } from './owned-partition.ts'
 import { OwnedPartitions } from './owned-partitions.ts'
@@ -175,7 +175,7 @@ export class GroupMember implements CallHost {
     this.deliveries.needsCallers = true
     const calls = this.deliveries.callsToCommit({ isInCallback: this.#callbacks.isInside })
     for (const call of calls) if (!call.isKeyed) call.markProcessed()
-    for (const { progress } of this.partitions.all) progress.confirmHanded()
+    for (const { progress } of this.partitions.all) progress.confirmYielded()
     await this.#commitTracked(this.partitions.uncommitted(), 'processed')
   }
 
@@ -215,7 +215,7 @@ export class GroupMember implements CallHost {
     try {
       await this.#commits.commit(offsets, { onStored: (some) => pending.stored(some) })
     } catch (error) {
-      pending.doubted()
+      pending.markCommitInDoubt()
       throw error
     }
   }
@@ -310,7 +310,7 @@ export class GroupMember implements CallHost {
     } catch (error) {
       if (this.#ending.signal.aborted) return
       this.#client.events.emit({ type: 'commit-failed', group: this.#options.group, error: asError(error) })
-      if (!isPassing(error)) void this.#end(asError(error))
+      if (!isTransientError(error)) void this.#end(asError(error))
     }
   }
 

@@ -59,7 +59,7 @@ export class Handlers {
         call.markProcessed()
       } catch (error) {
         call.end()
-        if (await retries.comesAgain({ call, error, record })) return
+        if (await retries.retryOrDeadLetter({ call, error, record })) return
       } finally {
         caller.call = null
       }
@@ -83,7 +83,7 @@ export class Handlers {
       return true
     } catch (error) {
       call.end()
-      if (!(await this.options.retries.comesAgain({ call, error, record: null }))) delivery.finish()
+      if (!(await this.options.retries.retryOrDeadLetter({ call, error, record: null }))) delivery.finish()
       return false
     } finally {
       caller.call = null

@@ -40,7 +40,7 @@ export class KeyedHandling {
     }
     const { retries } = this.#options.handlers.options
     for (const failed of this.#failures.sort((a, b) => a.record.offset - b.record.offset))
-      await retries.comesAgain(failed)
+      await retries.retryOrDeadLetter(failed)
   }
 
   async #beginAll(): Promise<void> {

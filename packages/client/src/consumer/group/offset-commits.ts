@@ -29,7 +29,7 @@ const COMMIT_TIMEOUT_MS = 60_000
 /** These errors clear when the rebalance is over and the member has received its new generation or epoch. */
 const REBALANCING: readonly ErrorName[] = ['REBALANCE_IN_PROGRESS', 'STALE_MEMBER_EPOCH']
 /** These errors mean that the group has removed the member, unless the member rejoined while the request was in flight. */
-const THROWN_OUT: readonly ErrorName[] = [
+const MEMBER_REMOVED_ERRORS: readonly ErrorName[] = [
   ...(['UNKNOWN_MEMBER_ID', 'ILLEGAL_GENERATION', 'FENCED_MEMBER_EPOCH'] as const),
   // The group was deleted while the member was disconnected.
   'GROUP_ID_NOT_FOUND',
@@ -110,21 +110,21 @@ export class OffsetCommits {
 
   #shouldRetry(error: ErrorName, isOther: boolean): boolean {
     if (REBALANCING.includes(error)) return true
-    if (THROWN_OUT.includes(error)) return isOther
+    if (MEMBER_REMOVED_ERRORS.includes(error)) return isOther
     // A commit for an unknown topic is not retried, because the offsets would be wrong for a recreated topic.
     return error !== 'UNKNOWN_TOPIC_OR_PARTITION' && new ProtocolError(error).retriable
   }
 
   #error(error: ErrorName): ProtocolError {
     const what = `commit offsets of group "${this.#options.coordinator.key}"`
-    if (!THROWN_OUT.includes(error)) return groupError(what, error)
+    if (!MEMBER_REMOVED_ERRORS.includes(error)) return groupError(what, error)
     return groupError(what, error, 'the group has removed the member, and has reassigned its partitions')
   }
 }
 
 /** Whether a periodic commit can ignore the error, because it is transient or is already reported by the group membership. */
-export function isPassing(error: unknown): boolean {
+export function isTransientError(error: unknown): boolean {
   if (!(error instanceof ProtocolError)) return isRetriable(error)
   const { error: name } = error
-  return error.retriable || name === 'FENCED_INSTANCE_ID' || [...REBALANCING, ...THROWN_OUT].includes(name)
+  return error.retriable || name === 'FENCED_INSTANCE_ID' || [...REBALANCING, ...MEMBER_REMOVED_ERRORS].includes(name)
 }

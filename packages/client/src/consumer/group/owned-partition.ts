@@ -134,7 +134,7 @@ export class OwnedPartition implements GroupPartition {
   /** Returns the offset to commit, or null if there is none. `withHanded` includes the records yielded to a `for await` loop. */
   uncommitted({ withHanded = false }: { withHanded?: boolean } = {}): NewOffset | null {
     this.#catchUp()
-    const due = withHanded ? this.progress.uncommittedWithHanded() : this.progress.uncommitted()
+    const due = withHanded ? this.progress.uncommittedWithYielded() : this.progress.uncommitted()
     return due === null ? null : this.offsetAt(due)
   }
 

@@ -206,10 +206,10 @@ export class OwnedPartitions {
    * Fetches the group's committed offset for a partition whose last commit has an unknown outcome. Waits for any open transaction, which
    * could still change it. Retries until this succeeds or the partition is revoked.
    */
-  async resolve(doubted: OwnedPartition): Promise<void> {
-    const { progress } = doubted
+  async resolve(markCommitInDoubt: OwnedPartition): Promise<void> {
+    const { progress } = markCommitInDoubt
     await this.#untilKnown({
-      open: () => (progress.isReadable && progress.needsLookup ? [doubted] : []),
+      open: () => (progress.isReadable && progress.needsLookup ? [markCommitInDoubt] : []),
       lookUp: async (open) => progress.learn((await this.#committed(open)).find(({ offset }) => offset >= 0)),
     })
   }

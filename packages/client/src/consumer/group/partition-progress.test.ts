@@ -14,7 +14,7 @@ function started(): PartitionProgress {
 }
 
 /** Simulates a batch that fails after the commit of its end offset received no response. */
-function doubted(progress: PartitionProgress, batch = span(2, 4)): void {
+function markCommitInDoubt(progress: PartitionProgress, batch = span(2, 4)): void {
   const lease = progress.begin(batch)!
   progress.markInDoubt(batch.nextOffset, progress)
   assert.equal(progress.end(lease, UNFINISHED), true)
@@ -76,9 +76,9 @@ test('the offset to commit advances past a transaction marker and adopts its lea
 test('offsets and leader epochs of a deleted topic are not committed after the topic was recreated', () => {
   const progress = started()
   const lease = progress.begin(span(5, 9))!
-  progress.handOut(lease, 9)
+  progress.markYielded(lease, 9)
   progress.topicRecreated()
-  assert.equal(progress.uncommittedWithHanded(), null)
+  assert.equal(progress.uncommittedWithYielded(), null)
   progress.end(lease, UNFINISHED)
   progress.drained({ offset: 0, leaderEpoch: -1 })
   assert.deepEqual(progress.uncommitted(), { offset: 0, leaderEpoch: -1 })
@@ -90,7 +90,7 @@ for (const [outcome, stored, done] of [
 ] as const) {
   test(`after a log truncation below the committed offset, tracks the correct position if an in-doubt commit ${outcome}`, () => {
     const progress = started()
-    doubted(progress)
+    markCommitInDoubt(progress)
     progress.learn({ offset: stored, leaderEpoch: 7 })
     assert.equal(progress.doneOffset, done)
   })
@@ -99,7 +99,7 @@ for (const [outcome, stored, done] of [
 test('an offset committed before a seek is not mistaken for the result of an in-doubt commit', () => {
   const progress = new PartitionProgress()
   progress.seek(2)
-  doubted(progress)
+  markCommitInDoubt(progress)
   progress.learn({ offset: 20, leaderEpoch: 7 })
   assert.equal(progress.doneOffset, 2)
 })
@@ -114,7 +114,7 @@ test('an auto-commit sent before a log truncation does not mark later records as
 test('an in-doubt commit is considered successful if the committed offset matches and its leader epoch is one higher', () => {
   const progress = new PartitionProgress()
   progress.startAt({ offset: 4, leaderEpoch: 7 })
-  doubted(progress)
+  markCommitInDoubt(progress)
   progress.learn({ offset: 4, leaderEpoch: 8 })
   assert.equal(progress.doneOffset, 4)
 })
@@ -122,14 +122,14 @@ test('an in-doubt commit is considered successful if the committed offset matche
 test('an in-doubt commit of the first records of a recreated topic is recognized as successful', () => {
   const progress = started()
   progress.topicRecreated()
-  doubted(progress)
+  markCommitInDoubt(progress)
   progress.learn({ offset: 4, leaderEpoch: 8 })
   assert.equal(progress.doneOffset, 4)
 })
 
 test('does not rewind the position while a transactional commit of a higher offset is in doubt', () => {
   const progress = started()
-  doubted(progress)
+  markCommitInDoubt(progress)
   assert.equal(progress.doneOffset, 2)
   assert.equal(progress.uncommitted(), null, 'another transaction commits the offsets of all partitions')
   progress.learn({ offset: 5, leaderEpoch: 7 })

@@ -46,7 +46,7 @@ export class PartitionProgress {
   #doneOffset: number | null = null
   #leaderEpoch = -1
   /** The offset after the records yielded to a `for await` loop. They are marked as processed once the loop continues or commits. */
-  #handed: StoredOffset | null = null
+  #yielded: StoredOffset | null = null
   /** The offset up to which no record is uncommitted: there are no records between the committed offset and this one. */
   #cleanOffset: number | null = null
   #hasRest = false
@@ -88,7 +88,7 @@ export class PartitionProgress {
 
   /** Whether any records that were processed, or yielded to a `for await` loop, are still uncommitted. */
   get hasUncommittedRecords(): boolean {
-    return (this.#handed?.offset ?? this.#doneOffset) !== this.#cleanOffset
+    return (this.#yielded?.offset ?? this.#doneOffset) !== this.#cleanOffset
   }
 
   /** Whether an open transaction contains the offset of a record that is not marked as processed yet. */
@@ -115,7 +115,7 @@ export class PartitionProgress {
     if (!passesRecords) this.#cleanOffset = offset
     this.#doneOffset = offset
     this.#leaderEpoch = -1
-    this.#handed = null
+    this.#yielded = null
     this.#hasRest = false
     this.group.clearInDoubt()
   }
@@ -157,7 +157,7 @@ export class PartitionProgress {
     assert(this.#lease === null && this.isReadable && !this.#isPaused, 'Only an idle, readable partition may be leased')
     const isRest = this.#hasRest
     this.#hasRest = false
-    if (isRest) this.confirmHanded()
+    if (isRest) this.confirmYielded()
     else this.#processedAhead.clear()
     const fromOffset = isRest ? Math.max(batch.fromOffset, this.#doneOffset ?? 0) : batch.fromOffset
     if (fromOffset >= batch.nextOffset) {
@@ -182,7 +182,7 @@ export class PartitionProgress {
     this.#lease = null
     if (isVoid) return false
     if (isExhausted && lease.firstClaimed === lease.claimed.length) {
-      this.confirmHanded()
+      this.confirmYielded()
       this.#skipTo(lease.nextOffset)
     } else this.#hasRest = this.isReadable
     return this.#hasRest
@@ -197,16 +197,16 @@ export class PartitionProgress {
   }
 
   /** Marks the records below this offset as yielded to a `for await` loop. */
-  handOut(lease: Lease, offset: number): void {
-    if (lease.state !== 'void') this.#handed = { offset, leaderEpoch: lease.leaderEpoch }
+  markYielded(lease: Lease, offset: number): void {
+    if (lease.state !== 'void') this.#yielded = { offset, leaderEpoch: lease.leaderEpoch }
   }
 
   /** Marks the records yielded to a `for await` loop as processed. */
-  confirmHanded(): void {
-    if (this.#handed === null) return
-    this.#doneOffset = this.#handed.offset
-    this.#leaderEpoch = this.#handed.leaderEpoch
-    this.#handed = null
+  confirmYielded(): void {
+    if (this.#yielded === null) return
+    this.#doneOffset = this.#yielded.offset
+    this.#leaderEpoch = this.#yielded.leaderEpoch
+    this.#yielded = null
   }
 
   /** Whether this record of the leased batch was processed out of order under an earlier lease. */
@@ -274,8 +274,8 @@ export class PartitionProgress {
   }
 
   /** Like `uncommitted`, but includes the records yielded to a `for await` loop. */
-  uncommittedWithHanded(): StoredOffset | null {
-    return this.#handed === null || this.isLost ? this.uncommitted() : this.#handed
+  uncommittedWithYielded(): StoredOffset | null {
+    return this.#yielded === null || this.isLost ? this.uncommitted() : this.#yielded
   }
 
   /** Advances past offsets that have no record to process. */

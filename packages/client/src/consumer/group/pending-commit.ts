@@ -53,7 +53,7 @@ export class PendingCommit {
   }
 
   /** Records that the commit has failed. The remaining offsets may still have been stored. */
-  doubted(): void {
+  markCommitInDoubt(): void {
     for (const [{ offset }, sent] of this.#sent) sent.progress.markInDoubt(offset, sent)
     this.aborted()
   }

@@ -12,7 +12,7 @@ import {
   inOrder,
   type PartitionCounts,
   type PartitionRacks,
-  racksMatter,
+  useRackAwareAssignment,
 } from './assignor.ts'
 import type { GroupPartition } from './membership.ts'
 import { Subscribers } from './subscribers.ts'
@@ -87,7 +87,7 @@ class TopicRanges {
     this.topic = of.topic
     this.count = of.count
     this.members = of.members
-    this.needsRacks = racksMatter(of.members, of.racks)
+    this.needsRacks = useRackAwareAssignment(of.members, of.racks)
     this.#racks = of.racks
     this.#shares = shares
     this.#share = Math.floor(of.count / of.members.length)

@@ -65,7 +65,7 @@ export class Retries {
    * Returns true if the delivery must end, so that its unprocessed records are redelivered after a backoff. Returns false if the record has
    * been sent to the dead-letter topic. Rethrows the error if it is fatal for `forEach`.
    */
-  async comesAgain(failed: FailedCall): Promise<boolean> {
+  async retryOrDeadLetter(failed: FailedCall): Promise<boolean> {
     const { call, error } = failed
     const { delivery } = call
     const { attempts = 1, backoff = BACKOFF, deadLetters } = this.#options
@@ -82,7 +82,7 @@ export class Retries {
       return true
     }
     if (blame !== 'record' || deadLetters === undefined) throw error
-    await this.#bury(failed, deadLetters)
+    await this.#sendToDeadLetterTopic(failed, deadLetters)
     call.markProcessed()
     return false
   }
@@ -99,7 +99,10 @@ export class Retries {
     return getOrInsert(failures.counts, offset, () => ({ record: 0, transient: 0, environment: 0 }))
   }
 
-  async #bury({ call, error, record }: FailedCall, { producer, topic }: DeadLetterOptions): Promise<void> {
+  async #sendToDeadLetterTopic(
+    { call, error, record }: FailedCall,
+    { producer, topic }: DeadLetterOptions,
+  ): Promise<void> {
     const { batch, progress } = call.delivery
     const failure = { error, group: this.#group, isLogAppendTime: isLogAppendTime(batch.header.attributes) }
     const records = record === null ? batch.startingAt(progress.doneOffset ?? 0).records() : [record]

@@ -17,7 +17,7 @@ import {
   allPartitions,
   type PartitionCounts,
   type PartitionRacks,
-  racksMatter,
+  useRackAwareAssignment,
 } from './assignor.ts'
 import { type GroupPartition, partitionKey } from './membership.ts'
 import { Subscribers } from './subscribers.ts'
@@ -97,7 +97,7 @@ function assign(
     else if (takers.get(place.topic)!.length > 0) free.push(place)
   }
   free.sort((a, b) => takers.get(a.topic)!.length - takers.get(b.topic)!.length)
-  const near = nearnessOf(members, racks)
+  const near = rackLocalityOf(members, racks)
   const total = shares.reduce((sum, { partitions }) => sum + partitions.length, free.length)
   const capacity = Math.ceil(total / shares.length)
   for (const place of free) {
@@ -109,11 +109,11 @@ function assign(
   return new Map(shares.map(({ memberId, partitions }) => [memberId, partitions]))
 }
 
-type Nearness = (share: Share, place: GroupPartition) => boolean
+type RackLocality = (share: Share, place: GroupPartition) => boolean
 
 /** Returns a function that checks whether a partition has a replica in a member's rack, or null if racks do not affect the assignment. */
-function nearnessOf(members: readonly AssignorMember[], racks: PartitionRacks | undefined): Nearness | null {
-  if (racks === undefined || !racksMatter(members, [...racks.values()].flat())) return null
+function rackLocalityOf(members: readonly AssignorMember[], racks: PartitionRacks | undefined): RackLocality | null {
+  if (racks === undefined || !useRackAwareAssignment(members, [...racks.values()].flat())) return null
   return ({ rack }, { topic, partition }) => rack === null || racks.get(topic)?.[partition]?.has(rack) === true
 }
 
@@ -123,7 +123,7 @@ function smallest(shares: readonly Share[]): Share {
 
 interface Rules {
   readonly subscribers: Subscribers<Share>
-  readonly near: Nearness | null
+  readonly near: RackLocality | null
 }
 
 /**
@@ -133,7 +133,11 @@ interface Rules {
 function balanceOnce(shares: readonly Share[], rules: Rules): boolean {
   let moved = false
   for (const poor of [...shares].sort((a, b) => a.partitions.length - b.partitions.length)) {
-    for (let rich = richestFor(poor, shares, rules); rich !== null; rich = richestFor(poor, shares, rules)) {
+    for (
+      let rich = mostLoadedDonorFor(poor, shares, rules);
+      rich !== null;
+      rich = mostLoadedDonorFor(poor, shares, rules)
+    ) {
       const at = indexToMove(rich, poor, rules)
       poor.partitions.push(...rich.partitions.splice(at, 1))
       if (at < rich.retainedCount) rich.retainedCount--
@@ -158,7 +162,7 @@ function indexToMove(rich: Share, poor: Share, { subscribers, near }: Rules): nu
   return best
 }
 
-function richestFor(poor: Share, shares: readonly Share[], { subscribers }: Rules): Share | null {
+function mostLoadedDonorFor(poor: Share, shares: readonly Share[], { subscribers }: Rules): Share | null {
   let richest: Share | null = null
   for (const share of shares) {
     const least = Math.max(poor.partitions.length + 1, richest?.partitions.length ?? 0)

@@ -13,7 +13,7 @@ export const ACKNOWLEDGE_TYPES = { gap: 0, accept: 1, release: 2, reject: 3, ren
 
 export type AcknowledgeType = keyof typeof ACKNOWLEDGE_TYPES
 
-export interface AcknowledgedPlace {
+export interface AcknowledgedOffset {
   readonly topicId: string
   readonly partition: number
 }
@@ -119,6 +119,6 @@ export function batchesOf(acknowledgements: readonly Acknowledgement[]) {
   return batches
 }
 
-export function keyOf({ topicId, partition }: AcknowledgedPlace): string {
+export function keyOf({ topicId, partition }: AcknowledgedOffset): string {
   return `${partition} ${topicId}`
 }

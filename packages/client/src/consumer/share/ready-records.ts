@@ -40,7 +40,7 @@ export class ReadyRecords {
   /** The idle handlers. */
   readonly #waiting = new Set<Deferred<Delivery>>()
   /** The sessions whose records were returned to the broker and that have not been given priority yet, oldest first. */
-  readonly #passedOver = new Set<ShareSession>()
+  readonly #starvedSessions = new Set<ShareSession>()
   #headStart: { readonly session: ShareSession; readonly timer: Timer } | null = null
   #timer: Timer | null = null
   #failure: Error | null = null
@@ -120,7 +120,7 @@ export class ReadyRecords {
       if (held.isLost) return false
       if (sinceMs > untilMs || session.deliveriesMax === null) return true
       session.records.acknowledge(held, 'unprocessed')
-      this.#passedOver.add(session)
+      this.#starvedSessions.add(session)
       this.prefetch.reset()
       return false
     })
@@ -128,9 +128,9 @@ export class ReadyRecords {
   }
 
   #beginHeadStart(): void {
-    const [session] = this.#passedOver
+    const [session] = this.#starvedSessions
     if (session === undefined || this.#headStart !== null) return
-    this.#passedOver.delete(session)
+    this.#starvedSessions.delete(session)
     this.#headStart = { session, timer: this.#options.timers.after(HEAD_START_MS_MAX, () => this.#endHeadStart()) }
   }
 

@@ -25,8 +25,8 @@ export interface ShareMembershipOptions {
   readonly onEpoch: () => void
 }
 
-const JOIN_EPOCH = 0
-const LEAVE_EPOCH = -1
+const JOIN_GROUP_MEMBER_EPOCH = 0
+const LEAVE_GROUP_MEMBER_EPOCH = -1
 /** The heartbeat interval that applies until the coordinator specifies an interval, in ms. */
 const HEARTBEAT_INTERVAL_MS = 3_000
 
@@ -38,8 +38,8 @@ export class ShareMembership {
   readonly #options: ShareMembershipOptions
   readonly #topics: SubscribedTopics
   readonly #due: WakeableSleep
-  #epoch = JOIN_EPOCH
-  #reportedEpoch = JOIN_EPOCH
+  #epoch = JOIN_GROUP_MEMBER_EPOCH
+  #reportedEpoch = JOIN_GROUP_MEMBER_EPOCH
   #intervalMs = HEARTBEAT_INTERVAL_MS
   #sendsTopics = true
   #failures = 0
@@ -54,7 +54,7 @@ export class ShareMembership {
 
   /** Whether the group has accepted the member and the member's topics have been looked up. */
   get hasJoined(): boolean {
-    return this.#reportedEpoch !== JOIN_EPOCH
+    return this.#reportedEpoch !== JOIN_GROUP_MEMBER_EPOCH
   }
 
   /** Whether at least one of the subscribed topics exists. */
@@ -66,7 +66,7 @@ export class ShareMembership {
   async run(signal: AbortSignal): Promise<void> {
     const { backoff, ports } = this.#options.client
     while (!signal.aborted) {
-      await this.#beat(signal)
+      await this.#heartbeat(signal)
       const againMs = backoffMs(Math.max(1, this.#failures), { backoff, random: ports.random })
       const delayMs = this.#failures > 0 ? Math.min(againMs, this.#intervalMs) : this.#intervalMs
       await this.#due.sleep(delayMs, signal).catch(() => undefined)
@@ -74,20 +74,20 @@ export class ShareMembership {
   }
 
   async leave({ signal }: { readonly signal: AbortSignal }): Promise<void> {
-    if (this.#epoch === JOIN_EPOCH) return
+    if (this.#epoch === JOIN_GROUP_MEMBER_EPOCH) return
     const { coordinator } = this.#options
     await coordinator.request({
       api: ShareGroupHeartbeat,
-      request: { groupId: coordinator.key, memberId: this.memberId, memberEpoch: LEAVE_EPOCH },
+      request: { groupId: coordinator.key, memberId: this.memberId, memberEpoch: LEAVE_GROUP_MEMBER_EPOCH },
       codes: ({ errorCode }) => [errorCode],
       retryForMs: Number.POSITIVE_INFINITY,
       signal,
     })
   }
 
-  async #beat(signal: AbortSignal): Promise<void> {
+  async #heartbeat(signal: AbortSignal): Promise<void> {
     const { coordinator, topics } = this.#options
-    const isFull = this.#sendsTopics || this.#epoch === JOIN_EPOCH
+    const isFull = this.#sendsTopics || this.#epoch === JOIN_GROUP_MEMBER_EPOCH
     const identity = { groupId: coordinator.key, memberId: this.memberId, memberEpoch: this.#epoch }
     try {
       const response = await coordinator.once({
@@ -129,9 +129,9 @@ export class ShareMembership {
   }
 
   #onError(error: ErrorName, message: string | null): void {
-    const isForgotten = FORGOTTEN.has(error) && this.#epoch !== JOIN_EPOCH
+    const isForgotten = FORGOTTEN.has(error) && this.#epoch !== JOIN_GROUP_MEMBER_EPOCH
     if (!isForgotten) throw groupError(`join share group "${this.#options.coordinator.key}"`, error, message)
-    this.#epoch = JOIN_EPOCH
+    this.#epoch = JOIN_GROUP_MEMBER_EPOCH
     throw new ProtocolError('COORDINATOR_LOAD_IN_PROGRESS', `The group has removed this member: ${error}`)
   }
 }

@@ -23,7 +23,7 @@ import { DisposedError, UnsupportedVersionError } from '../../errors.ts'
 import { backoffMs } from '../../retry.ts'
 import { type ConsumerRecord, SingleRecords } from '../fetched-batch.ts'
 import { WakeableSleep } from '../group/wakeable-sleep.ts'
-import { type AcknowledgedPlace, type Acknowledgement, batchesOf, keyOf } from './acknowledgements.ts'
+import { type AcknowledgedOffset, type Acknowledgement, batchesOf, keyOf } from './acknowledgements.ts'
 import { HeldRecord, type Lock } from './held-record.ts'
 import { HeldRecords, type HeldRecordsOptions, PARTITION_LOST } from './held-records.ts'
 import type { SharedPartition } from './share-membership.ts'
@@ -69,7 +69,7 @@ const RECORD_LIMIT = 1
 const SESSION_ERRORS: ReadonlySet<ErrorName> = new Set(['INVALID_SHARE_SESSION_EPOCH', 'SHARE_SESSION_LIMIT_REACHED'])
 
 /** The acknowledgements of a request, by partition key (`keyOf`). */
-type Sent = ReadonlyMap<string, readonly Acknowledgement[]>
+type AcknowledgementsByPartition = ReadonlyMap<string, readonly Acknowledgement[]>
 type Connection = Awaited<ReturnType<Client['connections']['to']>>
 
 interface Response<Row> {
@@ -89,7 +89,7 @@ export class ShareSession {
   readonly #due: WakeableSleep
   #epoch = 0
   /** The partitions in the broker's session, by partition key (`keyOf`). */
-  #known = new Map<string, AcknowledgedPlace>()
+  #known = new Map<string, AcknowledgedOffset>()
   /** When the last request was sent. */
   #sentMs = 0
   /** The number of consecutive requests that have failed or returned only errors. */
@@ -171,7 +171,7 @@ export class ShareSession {
     const isNew = this.#epoch === 0
     if (isNew) this.#known.clear()
     const now = new Map(partitions.map((one) => [keyOf(one), one]))
-    const sent: Sent = isNew ? new Map() : this.records.acknowledgements.take()
+    const sent: AcknowledgementsByPartition = isNew ? new Map() : this.records.acknowledgements.take()
     const added = partitions.filter((one) => !this.#known.has(keyOf(one)))
     // Acknowledging a record adds its partition to the session. A partition that is no longer read must be removed again, or the broker
     // would lock records that no handler receives.
@@ -218,7 +218,7 @@ export class ShareSession {
 
   /** Sends a request and returns its response, or null if the whole request has failed. */
   async #send<Answer extends { readonly errorCode: number; readonly errorMessage: string | null }>(
-    sent: Sent,
+    sent: AcknowledgementsByPartition,
     signal: AbortSignal,
     send: (connection: Connection) => Promise<Answer>,
   ): Promise<Answer | null> {
@@ -254,7 +254,7 @@ export class ShareSession {
   }
 
   #complete<Row extends { readonly partitionIndex: number; readonly errorCode: number }>(
-    sent: Sent,
+    sent: AcknowledgementsByPartition,
     response: Response<Row>,
     codeOf: (row: Row) => number,
   ): void {
@@ -302,7 +302,7 @@ export class ShareSession {
   }
 }
 
-function topicsOf(added: readonly AcknowledgedPlace[], sent: Sent) {
+function topicsOf(added: readonly AcknowledgedOffset[], sent: AcknowledgementsByPartition) {
   const acknowledged = Array.from(sent.values(), (all) => ({ ...all[0]!.held.place, batches: batchesOf(all) }))
   const others = added.filter((place) => !sent.has(keyOf(place))).map((place) => ({ ...place, batches: [] }))
   return byTopic([...acknowledged, ...others], ({ partition: partitionIndex, batches: acknowledgementBatches }) => {
@@ -310,7 +310,7 @@ function topicsOf(added: readonly AcknowledgedPlace[], sent: Sent) {
   })
 }
 
-function byTopic<Place extends AcknowledgedPlace, Row>(places: readonly Place[], rowOf: (place: Place) => Row) {
+function byTopic<Place extends AcknowledgedOffset, Row>(places: readonly Place[], rowOf: (place: Place) => Row) {
   const topics = Map.groupBy(places, ({ topicId }) => topicId)
   return Array.from(topics, ([topicId, all]) => ({ topicId, partitions: all.map(rowOf) }))
 }

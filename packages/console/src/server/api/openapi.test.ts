@@ -24,22 +24,22 @@ interface Description {
 }
 
 /** Returns a validation error, or null if the value matches the schema. Supports only the keywords that api.ts needs. */
-function misfit(value: unknown, schema: Schema, schemas: Schemas): string | null {
+function validationError(value: unknown, schema: Schema, schemas: Schemas): string | null {
   const mismatch = (what: string): string => `${JSON.stringify(value)?.slice(0, 200)} is ${what}`
   const { $ref, anyOf, allOf, items, type } = schema as SchemaParts
-  if ($ref !== undefined) return misfit(value, schemas[$ref.split('/').at(-1)!]!, schemas)
+  if ($ref !== undefined) return validationError(value, schemas[$ref.split('/').at(-1)!]!, schemas)
   if (anyOf !== undefined) {
-    const found = anyOf.map((option) => misfit(value, option, schemas))
+    const found = anyOf.map((option) => validationError(value, option, schemas))
     return found.includes(null) ? null : found.join('; ')
   }
-  if (allOf !== undefined) return misfit(value, merged(allOf, schemas), schemas)
+  if (allOf !== undefined) return validationError(value, merged(allOf, schemas), schemas)
   if ('const' in schema) return schema['const'] === value ? null : mismatch(`not ${schema['const']}`)
   if ('enum' in schema)
     return (schema['enum'] as unknown[]).includes(value) ? null : mismatch(`none of ${schema['enum']}`)
   if (type === 'null') return value === null ? null : mismatch('not null')
   if (type === 'array') {
     if (!Array.isArray(value)) return mismatch('no list')
-    return value.map((item) => misfit(item, items!, schemas)).find((found) => found !== null) ?? null
+    return value.map((item) => validationError(item, items!, schemas)).find((found) => found !== null) ?? null
   }
   if (type === 'object') return objectMisfit(value, schema, schemas)
   const actual: string = typeof value
@@ -62,7 +62,7 @@ function objectMisfit(value: unknown, schema: Schema, schemas: Schemas): string 
   for (const [name, one] of Object.entries(value)) {
     const wanted = properties[name] ?? additionalProperties
     if (wanted === undefined) return `${name} is not in the schema`
-    const found = misfit(one, wanted, schemas)
+    const found = validationError(one, wanted, schemas)
     if (found !== null) return `${name}: ${found}`
   }
   return null
@@ -130,7 +130,7 @@ test('the responses match the schemas of the OpenAPI document', async () => {
     )['200']!
     const [{ schema }] = Object.values(content) as [{ schema: Schema }]
     for (const line of text.trimEnd().split('\n')) {
-      assert.equal(misfit(JSON.parse(line), schema, components.schemas), null, `${place}: ${line}`)
+      assert.equal(validationError(JSON.parse(line), schema, components.schemas), null, `${place}: ${line}`)
     }
     checked.push(path)
   }

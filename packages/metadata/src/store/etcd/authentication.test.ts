@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
-import { SignIn } from './authentication.ts'
+import { Authenticator } from './authentication.ts'
 import { EtcdError, GRPC_CODE } from './etcd-errors.ts'
 
 const ACCOUNT = { user: 'ottla', password: 'o' }
@@ -26,7 +26,7 @@ function failingMember(failure: { code: number; details: string }) {
 
 test('with authentication disabled, requests a token only once and sends no token', async () => {
   const member = failingMember(ACCOUNTS_OFF)
-  const signIn = new SignIn(ACCOUNT, new FakeTime())
+  const signIn = new Authenticator(ACCOUNT, new FakeTime())
   for (let i = 0; i < 3; i++) assert.equal(await signIn.send(member, async (token) => token), null)
   assert.equal(member.signIns, 1)
 })
@@ -34,7 +34,7 @@ test('with authentication disabled, requests a token only once and sends no toke
 test('authentication is retried with exponential backoff after the password is rejected', async () => {
   const time = new FakeTime()
   const member = failingMember(REJECTED)
-  const signIn = new SignIn(ACCOUNT, time)
+  const signIn = new Authenticator(ACCOUNT, time)
   for (let ms = 0; ms < 60_000; ms += 100) {
     await assert.rejects(signIn.tokenFor(member), /authentication failed/)
     time.advance(100)

@@ -27,7 +27,7 @@ interface Rejection {
   readonly untilMs: number
 }
 
-const SIGN_IN_MS_MAX = 2_000
+const AUTHENTICATE_MS_MAX = 2_000
 /**
  * The initial backoff after a rejected password. It doubles after each failure, because etcd needs tens of milliseconds of CPU time to
  * check a password.
@@ -35,12 +35,12 @@ const SIGN_IN_MS_MAX = 2_000
 const BACKOFF_MS = 250
 const BACKOFF_MS_MAX = 10_000
 
-export class SignIn {
+export class Authenticator {
   readonly #account: Account | null
   readonly #clock: Clock
   /** The current token; undefined if the next request must authenticate first. */
   #token: Token | undefined
-  #signingIn: Promise<Token> | null = null
+  #authenticating: Promise<Token> | null = null
   #rejection: Rejection | null = null
 
   constructor(account: Account | null, clock: Clock) {
@@ -63,10 +63,10 @@ export class SignIn {
 
   async tokenFor(member: Member): Promise<Token> {
     if (this.#token !== undefined) return this.#token
-    this.#signingIn ??= this.#signIn(member).finally(() => {
-      this.#signingIn = null
+    this.#authenticating ??= this.#signIn(member).finally(() => {
+      this.#authenticating = null
     })
-    return this.#signingIn
+    return this.#authenticating
   }
 
   /** Discards this token, so that the next request authenticates. Does nothing if the token has already been replaced. */
@@ -78,10 +78,10 @@ export class SignIn {
     const { user: name, password } = this.#account!
     if (this.#rejection !== null && this.#clock.monotonicMs() < this.#rejection.untilMs) throw this.#rejection.error
     try {
-      const options = { timeoutMs: SIGN_IN_MS_MAX, token: null }
+      const options = { timeoutMs: AUTHENTICATE_MS_MAX, token: null }
       this.#token = (await member.call(AUTHENTICATE, { name, password }, options)).token
     } catch (error) {
-      if (!(error instanceof EtcdError && error.isAccountsOff)) throw this.#noted(error)
+      if (!(error instanceof EtcdError && error.isAuthDisabled)) throw this.#noted(error)
       this.#token = null
     }
     this.#rejection = null

@@ -10,7 +10,7 @@
  */
 import type { Clock, Timers } from '@ottla/base/time'
 import { StoreUnavailable } from '../metadata-store.ts'
-import { type Account, SignIn, type Token } from './authentication.ts'
+import { type Account, Authenticator, type Token } from './authentication.ts'
 import { type EtcdConnection, type EtcdStream, openConnection } from './etcd-connection.ts'
 import { EtcdError } from './etcd-errors.ts'
 import type { Method } from './grpc-schema.ts'
@@ -40,7 +40,7 @@ const ROUND_PAUSE_MS = 100
 export class EtcdChannel implements Disposable {
   readonly #connections: readonly EtcdConnection[]
   readonly #options: ChannelOptions
-  readonly #signIn: SignIn
+  readonly #signIn: Authenticator
   #current = 0
 
   static async open(options: ChannelOptions): Promise<EtcdChannel> {
@@ -52,7 +52,7 @@ export class EtcdChannel implements Disposable {
   private constructor(options: ChannelOptions, connections: readonly EtcdConnection[]) {
     this.#options = options
     this.#connections = connections
-    this.#signIn = new SignIn(options.account, options.clock)
+    this.#signIn = new Authenticator(options.account, options.clock)
   }
 
   /** The members' addresses, for error messages. */

@@ -93,7 +93,7 @@ export class EtcdError extends Error {
   }
 
   /** Whether authentication is disabled: etcd needs no token, and rejects Authenticate requests. */
-  get isAccountsOff(): boolean {
+  get isAuthDisabled(): boolean {
     return /authentication is not enabled/.test(this.details)
   }
 

@@ -70,7 +70,7 @@ export class Requests {
   async range(request: api.RangeRequest, signal?: AbortSignal): Promise<api.RangeResponse> {
     const response = await this.#rangeOnce(request, signal)
     for (const { key, modRevision } of response.kvs) this.#revisions.saw({ key, revision: modRevision })
-    if (this.#revisions.isDoubted) await this.#confirm(signal)
+    if (this.#revisions.isRollbackSuspected) await this.#confirm(signal)
     return response
   }
 
@@ -80,7 +80,7 @@ export class Requests {
   }
 
   /** Whether etcd still retains the history after the given revision, which this broker has already seen. Throws StoreBroken. */
-  async reachesBack(revision: number): Promise<boolean> {
+  async retainsHistoryAfter(revision: number): Promise<boolean> {
     if (revision === 0) return true
     this.latestSeen.raise(revision)
     await this.revision()
@@ -100,7 +100,7 @@ export class Requests {
    */
   async transact(transaction: api.TxnRequest): Promise<api.TxnResponse> {
     const { channel, disposed } = this.#options
-    if (this.#revisions.isDoubted) await this.revision()
+    if (this.#revisions.isRollbackSuspected) await this.revision()
     const known = this.latestSeen.value
     const sending = channel.sendOnce(api.TXN, transaction, { timeoutMs: COMMIT_MS_MAX, signal: disposed })
     const response = await this.during(sending)

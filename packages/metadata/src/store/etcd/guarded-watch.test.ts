@@ -19,8 +19,8 @@ async function* sent(messages: readonly Given[]): AsyncIterable<WatchResponse> {
 
 function read(messages: readonly Given[], reaches = true): Promise<WatchEvent[]> {
   const nameOf = (key: string) => (key.startsWith('/p/~') ? null : key.slice(3))
-  const reachesBack = async () => reaches
-  return Array.fromAsync(readWatch(sent(messages), { after: 5, nameOf, endpoint: 'http://h:1', reachesBack }))
+  const retainsHistoryAfter = async () => reaches
+  return Array.fromAsync(readWatch(sent(messages), { after: 5, nameOf, endpoint: 'http://h:1', retainsHistoryAfter }))
 }
 
 test('splits a watch response into one event batch per revision', async () => {

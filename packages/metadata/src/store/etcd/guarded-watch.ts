@@ -73,9 +73,9 @@ export async function* guardedWatch(
     (stalled) => stalled && stop.abort(),
     () => stop.abort(),
   )
-  const reachesBack = () => requests.reachesBack(shown.value)
+  const retainsHistoryAfter = () => requests.retainsHistoryAfter(shown.value)
   try {
-    for await (const event of readWatch(messages, { after: shown.value, nameOf, endpoint, reachesBack })) {
+    for await (const event of readWatch(messages, { after: shown.value, nameOf, endpoint, retainsHistoryAfter })) {
       if (event.type === 'revision') {
         shown.raise(event.revision)
         requests.latestSeen.raise(event.revision)
@@ -149,7 +149,7 @@ interface ReadWatchOptions {
   readonly nameOf: (key: string) => string | null
   readonly endpoint: string
   /** Whether etcd still has the history after `after`. Called when the member has confirmed the watch. */
-  readonly reachesBack: () => Promise<boolean>
+  readonly retainsHistoryAfter: () => Promise<boolean>
 }
 
 /**
@@ -160,14 +160,14 @@ interface ReadWatchOptions {
  */
 export async function* readWatch(
   messages: AsyncIterable<WatchResponse>,
-  { after, nameOf, endpoint, reachesBack }: ReadWatchOptions,
+  { after, nameOf, endpoint, retainsHistoryAfter }: ReadWatchOptions,
 ): AsyncIterable<WatchEvent> {
   let position = after
   let gathered: Event[] = []
   for await (const message of messages) {
     const isCompacted = message.compactRevision !== 0
     if (message.canceled && !isCompacted) throw cancelled(endpoint, message.cancelReason)
-    if (isCompacted || (message.created && !(await reachesBack()))) {
+    if (isCompacted || (message.created && !(await retainsHistoryAfter()))) {
       yield { type: 'compacted' }
       return
     }

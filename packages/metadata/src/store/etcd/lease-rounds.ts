@@ -32,7 +32,7 @@ const ROUNDS = 6
 /**
  * The TTL is divided by this number to get both the maximum tolerated event loop stall and the timeout of a renewal request.
  */
-const STILL_SHARE = 3
+const STALL_TTL_DIVISOR = 3
 
 export class LeaseRounds {
   readonly #options: LeaseRoundsOptions
@@ -46,7 +46,7 @@ export class LeaseRounds {
     this.drop(lease.slot)
     const stop = new AbortController()
     this.#running.set(lease.slot, stop)
-    this.#keepUntil(stop.signal, lease).catch(() => {
+    this.#renewUntil(stop.signal, lease).catch(() => {
       // The only possible rejection comes from `sleep`, when the lease is dropped.
     })
   }
@@ -56,7 +56,7 @@ export class LeaseRounds {
     this.#running.delete(slot)
   }
 
-  async #keepUntil(signal: AbortSignal, lease: RenewedLease): Promise<void> {
+  async #renewUntil(signal: AbortSignal, lease: RenewedLease): Promise<void> {
     const { leases, clock, timers } = this.#options
     let tickMs = leases.tickedAtMs()
     let seenMs = clock.monotonicMs()
@@ -65,15 +65,15 @@ export class LeaseRounds {
       const nowMs = clock.monotonicMs()
       const latestTickMs = leases.tickedAtMs()
       if (latestTickMs !== tickMs) [tickMs, seenMs] = [latestTickMs, nowMs]
-      if (nowMs - seenMs >= lease.ttlMs / STILL_SHARE) continue
-      await this.#keepOnce(lease, tickMs, signal)
+      if (nowMs - seenMs >= lease.ttlMs / STALL_TTL_DIVISOR) continue
+      await this.#renewOnce(lease, tickMs, signal)
     }
   }
 
-  async #keepOnce({ slot, id, ttlMs }: RenewedLease, tickMs: number, signal: AbortSignal): Promise<void> {
+  async #renewOnce({ slot, id, ttlMs }: RenewedLease, tickMs: number, signal: AbortSignal): Promise<void> {
     const { leases, keepAlive, report } = this.#options
     try {
-      const leftMs = await keepAlive(id, ttlMs / STILL_SHARE)
+      const leftMs = await keepAlive(id, ttlMs / STALL_TTL_DIVISOR)
       if (signal.aborted) return
       if (leftMs > 0) return leases.extend(slot, tickMs + ttlMs)
       leases.end(slot)

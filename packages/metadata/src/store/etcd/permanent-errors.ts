@@ -10,25 +10,25 @@ import { EtcdError } from './etcd-errors.ts'
 import * as api from './etcd-messages.ts'
 import type { Requests } from './etcd-requests.ts'
 
-const NOTHING_CHANGES = 'cluster metadata cannot be changed until'
+const READ_ONLY_UNTIL = 'cluster metadata cannot be changed until'
 
 /** etcd's database has reached its quota. */
 const NO_SPACE: AlarmTexts = {
-  begun: `etcd is out of space (alarm NOSPACE): ${NOTHING_CHANGES} etcd is compacted and defragmented and the alarm is cleared. See docs/operate/etcd.md`,
+  begun: `etcd is out of space (alarm NOSPACE): ${READ_ONLY_UNTIL} etcd is compacted and defragmented and the alarm is cleared. See docs/operate/etcd.md`,
   over: "etcd's NOSPACE alarm is cleared",
   events: { begun: 'etcd.nospace-alarm-raised', over: 'etcd.nospace-alarm-cleared' },
 }
 
 /** The etcd members' data has diverged. */
 const CORRUPT: AlarmTexts = {
-  begun: `etcd has detected corrupt data (alarm CORRUPT): ${NOTHING_CHANGES} the faulty member is replaced and the alarm is cleared. See docs/operate/etcd.md`,
+  begun: `etcd has detected corrupt data (alarm CORRUPT): ${READ_ONLY_UNTIL} the faulty member is replaced and the alarm is cleared. See docs/operate/etcd.md`,
   over: "etcd's CORRUPT alarm is cleared",
   events: { begun: 'etcd.corrupt-alarm-raised', over: 'etcd.corrupt-alarm-cleared' },
 }
 
 /** Authentication was enabled, or users were changed, while the broker was running. */
 const LOCKED_OUT: AlarmTexts = {
-  begun: `etcd rejects this broker's credentials: ${NOTHING_CHANGES} the etcd user is granted access, or this broker is restarted with valid credentials. See docs/operate/etcd.md`,
+  begun: `etcd rejects this broker's credentials: ${READ_ONLY_UNTIL} the etcd user is granted access, or this broker is restarted with valid credentials. See docs/operate/etcd.md`,
   over: "etcd accepts this broker's credentials again",
   events: { begun: 'etcd.credentials-rejected', over: 'etcd.credentials-accepted' },
 }

@@ -57,9 +57,9 @@ test('discards a single stale response without concluding that etcd was rolled b
       time.advance(1_000)
     }
     show(10)
-    assert.equal(revisions.isDoubted, true, 'etcd stays in doubt until the witness key is verified')
+    assert.equal(revisions.isRollbackSuspected, true, 'etcd stays in doubt until the witness key is verified')
     revisions.confirm(revisions.knownWrite!, 9)
-    assert.equal(revisions.isDoubted, false)
+    assert.equal(revisions.isRollbackSuspected, false)
   }
   assert.equal(revisions.latestSeen.value, 10)
 })

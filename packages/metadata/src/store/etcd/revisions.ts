@@ -120,7 +120,7 @@ export class Revisions {
   }
 
   /** Whether a rollback is suspected: a stale response has arrived, and etcd's state has not been verified since. */
-  get isDoubted(): boolean {
+  get isRollbackSuspected(): boolean {
     return this.#stalePeriod !== null
   }
 
@@ -147,7 +147,7 @@ export class Revisions {
 
   /** `found` is the key's mod revision when it is read at the known write's revision, or 0 if the key is absent. Throws StoreBroken. */
   confirm({ revision: known }: KnownWrite, found: number): void {
-    if (found !== known) throw this.#wentBack('has different data at that revision', known)
+    if (found !== known) throw this.#rollbackError('has different data at that revision', known)
     this.#stalePeriod = null
   }
 
@@ -169,12 +169,13 @@ export class Revisions {
       this.#stalePeriod = { sinceMs: nowMs, latestMs: nowMs }
     }
     this.#stalePeriod.latestMs = nowMs
-    if (nowMs - this.#stalePeriod.sinceMs >= STALE_MS_MAX) return this.#wentBack(`is at revision ${revision}`, known)
+    if (nowMs - this.#stalePeriod.sinceMs >= STALE_MS_MAX)
+      return this.#rollbackError(`is at revision ${revision}`, known)
     const details = `it returned revision ${revision} after revision ${known}`
     return new EtcdError(endpoints, { code: GRPC_CODE.unavailable, details })
   }
 
-  #wentBack(found: string, known: number): StoreBroken {
+  #rollbackError(found: string, known: number): StoreBroken {
     return new StoreBroken(
       `Cannot continue: etcd at ${this.#options.endpoints} was rolled back: this broker has seen revision ${known}, but etcd ${found}. ` +
         'Was it restored from a backup? See docs/operate/etcd.md before restarting brokers',

@@ -35,9 +35,9 @@ export function assignShares({ members, partitionsOf }: SharingInput): Map<strin
   }
   for (const { topicIds, memberIds } of spreadTogether(subscribers)) {
     const places = topicIds.flatMap((topicId) =>
-      Array.from(partitionsOf(topicId), (index) => new Place(topicId, index)),
+      Array.from(partitionsOf(topicId), (index) => new AssignablePartition(topicId, index)),
     )
-    const sharers = memberIds.map((memberId) => new Sharer(memberId))
+    const sharers = memberIds.map((memberId) => new ShareAssignee(memberId))
     spread(places, sharers, (memberId) => members.get(memberId)!.assigned)
     for (const { memberId, places: given } of sharers) {
       for (const { topicId, index } of given) addTo(result.get(memberId)!, topicId, index)
@@ -60,7 +60,7 @@ function spreadTogether(subscribers: ReadonlyMap<readonly Uuid[], readonly strin
   return Array.from(byTopic, ([topicId, memberIds]) => ({ topicIds: [topicId], memberIds }))
 }
 
-class Place {
+class AssignablePartition {
   readonly topicId: Uuid
   readonly index: number
   members = 0
@@ -71,9 +71,9 @@ class Place {
   }
 }
 
-class Sharer {
+class ShareAssignee {
   readonly memberId: string
-  readonly places = new Set<Place>()
+  readonly places = new Set<AssignablePartition>()
   quota = 0
 
   constructor(memberId: string) {
@@ -84,20 +84,20 @@ class Sharer {
     return this.places.size === this.quota
   }
 
-  take(place: Place): void {
+  take(place: AssignablePartition): void {
     this.places.add(place)
     place.members++
   }
 
-  drop(place: Place): void {
+  drop(place: AssignablePartition): void {
     this.places.delete(place)
     place.members--
   }
 }
 
 function spread(
-  places: readonly Place[],
-  sharers: readonly Sharer[],
+  places: readonly AssignablePartition[],
+  sharers: readonly ShareAssignee[],
   before: (memberId: string) => TopicPartitions,
 ): void {
   if (places.length === 0) return
@@ -124,7 +124,7 @@ function spread(
   }
 }
 
-function retainedBy(assigned: TopicPartitions, places: readonly Place[]): Place[] {
+function retainedBy(assigned: TopicPartitions, places: readonly AssignablePartition[]): AssignablePartition[] {
   return assigned.size === 0 ? [] : places.filter(({ topicId, index }) => assigned.get(topicId)?.has(index) === true)
 }
 
@@ -133,8 +133,8 @@ function retainedBy(assigned: TopicPartitions, places: readonly Place[]): Place[
  * partitions receive one extra.
  */
 function setQuotas(
-  sharers: readonly Sharer[],
-  { total, had }: { readonly total: number; readonly had: (sharer: Sharer) => number },
+  sharers: readonly ShareAssignee[],
+  { total, had }: { readonly total: number; readonly had: (sharer: ShareAssignee) => number },
 ): void {
   const least = Math.floor(total / sharers.length)
   const withMore = total % sharers.length
@@ -146,7 +146,7 @@ function setQuotas(
  * Handles the case where every member below its quota already has this partition. One such member takes over a partition from a member that
  * lacks this partition, and that member receives this partition instead.
  */
-function exchange(place: Place, sharers: readonly Sharer[]): void {
+function exchange(place: AssignablePartition, sharers: readonly ShareAssignee[]): void {
   const open = sharers.find(({ isFull }) => !isFull)!
   const giver = sharers.find(({ places }) => !places.has(place))!
   const given = giver.places.values().find((one) => !open.places.has(one))!

@@ -50,7 +50,7 @@ interface Member extends AssignedTasks {
 
 /** The result has an entry for every member. */
 export function assignTasks(input: TasksInput): Map<string, AssignedTasks> {
-  const members = placesFor(input.members)
+  const members = buildMembers(input.members)
   if (members.size === 0) return members
   const tasks = Array.from(input.subtopologies, ([subtopologyId, { taskCount }]) =>
     Array.from({ length: taskCount }, (_, partition) => taskOf(subtopologyId, partition)),
@@ -68,7 +68,7 @@ function taskOf(subtopologyId: string, partition: number): Task {
   return { subtopologyId, partition, key: `${partition}/${subtopologyId}` }
 }
 
-function placesFor(input: TasksInput['members']): Map<string, Member> {
+function buildMembers(input: TasksInput['members']): Map<string, Member> {
   const processes = new Map<string, Process>()
   const members = new Map<string, Member>()
   // Sort by member id, so that the result does not depend on the order in which members joined.

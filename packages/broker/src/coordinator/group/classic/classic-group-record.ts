@@ -6,7 +6,7 @@ import { assert } from '@ottla/base'
 import type { CoordinatorRecord } from '../../runtime/state-machine.ts'
 import { type GroupRecordValue, groupRecord } from '../group-records.ts'
 import type { ClassicGroupState } from './classic-group-state.ts'
-import { type ClassicMember, Members, type MemberTerms, metadataFor, newMember } from './classic-members.ts'
+import { type ClassicMember, type MemberSettings, Members, metadataFor, newMember } from './classic-members.ts'
 import { subscribedTopicsOf } from './classic-subscriptions.ts'
 
 /** The members, leader and assignments to write to the record. The other fields come from the group. */
@@ -94,7 +94,7 @@ function memberRow(member: ClassicMember, protocol: string | null, { assignmentO
 
 /** The record contains only the selected protocol, not the member's other protocols. */
 function memberOf(row: MemberRow, protocol: string): ClassicMember {
-  const terms: MemberTerms = {
+  const terms: MemberSettings = {
     rebalanceTimeoutMs: row.rebalanceTimeout === -1 ? row.sessionTimeout : row.rebalanceTimeout,
     sessionTimeoutMs: row.sessionTimeout,
     protocols: [{ name: protocol, metadata: row.subscription }],

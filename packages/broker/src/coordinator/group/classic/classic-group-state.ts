@@ -17,7 +17,7 @@ import { type ClassicMember, Members } from './classic-members.ts'
  */
 export type Phase = 'Empty' | 'PreparingRebalance' | 'CompletingRebalance' | 'Stable' | 'Dead'
 
-const COMES_FROM: Readonly<Record<Phase, readonly Phase[]>> = {
+const VALID_PREVIOUS_STATES: Readonly<Record<Phase, readonly Phase[]>> = {
   Empty: ['PreparingRebalance'],
   PreparingRebalance: ['Stable', 'CompletingRebalance', 'Empty'],
   CompletingRebalance: ['PreparingRebalance'],
@@ -42,7 +42,7 @@ export class ClassicGroupState {
   /** The topics that the members of the generation subscribe to, or null if unknown. */
   knownTopics: ReadonlySet<string> | null = null
   /** Whether a new member has joined during the current initial rebalance delay. */
-  hasNewcomer = false
+  newMemberAdded = false
   /**
    * Whether the group's record in the log has members but no leader. Such a record indicates that the group must rebalance, even after a
    * coordinator failover.
@@ -93,7 +93,7 @@ export class ClassicGroupState {
 
   moveTo(phase: Phase, nowMs: number): void {
     assert(
-      COMES_FROM[phase].includes(this.phase),
+      VALID_PREVIOUS_STATES[phase].includes(this.phase),
       `Invalid state transition of group "${this.groupId}" from ${this.phase} to ${phase}`,
     )
     this.previousPhase = this.phase

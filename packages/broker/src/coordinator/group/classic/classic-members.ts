@@ -34,7 +34,7 @@ export interface MemberIdentity {
 }
 
 /** The member settings that each JoinGroup request can update. */
-export interface MemberTerms {
+export interface MemberSettings {
   readonly rebalanceTimeoutMs: number
   readonly sessionTimeoutMs: number
   /** The supported protocols, in the member's order of preference and without duplicates. */
@@ -42,7 +42,7 @@ export interface MemberTerms {
 }
 
 export interface ClassicMember extends MemberIdentity {
-  terms: MemberTerms
+  terms: MemberSettings
   /** The member's assignment, which is empty until the group leader sends it. It is always a copy, never a view into a request buffer. */
   assignment: Buffer
   /**
@@ -124,7 +124,7 @@ export class Members {
   }
 
   /** Marks a pending member id as no longer blocking the join phase. The client may still use the id later. */
-  expectNoMore(memberId: string): void {
+  stopAwaiting(memberId: string): void {
     this.#awaitedIds.delete(memberId)
   }
 
@@ -144,7 +144,7 @@ export class Members {
     this.awaitedSyncs.delete(member.memberId)
   }
 
-  changeTerms(member: ClassicMember, terms: MemberTerms): void {
+  updateSettings(member: ClassicMember, terms: MemberSettings): void {
     countProtocols(this.#support, member.terms.protocols, -1)
     countProtocols(this.#support, terms.protocols, 1)
     member.terms = terms
@@ -213,7 +213,7 @@ export class Members {
 
 export function newMember(
   identity: MemberIdentity,
-  parts: { terms: MemberTerms; assignment?: Buffer; isNew?: boolean },
+  parts: { terms: MemberSettings; assignment?: Buffer; isNew?: boolean },
 ): ClassicMember {
   const { terms, assignment = NO_BYTES, isNew = false } = parts
   const { memberId, groupInstanceId, clientId, clientHost } = identity

@@ -6,7 +6,7 @@ import { assert } from '@ottla/base'
 import type { ErrorName } from '@ottla/protocol'
 import { groupMetadataRecord } from './classic-group-record.ts'
 import type { ClassicGroupState } from './classic-group-state.ts'
-import { type ClassicMember, type MemberTerms, newMember, selectProtocol } from './classic-members.ts'
+import { type ClassicMember, type MemberSettings, newMember, selectProtocol } from './classic-members.ts'
 import {
   type JoinCall,
   joinRejection,
@@ -22,15 +22,15 @@ import { beginJoinPhase, endJoinPhaseIfComplete, rebalance, startSession } from 
 /** The first version in which the response can instruct the leader to keep the current assignment (KIP-814). */
 const JOIN_VERSION_WITH_SKIP_ASSIGNMENT = 9
 
-interface Return {
+interface StaticRejoin {
   /** The existing member, with its old member id. */
   readonly member: ClassicMember
   /** The new member id. */
   readonly memberId: string
-  readonly terms: MemberTerms
+  readonly terms: MemberSettings
 }
 
-export function replaceStaticMember(context: ClassicContext, call: JoinCall, returning: Return): void {
+export function replaceStaticMember(context: ClassicContext, call: JoinCall, returning: StaticRejoin): void {
   const { group } = context
   const { member, memberId, terms } = returning
   // As in Kafka, the member keeps the client id and host of its first join.

@@ -7,7 +7,7 @@ import type { ErrorName } from '@ottla/protocol'
 import type { Step } from '../../runtime/state-machine.ts'
 import { newGroupRecord } from './classic-group-record.ts'
 import type { ClassicGroupState } from './classic-group-state.ts'
-import { type ClassicMember, type MemberTerms, newMember, protocolsOf, sameProtocols } from './classic-members.ts'
+import { type ClassicMember, type MemberSettings, newMember, protocolsOf, sameProtocols } from './classic-members.ts'
 import { type JoinCall, joinRejection, joinReply } from './classic-replies.ts'
 import { replaceStaticMember } from './classic-static-members.ts'
 import { buildStep, type ClassicContext, stopMemberTimer } from './classic-step.ts'
@@ -52,8 +52,8 @@ function join(context: ClassicContext, call: JoinCall): void {
   const holder =
     memberId === '' && groupInstanceId !== null ? context.group.members.idOfInstance(groupInstanceId) : null
   if (!hasCapacityFor(context, holder ?? memberId)) rejectAndRemove(context, call)
-  else if (memberId === '') joinUnnamed(context, call)
-  else joinNamed(context, call)
+  else if (memberId === '') joinNewMember(context, call)
+  else joinExistingMember(context, call)
 }
 
 /**
@@ -82,7 +82,7 @@ function rejectAndRemove(context: ClassicContext, call: JoinCall): void {
 }
 
 /** Handles a new member, or a static member that rejoins without its member id. */
-function joinUnnamed(context: ClassicContext, call: JoinCall): void {
+function joinNewMember(context: ClassicContext, call: JoinCall): void {
   const { group } = context
   const { request, caller, ticket } = call
   if (!fits(context, call)) return rejectJoin(context, call, 'INCONSISTENT_GROUP_PROTOCOL')
@@ -101,7 +101,7 @@ function joinUnnamed(context: ClassicContext, call: JoinCall): void {
 }
 
 /** Handles a new member that received its id with MEMBER_ID_REQUIRED, or a member that rejoins. */
-function joinNamed(context: ClassicContext, call: JoinCall): void {
+function joinExistingMember(context: ClassicContext, call: JoinCall): void {
   const { group } = context
   const { memberId, groupInstanceId } = call.request
   if (!fits(context, call)) return rejectJoin(context, call, 'INCONSISTENT_GROUP_PROTOCOL')
@@ -110,7 +110,7 @@ function joinNamed(context: ClassicContext, call: JoinCall): void {
   if (error !== null) return rejectJoin(context, call, error)
   const member = group.members.get(memberId)!
   const terms = termsOf(call)
-  if (!knowsAll(context, member, terms)) return joinAgain(context, call, { member, terms })
+  if (!isUnchangedRejoin(context, member, terms)) return rejoinMember(context, call, { member, terms })
   startSession(context, member)
   context.step.respond(call.ticket, joinReply(group, memberId))
 }
@@ -119,7 +119,7 @@ function joinNamed(context: ClassicContext, call: JoinCall): void {
  * Whether the member rejoins with the same metadata as in the current generation, which means that it only missed a response. The leader of
  * a stable group is an exception: it rejoins when the partitions of a topic have changed, which is not reflected in the leader's metadata.
  */
-function knowsAll({ group }: ClassicContext, member: ClassicMember, terms: MemberTerms): boolean {
+function isUnchangedRejoin({ group }: ClassicContext, member: ClassicMember, terms: MemberSettings): boolean {
   if (group.phase === 'PreparingRebalance') return false
   if (group.phase === 'Stable' && group.leaderId === member.memberId) return false
   return sameProtocols(member.terms.protocols, terms.protocols)
@@ -132,20 +132,20 @@ function addMember(context: ClassicContext, call: JoinCall, memberId: string): v
   const { clientId, clientHost } = call.caller
   const identity = { memberId, groupInstanceId, clientId, clientHost }
   const member = newMember(identity, { terms: termsOf(call), isNew: true })
-  if (group.isInFirstJoinPhase) group.hasNewcomer = true
+  if (group.isInFirstJoinPhase) group.newMemberAdded = true
   group.add(member, protocolType)
   group.members.beginWait(member, waitingOf(call))
   context.step.start(expiryTimer(group, memberId, NEW_MEMBER_JOIN_TIMEOUT_MS))
   rebalance(context)
 }
 
-function joinAgain(
+function rejoinMember(
   context: ClassicContext,
   call: JoinCall,
-  { member, terms }: { member: ClassicMember; terms: MemberTerms },
+  { member, terms }: { member: ClassicMember; terms: MemberSettings },
 ): void {
   const { members } = context.group
-  members.changeTerms(member, terms)
+  members.updateSettings(member, terms)
   const before = members.beginWait(member, waitingOf(call))
   // A retried JoinGroup supersedes the member's pending request, whose connection may already be closed.
   if (before !== null) {
@@ -164,7 +164,7 @@ function waitingOf({ ticket, caller }: JoinCall) {
   return { ticket, apiVersion: caller.apiVersion }
 }
 
-function termsOf({ request, caller }: JoinCall): MemberTerms {
+function termsOf({ request, caller }: JoinCall): MemberSettings {
   const hasRebalanceTimeout = caller.apiVersion >= JOIN_VERSION_WITH_REBALANCE_TIMEOUT
   const { sessionTimeoutMs } = request
   return {

@@ -9,7 +9,7 @@ import type { LeaveCall, LeaveReply } from './classic-replies.ts'
 import { buildStep, type ClassicContext, stopMemberTimer } from './classic-step.ts'
 import { endJoinPhaseIfComplete, rebalance, removeMember } from './rebalance.ts'
 
-interface Leaver {
+interface LeavingMember {
   readonly memberId: string
   readonly groupInstanceId: string | null
 }
@@ -30,7 +30,7 @@ export function leaveGroup(group: ClassicGroupState, call: LeaveCall, nowMs: num
 /** Calls `leave` for each member in the request, and returns the response in the format of the request's version. */
 export function leaveEach(
   { request, caller }: Pick<LeaveCall, 'request' | 'caller'>,
-  leave: (leaver: Leaver) => ErrorName,
+  leave: (leaver: LeavingMember) => ErrorName,
 ): LeaveReply {
   if (caller.apiVersion < LEAVE_VERSION_WITH_MEMBERS) {
     return { errorCode: errorCode(leave({ memberId: request.memberId, groupInstanceId: null })) }
@@ -42,7 +42,7 @@ export function leaveEach(
   return { errorCode: errorCode('NONE'), members }
 }
 
-function remove(context: ClassicContext, { memberId, groupInstanceId }: Leaver): ErrorName {
+function remove(context: ClassicContext, { memberId, groupInstanceId }: LeavingMember): ErrorName {
   const { members } = context.group
   if (members.forget(memberId)) {
     stopMemberTimer(context, memberId)

@@ -50,21 +50,21 @@ function dropAssignments(context: ClassicContext): void {
 function waitForFirstMembers(context: ClassicContext): void {
   const { group } = context
   const delayMs = group.environment.settings(group.groupId).initialRebalanceDelayMs
-  waitForNewcomers(context, { delayMs, leftMs: Math.max(group.members.rebalanceTimeoutMs() - delayMs, 0) })
+  waitForNewMembers(context, { delayMs, leftMs: Math.max(group.members.rebalanceTimeoutMs() - delayMs, 0) })
 }
 
 /** Waits `delayMs` for more members to join. `leftMs` is the remaining time by which the initial rebalance delay can be extended. */
-function waitForNewcomers(context: ClassicContext, { delayMs, leftMs }: { delayMs: number; leftMs: number }): void {
-  context.group.hasNewcomer = false
+function waitForNewMembers(context: ClassicContext, { delayMs, leftMs }: { delayMs: number; leftMs: number }): void {
+  context.group.newMemberAdded = false
   startGroupTimer(context, { kind: 'initialJoin', afterMs: delayMs, expired: extendOrEnd })
 
   function extendOrEnd(later: ClassicContext): void {
     const { group } = later
     if (group.phase !== 'PreparingRebalance') return
-    if (!group.hasNewcomer || leftMs === 0) return endJoinPhase(later)
+    if (!group.newMemberAdded || leftMs === 0) return endJoinPhase(later)
     const nextMs = Math.min(group.environment.settings(group.groupId).initialRebalanceDelayMs, leftMs)
     // As in Kafka, the delay that has just elapsed is subtracted from the remaining time.
-    waitForNewcomers(later, { delayMs: nextMs, leftMs: Math.max(leftMs - delayMs, 0) })
+    waitForNewMembers(later, { delayMs: nextMs, leftMs: Math.max(leftMs - delayMs, 0) })
   }
 }
 
@@ -178,7 +178,7 @@ export function unusedIdTimer(group: ClassicGroupState, memberId: string, lifeti
   const afterMs = Math.min(lifetimeMs, NEW_ID_AWAITED_MS)
   const expired = (later: ClassicContext): void => {
     later.step.start(expiryTimer(group, memberId, lifetimeMs - afterMs))
-    group.members.expectNoMore(memberId)
+    group.members.stopAwaiting(memberId)
     endJoinPhaseIfComplete(later)
   }
   return memberTimer(group, memberId, { afterMs, expired })

@@ -53,7 +53,7 @@ function join(context: GroupContext, call: JoinCall, nowMs: number): Step {
   }
   checkProtocols(context, request)
   const memberId = request.memberId === '' ? context.environment.newUuid() : request.memberId
-  if (mustComeBack(call)) {
+  if (requiresKnownMemberId(call)) {
     return step({ responses: [respond(ticket, joinRejection(caller.apiVersion, 'MEMBER_ID_REQUIRED', memberId))] })
   }
   const subscription = subscriptionIn(context, request)
@@ -69,7 +69,7 @@ function join(context: GroupContext, call: JoinCall, nowMs: number): Step {
 }
 
 /** Whether the request comes from a new dynamic member, which first receives its member id and must then rejoin with it (KIP-394). */
-function mustComeBack({ request, caller }: JoinCall): boolean {
+function requiresKnownMemberId({ request, caller }: JoinCall): boolean {
   const isUnnamed = request.memberId === '' && request.groupInstanceId === null
   return isUnnamed && caller.apiVersion >= JOIN_VERSION_THAT_REQUIRES_MEMBER_ID
 }
@@ -160,7 +160,9 @@ export function classicHeartbeat(context: GroupContext, { request, ticket }: Hea
     return step({ responses: [respond(ticket, { errorCode: errorCode(error ?? 'UNKNOWN_MEMBER_ID') })] })
   }
   const shallJoin =
-    member.epoch < context.state.groupEpoch || member.state === 'unrevoked' || canHaveMore(context, member)
+    member.epoch < context.state.groupEpoch ||
+    member.state === 'unrevoked' ||
+    areAwaitedPartitionsReleased(context, member)
   return step({
     responses: [respond(ticket, { errorCode: errorCode(shallJoin ? 'REBALANCE_IN_PROGRESS' : 'NONE') })],
     timers: [sessionTimer(context, member), ...(shallJoin ? awaitJoin(context, member) : [])],
@@ -229,7 +231,7 @@ function protocolError({ classic }: Member, request: SyncCall['request']): Error
  * Whether other members have released all partitions that this member waits for. If the member rejoined when only some were released, it
  * would have to rejoin again for the rest.
  */
-function canHaveMore({ state }: GroupContext, member: Member): boolean {
+function areAwaitedPartitionsReleased({ state }: GroupContext, member: Member): boolean {
   if (member.state !== 'unreleased') return false
   for (const [topicId, partitions] of state.targetOf(member.memberId)) {
     for (const partition of partitions) {

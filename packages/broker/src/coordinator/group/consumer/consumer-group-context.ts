@@ -51,7 +51,7 @@ export interface GroupContext {
   /** Called when one of a member's timers expires. */
   readonly expired: (expiry: Expiry, nowMs: number) => Step
   /** Registers the classic group that replaces this group when the records of the current step are applied. */
-  readonly keepOnceWritten: (successor: ClassicGroup) => void
+  readonly registerOnFirstRecord: (successor: ClassicGroup) => void
 }
 
 export function memberTimer(

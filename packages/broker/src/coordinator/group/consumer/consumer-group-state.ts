@@ -11,9 +11,9 @@ import type { GroupRecord, GroupRecordOf } from '../group-records.ts'
 import { NO_EPOCHS } from './assignment-epochs.ts'
 import {
   assignmentOf,
-  type ClassicTerms,
+  type ClassicMemberMetadata,
   type CurrentAssignment,
-  LEAVE_EPOCH,
+  LEAVE_GROUP_MEMBER_EPOCH,
   type Member,
   type MemberMetadata,
   metadataOf,
@@ -34,8 +34,8 @@ export interface ResolvedRegex {
 export type TopicsListener = (topic: string, isSubscribed: boolean) => void
 
 const NOT_ASSIGNED: CurrentAssignment = {
-  epoch: LEAVE_EPOCH,
-  previousEpoch: LEAVE_EPOCH,
+  epoch: LEAVE_GROUP_MEMBER_EPOCH,
+  previousEpoch: LEAVE_GROUP_MEMBER_EPOCH,
   state: 'stable',
   assigned: NO_PARTITIONS,
   revoking: NO_PARTITIONS,
@@ -129,7 +129,7 @@ export class GroupState {
         'An instance id must map to its member',
       )
       if (classic !== null) classicCount++
-      for (const [topicId, partition] of [...placesIn(assigned), ...placesIn(revoking)]) {
+      for (const [topicId, partition] of [...eachPartitionIn(assigned), ...eachPartitionIn(revoking)]) {
         const owner = this.owners.ownerOf(topicId, partition)
         assert(owner === memberId, `Partition ${partition} of ${topicId} is owned by both "${owner}" and "${memberId}"`)
       }
@@ -215,7 +215,7 @@ export class GroupState {
     if (classic !== null) this.#countClassic(classic, -1)
   }
 
-  #countClassic({ supportedProtocols }: ClassicTerms, change: 1 | -1): void {
+  #countClassic({ supportedProtocols }: ClassicMemberMetadata, change: 1 | -1): void {
     this.classicMemberCount += change
     for (const { name } of supportedProtocols) this.classicProtocols.add(name, change)
   }
@@ -244,7 +244,7 @@ export class GroupState {
   }
 }
 
-function* placesIn(all: TopicPartitions): Generator<[topicId: string, partition: number]> {
+function* eachPartitionIn(all: TopicPartitions): Generator<[topicId: string, partition: number]> {
   for (const [topicId, partitions] of all) for (const partition of partitions) yield [topicId, partition]
 }
 

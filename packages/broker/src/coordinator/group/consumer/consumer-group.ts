@@ -40,7 +40,7 @@ export interface ConsumerGroupParts {
    * Called while building a step that converts this group to a classic group. The last record of the step belongs to `successor`, which
    * replaces this group when the group's tombstone is applied. If the log rejects the records, nothing changes.
    */
-  readonly keepOnceWritten: (successor: ClassicGroup) => void
+  readonly registerOnFirstRecord: (successor: ClassicGroup) => void
 }
 
 export class ConsumerGroup implements Group, TopicWatcher {
@@ -78,7 +78,7 @@ export class ConsumerGroup implements Group, TopicWatcher {
    * Handles an event for a group whose records belong to the same step and are not in the log yet. `handle` sees the group as if `records`
    * were applied. Afterwards the group is empty again, and receives its state when the records are actually applied.
    */
-  static anticipating(
+  static withPendingRecords(
     parts: ConsumerGroupParts,
     records: readonly GroupRecord[],
     handle: (context: GroupContext) => Step,

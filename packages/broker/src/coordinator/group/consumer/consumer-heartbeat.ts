@@ -6,7 +6,7 @@
 
 import { errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import type { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
-import { rejectedAlive, respond, type Step, step } from '../../runtime/state-machine.ts'
+import { rejectAndStartTimers, respond, type Step, step } from '../../runtime/state-machine.ts'
 import { areSame, fromList, toList } from '../assignors/topic-partitions.ts'
 import type { Call, Caller } from '../group.ts'
 import {
@@ -21,9 +21,9 @@ import { allTimerKeys, type GroupContext, sessionTimer } from './consumer-group-
 import { GroupDraft } from './consumer-group-draft.ts'
 import {
   areSameNames,
+  LEAVE_GROUP_STATIC_MEMBER_EPOCH,
   type Member,
   newMember,
-  STATIC_LEAVE_EPOCH,
   type Subscription,
   subscriptionOf,
 } from './consumer-member.ts'
@@ -73,7 +73,7 @@ export function heartbeat(
     responses,
     work,
     timers: [sessionTimer(context, member), ...timers],
-    rejected: rejectedAlive({ responses }, isKnown ? [sessionTimer(context, before)] : []),
+    rejected: rejectAndStartTimers({ responses }, isKnown ? [sessionTimer(context, before)] : []),
     cancelled: [...obsoleteTimers(context, before, request), ...cancelled],
   })
 }
@@ -109,7 +109,7 @@ function memberOf(context: GroupContext, draft: GroupDraft, request: HeartbeatRe
   }
   const holder = instanceId === null ? undefined : context.state.staticMember(instanceId)
   if (holder === undefined) return context.state.members.get(memberId) ?? newMember(memberId)
-  if (holder.classic === null && holder.epoch !== STATIC_LEAVE_EPOCH) {
+  if (holder.classic === null && holder.epoch !== LEAVE_GROUP_STATIC_MEMBER_EPOCH) {
     // The same member is joining again, because it did not receive its join response or was fenced. Allow that, as for a dynamic member.
     if (holder.memberId === memberId) return holder
     throw instanceInUse(holder, { memberId, instanceId })

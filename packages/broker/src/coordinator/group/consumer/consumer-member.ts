@@ -22,7 +22,9 @@ export const NO_SUBSCRIPTION: Subscription = { names: [], regex: '' }
 export type MemberState = 'stable' | 'unrevoked' | 'unreleased' | 'unknown'
 
 /** The additional metadata of a member that uses the classic protocol. */
-export type ClassicTerms = NonNullable<GroupRecordValue<'consumerGroupMemberMetadata'>['classicMemberMetadata']>
+export type ClassicMemberMetadata = NonNullable<
+  GroupRecordValue<'consumerGroupMemberMetadata'>['classicMemberMetadata']
+>
 
 /** The metadata that a member reports about itself. */
 export interface MemberMetadata {
@@ -34,7 +36,7 @@ export interface MemberMetadata {
   readonly rebalanceTimeoutMs: number
   readonly serverAssignor: string | null
   /** Null for a member that uses the consumer protocol. */
-  readonly classic: ClassicTerms | null
+  readonly classic: ClassicMemberMetadata | null
 }
 
 /** The assignment that was sent to a member. */
@@ -55,8 +57,8 @@ export interface Member extends MemberMetadata, CurrentAssignment {
 }
 
 /** The special member epochs for leaving a group: -1 to leave permanently, and -2 for a static member to leave temporarily. */
-export const LEAVE_EPOCH = -1
-export const STATIC_LEAVE_EPOCH = -2
+export const LEAVE_GROUP_MEMBER_EPOCH = -1
+export const LEAVE_GROUP_STATIC_MEMBER_EPOCH = -2
 
 export function newMember(memberId: string): Member {
   return {
@@ -129,7 +131,7 @@ export function metadataOf(value: MetadataValue): MemberMetadata {
 }
 
 /** Removes duplicate protocols. The log contains duplicates if the member listed a protocol more than once. */
-function distinctTerms(terms: ClassicTerms): ClassicTerms {
+function distinctTerms(terms: ClassicMemberMetadata): ClassicMemberMetadata {
   return { ...terms, supportedProtocols: distinctProtocols(terms.supportedProtocols) }
 }
 
@@ -186,7 +188,7 @@ function stateOf(code: number): MemberState {
   }
 }
 
-function areSameTerms(left: ClassicTerms | null, right: ClassicTerms | null): boolean {
+function areSameTerms(left: ClassicMemberMetadata | null, right: ClassicMemberMetadata | null): boolean {
   if (left === null || right === null) return left === right
   const { supportedProtocols: ours } = left
   const { supportedProtocols: theirs } = right

@@ -26,7 +26,7 @@ export function downgrade(context: GroupContext, leaving: readonly Member[], now
     },
     nowMs,
   )
-  context.keepOnceWritten(made.group)
+  context.registerOnFirstRecord(made.group)
   return step({
     records: [...groupTombstones(state), made.record],
     cancelled: [...state.members.keys()].flatMap((memberId) => allTimerKeys(groupId, memberId)),

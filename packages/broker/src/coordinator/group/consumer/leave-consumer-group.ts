@@ -6,7 +6,7 @@ import { knownMember, knownStaticMember } from '../member-checks.ts'
 import { allTimerKeys, type GroupContext } from './consumer-group-context.ts'
 import { GroupDraft } from './consumer-group-draft.ts'
 import type { ConsumerHeartbeatCall, ConsumerHeartbeatReply } from './consumer-heartbeat.ts'
-import { type Member, STATIC_LEAVE_EPOCH } from './consumer-member.ts'
+import { LEAVE_GROUP_STATIC_MEMBER_EPOCH, type Member } from './consumer-member.ts'
 import { downgrade } from './downgrade-group.ts'
 import { metadataHashOf } from './metadata-hash.ts'
 
@@ -19,15 +19,17 @@ export function leaveByHeartbeat(
   const { memberId, memberEpoch, instanceId } = request
   const member = instanceId === null ? knownMember(context, memberId) : knownStaticMember(context, instanceId, memberId)
   const gone =
-    memberEpoch === STATIC_LEAVE_EPOCH ? leaveForNow(context, member) : removeMembers(context, [member], nowMs)
+    memberEpoch === LEAVE_GROUP_STATIC_MEMBER_EPOCH
+      ? leaveStaticMember(context, member)
+      : removeMembers(context, [member], nowMs)
   const reply: ConsumerHeartbeatReply = { errorCode: errorCode('NONE'), memberId, memberEpoch, heartbeatIntervalMs: 0 }
   return { ...gone, responses: [...gone.responses, respond(ticket, reply)] }
 }
 
 /** Handles a static member that leaves temporarily. Its session continues, and it retains its assignment until the session expires. */
-function leaveForNow({ state }: GroupContext, member: Member): Step {
+function leaveStaticMember({ state }: GroupContext, member: Member): Step {
   const draft = new GroupDraft(state)
-  draft.putAssignment({ ...member, epoch: STATIC_LEAVE_EPOCH, revoking: NO_PARTITIONS })
+  draft.putAssignment({ ...member, epoch: LEAVE_GROUP_STATIC_MEMBER_EPOCH, revoking: NO_PARTITIONS })
   return step({ records: draft.records })
 }
 

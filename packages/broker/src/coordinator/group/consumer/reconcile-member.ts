@@ -36,29 +36,29 @@ export interface Report {
 export function reconcile(member: Member, target: Target, report: Report): Member {
   switch (member.state) {
     case 'stable':
-      if (member.epoch !== target.epoch) return towards(member, target, report)
+      if (member.epoch !== target.epoch) return computeNextAssignment(member, target, report)
       return report.hasSubscriptionChanged ? withoutUnsubscribed(member, target, report) : member
     case 'unrevoked':
-      if (!stillOwns(report.owned, member.revoking)) return towards(member, target, report)
+      if (!stillOwns(report.owned, member.revoking)) return computeNextAssignment(member, target, report)
       return report.hasSubscriptionChanged ? withoutUnsubscribed(member, target, report) : member
     case 'unreleased':
-      return towards(member, target, report)
+      return computeNextAssignment(member, target, report)
     case 'unknown':
       // A newer version wrote a state that this version does not recognize. The member must rejoin without partitions.
       if (report.owned === null || report.owned.size > 0) throw new ProtocolError('FENCED_MEMBER_EPOCH', UNKNOWN_STATE)
-      return towards(member, target, report)
+      return computeNextAssignment(member, target, report)
   }
 }
 
 const UNKNOWN_STATE =
   'The consumer group member is in a unknown state. The member must abandon all its partitions and rejoin.'
 
-function towards(member: Member, target: Target, report: Report): Member {
+function computeNextAssignment(member: Member, target: Target, report: Report): Member {
   const { retained, revoked } = split(member.assigned, (id, partition) => isWanted(target, id, partition))
   if (stillOwns(report.owned, revoked)) {
     return moved(member, { epoch: member.epoch, state: 'unrevoked', assigned: retained, revoking: revoked })
   }
-  const { assigned, isComplete } = withFree(retained, target)
+  const { assigned, isComplete } = withReleasedPartitions(retained, target)
   const state = isComplete ? 'stable' : 'unreleased'
   return moved(member, { epoch: target.epoch, state, assigned, revoking: NO_PARTITIONS })
 }
@@ -81,7 +81,10 @@ function stillOwns(owned: TopicPartitions | null, revoking: TopicPartitions): bo
   return revoking.size > 0 && (owned === null || haveCommon(owned, revoking))
 }
 
-function withFree(retained: TopicPartitions, target: Target): { assigned: TopicPartitions; isComplete: boolean } {
+function withReleasedPartitions(
+  retained: TopicPartitions,
+  target: Target,
+): { assigned: TopicPartitions; isComplete: boolean } {
   const assigned = new Map(Array.from(retained, ([topicId, partitions]) => [topicId, new Set(partitions)]))
   let isComplete = true
   for (const [topicId, partitions] of target.assigned) {

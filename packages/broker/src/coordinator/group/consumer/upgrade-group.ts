@@ -29,13 +29,17 @@ export function upgrade(
   const members = checkedMembers(parts, present)
   const draft = conversion(parts.groupId, { members, generation: present.generation })
   const converted = draft.records.map((record) => decodeGroupRecord(record)).filter((record) => record !== null)
-  const { group, step: joined } = ConsumerGroup.anticipating(parts, converted satisfies GroupRecord[], (context) => {
-    context.soft.areTopicsStale = true
-    return together([
-      step({ timers: Array.from(context.state.members.values(), (member) => sessionTimer(context, member)) }),
-      heartbeat(context, call, nowMs),
-    ])
-  })
+  const { group, step: joined } = ConsumerGroup.withPendingRecords(
+    parts,
+    converted satisfies GroupRecord[],
+    (context) => {
+      context.soft.areTopicsStale = true
+      return together([
+        step({ timers: Array.from(context.state.members.values(), (member) => sessionTimer(context, member)) }),
+        heartbeat(context, call, nowMs),
+      ])
+    },
+  )
   const records = [...present.tombstones(), ...draft.records]
   const replaced = together([whenReplaced(present), step({ records, cancelled: [downgradeKey(parts.groupId)] })])
   // If the log rejects the records, the classic group and its pending requests remain unchanged.
@@ -57,9 +61,12 @@ function checkedMembers({ environment, groupId }: ConsumerGroupParts, present: C
   return convertibleMembers(present)
     .map((member) => {
       const { converted, owned } = convertedMember({ environment, groupId }, member, present.generation)
-      return { converted, owned, assigned: onlyUntaken(converted.assigned, taken) }
+      return { converted, owned, assigned: withoutDuplicatePartitions(converted.assigned, taken) }
     })
-    .map(({ converted, owned, assigned }) => ({ ...converted, assigned: union(assigned, onlyUntaken(owned, taken)) }))
+    .map(({ converted, owned, assigned }) => ({
+      ...converted,
+      assigned: union(assigned, withoutDuplicatePartitions(owned, taken)),
+    }))
 }
 
 /**
@@ -99,7 +106,7 @@ function convertedMember(
 }
 
 /** Removes the partitions that an earlier member already has, because the group leader's assignor may have assigned a partition twice. */
-function onlyUntaken(assigned: TopicPartitions, taken: Map<string, Set<number>>): TopicPartitions {
+function withoutDuplicatePartitions(assigned: TopicPartitions, taken: Map<string, Set<number>>): TopicPartitions {
   const own = new Map<string, Set<number>>()
   for (const [topicId, partitions] of assigned) {
     for (const partition of partitions) {

@@ -77,7 +77,7 @@ export class NextEpoch {
   #initialize(partitions: TopicPartitions, stateEpoch: number): void {
     const { state, soft, groupId, environment, initialize } = this.#context
     const { initializing, initialized, deleting } = state.stored
-    const younger = youngerThanGroup(this.#context, partitions)
+    const younger = createdAfterGroup(this.#context, partitions)
     const stored = {
       initializing: union(initializing, partitions),
       younger: union(state.stored.younger, younger),
@@ -134,7 +134,7 @@ function missingStates(state: ShareGroupState, names: Iterable<string>, image: M
  * already consumes. They need special handling because, with the default `share.auto.offset.reset=latest`, the group would miss records
  * produced before the partition leader initializes the group's start offset.
  */
-function youngerThanGroup(context: ShareContext, partitions: TopicPartitions): TopicPartitions {
+function createdAfterGroup(context: ShareContext, partitions: TopicPartitions): TopicPartitions {
   const { stored } = context.state
   const known = union(stored.initializing, stored.initialized)
   const younger = new Map<Uuid, Set<number>>()

@@ -14,7 +14,7 @@ import { type DescribedShareGroup, describeShareGroup, phaseOf } from './describ
 import type { Initialization, ShareContext, StateChange } from './share-group-context.ts'
 import { ShareGroupState } from './share-group-state.ts'
 import { heartbeat, leave, removeMember, type ShareHeartbeatCall, sessionTimer } from './share-heartbeat.ts'
-import { LEAVE_EPOCH } from './share-member.ts'
+import { LEAVE_GROUP_MEMBER_EPOCH } from './share-member.ts'
 import {
   beginAlteration,
   beginDeletion,
@@ -75,7 +75,9 @@ export class ShareGroup implements Group, TopicWatcher {
 
   heartbeat(call: ShareHeartbeatCall): Step {
     return withErrorResponse(call.ticket, () =>
-      call.request.memberEpoch === LEAVE_EPOCH ? leave(this.#context, call) : heartbeat(this.#context, call),
+      call.request.memberEpoch === LEAVE_GROUP_MEMBER_EPOCH
+        ? leave(this.#context, call)
+        : heartbeat(this.#context, call),
     )
   }
 

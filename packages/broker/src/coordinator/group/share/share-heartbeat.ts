@@ -11,7 +11,7 @@ import { errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol
 import type { ShareGroupHeartbeat } from '@ottla/protocol/apis/76-share-group-heartbeat.ts'
 import {
   type CoordinatorRecord,
-  rejectedAlive,
+  rejectAndStartTimers,
   respond,
   type Step,
   step,
@@ -79,7 +79,7 @@ export function heartbeat(context: ShareContext, { request, caller, ticket }: Sh
     records,
     responses,
     timers,
-    rejected: rejectedAlive({ responses }, state.members.has(member.memberId) ? timers : []),
+    rejected: rejectAndStartTimers({ responses }, state.members.has(member.memberId) ? timers : []),
   })
 }
 

@@ -24,7 +24,7 @@ export interface ShareMember extends ShareMemberMetadata, ShareAssignment {
 }
 
 /** The epoch that a member sends to leave the group. */
-export const LEAVE_EPOCH = -1
+export const LEAVE_GROUP_MEMBER_EPOCH = -1
 
 export function newMember(memberId: string): ShareMember {
   const assignment = { epoch: 0, previousEpoch: 0, assigned: NO_PARTITIONS }

@@ -45,7 +45,7 @@ const UNKNOWN_SHARE: DescribedShare = { startOffset: -1, leaderEpoch: 0, lag: -1
 /** The maximum number of concurrent requests to the share coordinator, so that other clients are not starved. */
 const AT_ONCE_MAX = 100
 /** The backoff before retrying the write of the record that marks a change as complete. */
-const END_AGAIN_MS = 500
+const END_RETRY_MS = 500
 
 export class ShareOffsets implements Disposable {
   readonly #options: ShareOffsetsOptions
@@ -219,7 +219,7 @@ export class ShareOffsets implements Disposable {
           event: 'share-group.offset-change-retried',
           groupId,
         })
-        await pause(END_AGAIN_MS, { timers, signal })
+        await pause(END_RETRY_MS, { timers, signal })
       }
     }
     return new ProtocolError('COORDINATOR_NOT_AVAILABLE')

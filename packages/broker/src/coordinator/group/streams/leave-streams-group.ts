@@ -5,7 +5,7 @@
 import { errorCode } from '@ottla/protocol'
 import { respond, type Step, step } from '../../runtime/state-machine.ts'
 import { allTimerKeys } from '../consumer/consumer-group-context.ts'
-import { STATIC_LEAVE_EPOCH } from '../consumer/consumer-member.ts'
+import { LEAVE_GROUP_STATIC_MEMBER_EPOCH } from '../consumer/consumer-member.ts'
 import { knownMember, knownStaticMember } from '../member-checks.ts'
 import type { StreamsContext } from './streams-group-context.ts'
 import { StreamsGroupDraft } from './streams-group-draft.ts'
@@ -18,7 +18,8 @@ export function leaveByHeartbeat(context: StreamsContext, { request, ticket }: S
   const { memberId, memberEpoch, instanceId, shutdownApplication } = request
   const member = instanceId === null ? knownMember(context, memberId) : knownStaticMember(context, instanceId, memberId)
   if (shutdownApplication) context.soft.shutdownBy ??= memberId
-  const gone = memberEpoch === STATIC_LEAVE_EPOCH ? leaveForNow(context, member) : removeMember(context, member)
+  const gone =
+    memberEpoch === LEAVE_GROUP_STATIC_MEMBER_EPOCH ? leaveStaticMember(context, member) : removeMember(context, member)
   const reply = {
     errorCode: errorCode('NONE'),
     memberId,
@@ -32,9 +33,9 @@ export function leaveByHeartbeat(context: StreamsContext, { request, ticket }: S
 }
 
 /** Handles a static member that leaves temporarily. Its session continues, and it retains its tasks until the session expires. */
-function leaveForNow({ state }: StreamsContext, member: StreamsMember): Step {
+function leaveStaticMember({ state }: StreamsContext, member: StreamsMember): Step {
   const draft = new StreamsGroupDraft(state)
-  draft.putAssignment({ ...member, epoch: STATIC_LEAVE_EPOCH, revoking: NO_TASKS })
+  draft.putAssignment({ ...member, epoch: LEAVE_GROUP_STATIC_MEMBER_EPOCH, revoking: NO_TASKS })
   return step({ records: draft.records })
 }
 

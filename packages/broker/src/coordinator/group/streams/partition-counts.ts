@@ -23,7 +23,9 @@ export function partitionCounts({ subtopologies }: Topology, existingCount: Coun
   const fixed = new Map(
     repartitionTopics.flatMap(({ name, partitions }) => (partitions === 0 ? [] : [[name, partitions]])),
   )
-  const decided = handedOn(subtopologies, fixed, (topic) => (internal.has(topic) ? undefined : existingCount(topic)))
+  const decided = repartitionTopicCounts(subtopologies, fixed, (topic) =>
+    internal.has(topic) ? undefined : existingCount(topic),
+  )
   const orphan = repartitionTopics.find(({ name }) => !decided.has(name))
   if (orphan !== undefined) throw invalid(`No subtopology can write to the internal topic ${orphan.name}`)
   const countOf: CountOf = (topic) => existingCount(topic) ?? decided.get(topic)
@@ -50,7 +52,7 @@ export function largest(counts: readonly number[]): number {
  * Computes the partition counts of repartition topics. A subtopology that reads only repartition topics is deferred until the count of one
  * of those topics is known. Topics that depend on each other in a cycle are missing from the result.
  */
-function handedOn(
+function repartitionTopicCounts(
   subtopologies: readonly Subtopology[],
   fixed: ReadonlyMap<string, number>,
   externalCount: CountOf,

@@ -36,22 +36,22 @@ export interface TaskTarget {
 export function reconcileTasks(member: StreamsMember, target: TaskTarget, owned: Tasks | null): StreamsMember {
   switch (member.state) {
     case 'stable':
-      return member.epoch === target.epoch ? member : towards(member, target, owned)
+      return member.epoch === target.epoch ? member : computeNextAssignment(member, target, owned)
     case 'unrevoked':
-      return stillHas(owned, member.revoking) ? member : towards(member, target, owned)
+      return ownsRevokedTasks(owned, member.revoking) ? member : computeNextAssignment(member, target, owned)
     case 'unreleased':
-      return towards(member, target, owned)
+      return computeNextAssignment(member, target, owned)
     case 'unknown':
       // A newer version wrote a state that this version does not recognize. The member must rejoin without tasks.
       if (owned === null || taskCount(owned) > 0) throw new ProtocolError('FENCED_MEMBER_EPOCH', UNKNOWN_STATE)
-      return towards(member, target, owned)
+      return computeNextAssignment(member, target, owned)
   }
 }
 
 const UNKNOWN_STATE =
   'The streams group member is in a unknown state. The member must abandon all its tasks and rejoin.'
 
-function towards(member: StreamsMember, target: TaskTarget, owned: Tasks | null): StreamsMember {
+function computeNextAssignment(member: StreamsMember, target: TaskTarget, owned: Tasks | null): StreamsMember {
   const { assigned: has } = member
   const { tasks: wanted } = target
   const revoking = {
@@ -64,7 +64,7 @@ function towards(member: StreamsMember, target: TaskTarget, owned: Tasks | null)
     standby: common(unionOf(has.active, has.standby, has.warmup), wanted.standby),
     warmup: common(unionOf(has.active, has.standby, has.warmup), wanted.warmup),
   }
-  if (stillHas(owned, revoking)) {
+  if (ownsRevokedTasks(owned, revoking)) {
     const assigned = withPromoted(member, retained, wanted.active)
     return withTasks(member, { epoch: member.epoch, state: 'unrevoked', assigned, revoking })
   }
@@ -102,7 +102,7 @@ function freeOf(role: TaskRole, retained: Tasks, { tasks, isFree }: TaskTarget):
 }
 
 /** A member that does not report its tasks is assumed to still own all of them. */
-function stillHas(owned: Tasks | null, revoking: Tasks): boolean {
+function ownsRevokedTasks(owned: Tasks | null, revoking: Tasks): boolean {
   if (taskCount(revoking) === 0) return false
   return owned === null || TASK_ROLES.some((role) => haveCommon(owned[role], revoking[role]))
 }

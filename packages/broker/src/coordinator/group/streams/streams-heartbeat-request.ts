@@ -6,7 +6,7 @@
 import { ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import type { StreamsGroupHeartbeat } from '@ottla/protocol/apis/88-streams-group-heartbeat.ts'
 import type { CreateTopic } from '../../../cluster/commands/controller-client.ts'
-import { LEAVE_EPOCH, STATIC_LEAVE_EPOCH } from '../consumer/consumer-member.ts'
+import { LEAVE_GROUP_MEMBER_EPOCH, LEAVE_GROUP_STATIC_MEMBER_EPOCH } from '../consumer/consumer-member.ts'
 import type { Call } from '../group.ts'
 import { NO_TASKS, type Tasks, tasksFromList } from './tasks.ts'
 import { namedTopics } from './topology.ts'
@@ -56,8 +56,9 @@ function blankField({ memberId, groupId, instanceId, rackId }: StreamsRequest): 
 
 function wrongEpoch(request: StreamsRequest): string | null {
   const { memberEpoch, rebalanceTimeoutMs, instanceId, topology } = request
-  if (memberEpoch < STATIC_LEAVE_EPOCH) return `MemberEpoch is ${memberEpoch}, but must be greater than or equal to -2.`
-  if (memberEpoch === STATIC_LEAVE_EPOCH && instanceId === null) return "InstanceId can't be null."
+  if (memberEpoch < LEAVE_GROUP_STATIC_MEMBER_EPOCH)
+    return `MemberEpoch is ${memberEpoch}, but must be greater than or equal to -2.`
+  if (memberEpoch === LEAVE_GROUP_STATIC_MEMBER_EPOCH && instanceId === null) return "InstanceId can't be null."
   if (memberEpoch !== 0) return null
   if (rebalanceTimeoutMs === -1) return 'RebalanceTimeoutMs must be provided in first request.'
   for (const [field, tasks] of Object.entries(taskLists(request))) {
@@ -121,5 +122,5 @@ function hasValidGroups({ copartitionGroups, sourceTopics, repartitionSourceTopi
 
 /** Whether the member epoch in the request indicates that the member is leaving the group. */
 export function isLeaving({ memberEpoch }: StreamsRequest): boolean {
-  return memberEpoch === LEAVE_EPOCH || memberEpoch === STATIC_LEAVE_EPOCH
+  return memberEpoch === LEAVE_GROUP_MEMBER_EPOCH || memberEpoch === LEAVE_GROUP_STATIC_MEMBER_EPOCH
 }

@@ -3,10 +3,10 @@
  * changed, the group epoch is bumped and a new target assignment is computed. The member then moves one step towards its target.
  */
 import { ProtocolError } from '@ottla/protocol'
-import { rejectedAlive, respond, type Step, step, type TimerStart } from '../../runtime/state-machine.ts'
+import { rejectAndStartTimers, respond, type Step, step, type TimerStart } from '../../runtime/state-machine.ts'
 import { assignTasks } from '../assignors/sticky-tasks.ts'
 import { allTimerKeys, timerKey } from '../consumer/consumer-group-context.ts'
-import { STATIC_LEAVE_EPOCH } from '../consumer/consumer-member.ts'
+import { LEAVE_GROUP_STATIC_MEMBER_EPOCH } from '../consumer/consumer-member.ts'
 import type { Caller, GroupEnvironment } from '../group.ts'
 import { checkCapacity, checkEpoch, instanceInUse, knownMember, knownStaticMember } from '../member-checks.ts'
 import { type ConfiguredTopology, configuredOf } from './configured-topology.ts'
@@ -49,7 +49,10 @@ function heartbeat(context: StreamsContext, { request, caller, ticket }: Streams
   soft.isDelayed ||= beginsDelay
   const reply = replyTo(context, draft, { received, member, apiVersion: caller.apiVersion })
   const responses = [respond(ticket, { reply, missingTopics: configured.missingTopics })]
-  const alive = rejectedAlive({ responses }, state.members.has(member.memberId) ? [sessionTimer(context, before)] : [])!
+  const alive = rejectAndStartTimers(
+    { responses },
+    state.members.has(member.memberId) ? [sessionTimer(context, before)] : [],
+  )!
   return step({
     records: draft.records,
     responses,
@@ -151,7 +154,7 @@ function memberOf(context: StreamsContext, draft: StreamsGroupDraft, request: St
     checkCapacity(state.members, memberId, { kind: 'streams', maxSize: settingsOf(context).maxSize })
     return state.members.get(memberId) ?? newMember(memberId)
   }
-  if (holder.epoch === STATIC_LEAVE_EPOCH) return draft.replace(holder, memberId)
+  if (holder.epoch === LEAVE_GROUP_STATIC_MEMBER_EPOCH) return draft.replace(holder, memberId)
   // The same member is joining again, because it did not receive its join response or was fenced. Allow that, as for a dynamic member.
   if (holder.memberId === memberId) return holder
   throw instanceInUse(holder, { memberId, instanceId })

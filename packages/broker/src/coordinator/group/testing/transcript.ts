@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict'
 import { emptyImage, type MetadataImage, type TopicImage, type Uuid } from '@ottla/metadata'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
-import { dueAgain } from '../../runtime/machine-runner.ts'
+import { retryTimerOnRejection } from '../../runtime/machine-runner.ts'
 import type {
   BackgroundWork,
   CoordinatorRecord,
@@ -153,7 +153,7 @@ export class Transcript<S extends Subject> {
       if (due === undefined) break
       this.#timers.delete(due.start.key)
       this.nowMs = Math.max(this.nowMs, due.atMs)
-      this.run(dueAgain(due.start.fire(this.nowMs), due.start))
+      this.run(retryTimerOnRejection(due.start.fire(this.nowMs), due.start))
     }
     this.nowMs = untilMs
   }
