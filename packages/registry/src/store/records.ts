@@ -1,5 +1,6 @@
 /**
- * The records of `_schemas`, in Confluent's format. Keys and values are JSON, and a null value is a tombstone.
+ * The records of `_schemas`, in Confluent's format. Keys and values are JSON, and a null value is a tombstone. So is an empty value,
+ * which Karapace writes instead.
  *
  *   keytype          other fields of the key    value
  *   SCHEMA           subject, version           subject, version, id, schema, deleted; schemaType, references, metadata, ruleSet, md5
@@ -148,8 +149,7 @@ export function decodeRecord(record: TextRecord, offset: number): Entry | null {
   const key = objectIn(record.key)
   if (record.value !== null && typeof key['seq'] === 'number' && key['seq'] !== offset) return null
   const subject = qualify(typeof key['subject'] === 'string' ? key['subject'] : '', DEFAULT_CONTEXT)
-  const read = <T>(decode: (fields: Fields) => T): T | null =>
-    record.value === null ? null : decode(objectIn(record.value))
+  const read = <T>(decode: (fields: Fields) => T): T | null => (record.value ? decode(objectIn(record.value)) : null)
   switch (key['keytype']) {
     case 'SCHEMA':
       return { kind: 'version', subject, version: integerIn(key, 'version'), value: read(versionIn) }

@@ -31,6 +31,8 @@ export interface SchemaContent {
 }
 
 const PRESENT = Buffer.of(1)
+/** Matches a Protobuf string literal, which it captures, or else a comment or whitespace. */
+const STRING_OR_IGNORED = /("(?:\\.|[^"\\])*")|\/\/.*|\/\*[\s\S]*?\*\/|\s+/g
 
 /**
  * Equals Confluent's GUID for the same text, references and metadata. Rules are hashed differently, so the GUID of a schema with rules is
@@ -59,6 +61,21 @@ export function isSameJson(one: unknown, other: unknown): boolean {
   return one === other || canonicalJson(one) === canonicalJson(other)
 }
 
+/**
+ * Whether two texts differ only in whitespace, comments, and the order of JSON keys or Protobuf declarations. Karapace formats the schemas
+ * that it reads, and stores the formatted text under the same id. This test is too lenient for schemas that do not already share an id.
+ */
+export function isReformatted(one: SchemaContent, other: SchemaContent): boolean {
+  if (one.type !== other.type) return false
+  const partsOf = one.type === 'PROTOBUF' ? declarationsOf : JSON.parse
+  try {
+    return isSameJson(partsOf(one.text), partsOf(other.text))
+  } catch {
+    // Another registry may have stored a text that is not JSON.
+    return false
+  }
+}
+
 export function isSameReferences(one: readonly Reference[], other: readonly Reference[]): boolean {
   return one.length === other.length && (one.length === 0 || isSameJson(sortedByName(one), sortedByName(other)))
 }
@@ -69,6 +86,14 @@ export function sortedByName(references: readonly Reference[]): Reference[] {
 
 export function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null && !Array.isArray(value)
+}
+
+function declarationsOf(protobuf: string): string[] {
+  const bare = protobuf.replace(STRING_OR_IGNORED, '$1')
+  return bare
+    .split(/[;,{}[\]]/)
+    .filter(Boolean)
+    .sort()
 }
 
 function stringsOf({ tags, properties, sensitive }: Metadata): string[] {

@@ -7,7 +7,7 @@ import type { Entry } from './records.ts'
 import { guidOf } from './schema-content.ts'
 import { RegistryState, type StoredRecord } from './state.ts'
 
-type Row = readonly [key: object, value: object | null]
+type Row = readonly [key: object, value: object | '' | null]
 
 function replay(rows: readonly Row[]): { state: RegistryState; log: StoredRecord[]; skipped: string[] } {
   const state = new RegistryState()
@@ -85,6 +85,45 @@ test('replays records written by Confluent and Karapace, and skips unknown or in
   )
   assert.equal(state.byHash('abababab-abab-abab-abab-abababababab')[0]?.schema.id, 1)
   assert.equal(state.lastWriter, 'other')
+})
+
+test('treats an empty value, which Karapace writes for a delete, as a tombstone', () => {
+  const config = { keytype: 'CONFIG', subject: 'a', magic: 0 }
+  const gone = schemaRow('a', 2, { id: 2, deleted: true })
+  const { state, skipped } = replay([
+    schemaRow('a', 1, { id: 1 }),
+    gone,
+    [gone[0], ''],
+    [config, { compatibilityLevel: 'NONE' }],
+    [config, ''],
+  ])
+  assert.deepEqual([summary(state), state.config('a'), state.highestId('.'), skipped], [['a v1 #1'], undefined, 2, []])
+})
+
+test('keeps a version whose schema another registry has stored again in its own formatting', () => {
+  const cases = [
+    ['AVRO', '{"type":"array","items":"int"}', '{"items": "int", "type": "array"}', '{"type":"array","items":"long"}'],
+    ['JSON', '{"type":"number","minimum":1.0}', '{"minimum":1,"type":"number"}', '{"type":"number"'],
+    [
+      'PROTOBUF',
+      'enum E {\n  A = 0;\n}\n// Comment\nmessage M {\n  optional string s = 1 [default = "//a", deprecated = true];\n}\n',
+      'message M { /* Comment */ optional string s=1 [deprecated=true, default="//a"]; } enum E { A=0; }',
+      'enum E {\n  A = 0;\n}\nmessage M {\n  optional string s = 1 [default = "//b", deprecated = true];\n}\n',
+    ],
+  ] as const
+  for (const [schemaType, original, reformatted, different] of cases) {
+    const topic = replay([
+      schemaRow('old', 1, { id: 1, schemaType, schema: original }),
+      schemaRow('new', 1, { id: 1, schemaType, schema: reformatted }),
+      schemaRow('other', 1, { id: 1, schemaType, schema: different }),
+      schemaRow('old', 1, { id: 1, schemaType, schema: reformatted, deleted: true }),
+    ])
+    write(topic, topic.state.repairs())
+    for (const state of [topic.state, afterCompaction(topic.log)]) {
+      assert.deepEqual(summary(state), ['new v1 #1', 'old v1 #1 deleted'], schemaType)
+      assert.equal(state.byId('.', 1)?.schema.text, original)
+    }
+  }
 })
 
 test('applies a record written by Redpanda only if its offset equals the sequence number in its key', () => {

@@ -14,6 +14,7 @@ import {
   type StoredSchema,
   type TextRecord,
 } from './records.ts'
+import { isReformatted } from './schema-content.ts'
 
 export interface Version {
   readonly subject: string
@@ -101,7 +102,7 @@ export class RegistryState {
 
   /**
    * Returns the entries that make this state independent of compaction. Another registry can leave records that are masked by other
-   * records: the second of two schemas with one id, a version removed by CLEAR_SUBJECT, or a value whose tombstone has another key
+   * records: the second of two texts with one id, a version removed by CLEAR_SUBJECT, or a value whose tombstone has another key
    * serialization. A masked record would take effect once compaction removes the record that masks it.
    */
   repairs(): Entry[] {
@@ -228,10 +229,10 @@ export class RegistryState {
   #applyVersion({ subject, version, value }: Entry & { kind: 'version' }): string | null {
     const context = contextOf(subject)
     const owner = value === null ? undefined : this.byId(context, value.schema.id)?.schema
-    // Two instances of another registry have assigned the same id. As in Confluent's registry, the first one wins.
-    if (owner !== undefined && owner.text !== value?.schema.text) {
+    if (value !== null && owner !== undefined && owner.text !== value.schema.text) {
       this.#noteDiverged({ subject, version })
-      return `id ${owner.id} belongs to another schema`
+      // Two instances of another registry have assigned the same id. As in Confluent's registry, the first one wins.
+      if (!isReformatted(owner, value.schema)) return `id ${owner.id} belongs to another schema`
     }
     const previous = this.version(subject, version)
     if (previous !== undefined) this.#remove(previous)
